@@ -10,7 +10,7 @@
 //! operation observed.
 
 use super::ConsistencyModel;
-use super::check_by_model_name::{KeyEvents, NamedModel};
+use super::check_by_model_name::{KeyEvents, NamedModel, acknowledged, has_acknowledged, has_operation, named};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
 use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
@@ -91,21 +91,16 @@ impl Model for Log {
         let mut log = LogHistory::new(&timeline);
         // Larger indices could overflow, so leave them to the search.
         let small = |index: u64| isize::try_from(index).ok().map(|index| index as usize);
+
         for (at, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
-                (LogOp::Append(record), None | Some(LogResponse::Appended(None))) => {
-                    log.appends.push(Append {
-                        at,
-                        record: log.values.intern_u64(*record),
-                        index: None,
-                    });
-                }
-                (LogOp::Append(record), Some(LogResponse::Appended(Some(index)))) => {
-                    log.appends.push(Append {
-                        at,
-                        record: log.values.intern_u64(*record),
-                        index: Some(small(*index)?),
-                    });
+                (LogOp::Append(record), None | Some(LogResponse::Appended(_))) => {
+                    let record = log.values.intern_u64(*record);
+                    let index = match call.ret {
+                        Some(LogResponse::Appended(Some(index))) => Some(small(*index)?),
+                        _ => None,
+                    };
+                    log.appends.push(Append { at, record, index });
                 }
                 (LogOp::Read { from }, Some(LogResponse::Records(seen))) => {
                     let records = seen.iter().map(|record| log.values.intern_u64(*record)).collect();
@@ -119,6 +114,7 @@ impl Model for Log {
                 _ => return None,
             }
         }
+
         Some(log.decide())
     }
 }
@@ -128,28 +124,26 @@ pub(super) const MODEL: NamedModel = NamedModel {
     description: "a log",
     consistency_models: ConsistencyModel::LINEARIZABLE,
     operations: &["append", "read"],
-    is_unambiguous: |operations: &[RawOperation]| {
-        // Registers also support appends, but only of strings, and their reads do not return lists.
-        let mut reads = operations
-            .iter()
-            .filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
-        let is_index = |operation: &RawOperation| {
-            matches!(operation.result, Edn::Integer(_)) && operation.result != *operation.update_value()
-        };
-        let mut appends = operations
-            .iter()
-            .filter(|operation| &*operation.f == "append")
-            .peekable();
-        appends.peek().is_some()
-            && !appends.any(is_index)
-            && (reads.clone().next().is_some()
-                || operations
-                    .iter()
-                    .all(|operation| !matches!(operation.update_value(), Edn::Text(_))))
-            && reads.all(|read| matches!(read.result, Edn::Vector(_)))
-    },
+    is_unambiguous,
     check_events,
 };
+
+fn is_unambiguous(operations: &[RawOperation]) -> bool {
+    let returns_bare_index =
+        |append: &RawOperation| matches!(append.result, Edn::Integer(_)) && append.result != *append.update_value();
+    if !has_operation(operations, "append") || named(operations, "append").any(returns_bare_index) {
+        return false;
+    }
+
+    // Registers also support appends, but only of strings, and their reads do not return lists.
+    if has_acknowledged(operations, "read") {
+        acknowledged(operations, "read").all(|read| matches!(read.result, Edn::Vector(_)))
+    } else {
+        operations
+            .iter()
+            .all(|operation| !matches!(operation.update_value(), Edn::Text(_)))
+    }
+}
 
 /// An append that did not fail.
 struct Append {
@@ -166,8 +160,40 @@ struct Read {
     records: Vec<u32>,
 }
 
-/// The record at an index, and the operation that revealed it.
-type Slot = Option<(u32, usize)>;
+impl Read {
+    /// Returns the index after the last record that was read.
+    fn end(&self) -> usize {
+        self.from + self.records.len()
+    }
+}
+
+/// The report of the operation `at` that a record is at an index.
+#[derive(Clone, Copy)]
+struct Sighting {
+    at: usize,
+    record: u32,
+    index: usize,
+}
+
+/// The first report of the record at an index.
+type Slot = Option<Sighting>;
+
+/// An operation and its position in the order that the responses imply.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Ordered {
+    position: usize,
+    at: usize,
+}
+
+/// Returns the position of a read of a log of the given length.
+fn read_position(length: usize) -> usize {
+    2 * length
+}
+
+/// Returns the position of the append at `index`, which lies between the reads without and with its record.
+fn append_position(index: usize) -> usize {
+    2 * index + 1
+}
 
 struct LogHistory<'a> {
     timeline: &'a OperationTimeline<'a>,
@@ -181,15 +207,49 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
     Ok(LogHistory::from_events(events)?.decide())
 }
 
+/// Parses a log index in the operation `at`, where nil is an unknown index.
+fn parse_index(events: &KeyEvents, at: usize, value: &Edn) -> Result<Option<usize>, FormatError> {
+    match value {
+        Edn::Nil => Ok(None),
+        Edn::Integer(index @ 0..) => Ok(Some(*index as usize)),
+        other => events.reject_value(at, "a non-negative integer as a log index", other),
+    }
+}
+
+/// Returns the record of the append `at`, and its index if an acknowledgement reports it as `[record index]`.
+fn parse_append<'a>(events: &KeyEvents<'a>, at: usize) -> Result<(&'a Edn, Option<usize>), FormatError> {
+    let operation = events.operations[at];
+    let RawOperation { argument, result, .. } = operation;
+    if result == argument {
+        return Ok((argument, None));
+    }
+
+    match result {
+        Edn::Integer(_) if events.is_ok(at) && *argument != Edn::Nil => {
+            let argument = argument.to_edn_string();
+            let expected = format!("an append of {argument} to return [{argument} index] or {argument}");
+            events.reject_value(at, &expected, result)
+        }
+        Edn::Vector(pair) if pair.len() == 2 && (*argument == pair[0] || *argument == Edn::Nil) => {
+            let index = if events.is_ok(at) {
+                parse_index(events, at, &pair[1])?
+            } else {
+                None
+            };
+            Ok((&pair[0], index))
+        }
+        _ => Ok((operation.update_value(), None)),
+    }
+}
+
 impl<'a> LogHistory<'a> {
     fn new(timeline: &'a OperationTimeline<'a>) -> LogHistory<'a> {
-        let (appends, failed, reads) = (Vec::new(), BTreeMap::new(), Vec::new());
         LogHistory {
             timeline,
             values: ValueInterner::default(),
-            appends,
-            failed,
-            reads,
+            appends: Vec::new(),
+            failed: BTreeMap::new(),
+            reads: Vec::new(),
         }
     }
 
@@ -197,19 +257,22 @@ impl<'a> LogHistory<'a> {
         if self.reads.is_empty() && self.appends.iter().all(|append| append.index.is_none()) {
             return ModelVerdict::Inconclusive("no response reveals the contents of the log".to_owned());
         }
+
         let by_record: BTreeMap<u32, usize> = self.appends.iter().map(|append| (append.record, append.at)).collect();
         if by_record.len() < self.appends.len() {
             return ModelVerdict::Inconclusive(
                 "a record is appended twice, so a read of it cannot be traced to one append".to_owned(),
             );
         }
-        let slots = match self
-            .find_unexpected(&by_record)
-            .map_or_else(|| self.resolve_slots(), Err)
-        {
+
+        if let Some(evidence) = self.find_unexpected(&by_record) {
+            return ModelVerdict::Invalid(vec![evidence]);
+        }
+        let slots = match self.resolve_slots() {
             Ok(slots) => slots,
             Err(evidence) => return ModelVerdict::Invalid(vec![evidence]),
         };
+
         match self.order_violation().or_else(|| self.find_unfillable_hole(&slots)) {
             Some(evidence) => ModelVerdict::Invalid(vec![evidence]),
             None if self.is_ambiguous(&slots) => {
@@ -221,67 +284,24 @@ impl<'a> LogHistory<'a> {
 
     fn from_events(events: &'a KeyEvents<'a>) -> Result<LogHistory<'a>, FormatError> {
         let mut log = LogHistory::new(events);
-        let index = |at: usize, value: &Edn| match value {
-            Edn::Nil => Ok(None),
-            Edn::Integer(index @ 0..) => Ok(Some(*index as usize)),
-            other => events.reject(
-                at,
-                format!(
-                    "expected a non-negative integer as a log index, found {}",
-                    other.to_edn_string()
-                ),
-            ),
-        };
         for (at, operation) in events.operations.iter().enumerate() {
             match (&*operation.f, operation.completion, &operation.result) {
                 ("append", CompletionType::Fail, _) => {
-                    log.failed.insert(log.values.intern_edn(&operation.argument), at);
+                    let record = log.values.intern_edn(&operation.argument);
+                    log.failed.insert(record, at);
                 }
-                ("append", completion, result) => {
-                    let argument = &operation.argument;
-                    let (record, index) = match result {
-                        Edn::Integer(_)
-                            if completion == CompletionType::Ok && result != argument && *argument != Edn::Nil =>
-                        {
-                            let (argument, result) = (argument.to_edn_string(), result.to_edn_string());
-                            let reason = format!(
-                                "expected an append of {argument} to return [{argument} index] or {argument}, found {result}"
-                            );
-                            return events.reject(at, reason);
-                        }
-                        Edn::Vector(pair)
-                            if pair.len() == 2 && result != argument && [&pair[0], &Edn::Nil].contains(&argument) =>
-                        {
-                            (
-                                &pair[0],
-                                if completion == CompletionType::Ok {
-                                    index(at, &pair[1])?
-                                } else {
-                                    None
-                                },
-                            )
-                        }
-                        _ => (operation.update_value(), None),
-                    };
-                    log.appends.push(Append {
-                        at,
-                        record: log.values.intern_edn(record),
-                        index,
-                    });
+                ("append", ..) => {
+                    let (record, index) = parse_append(events, at)?;
+                    let record = log.values.intern_edn(record);
+                    log.appends.push(Append { at, record, index });
                 }
                 (_, CompletionType::Ok, Edn::Vector(result)) => {
-                    let from = index(at, &operation.argument)?.unwrap_or(0);
+                    let from = parse_index(events, at, &operation.argument)?.unwrap_or(0);
                     let records = result.iter().map(|record| log.values.intern_edn(record)).collect();
                     log.reads.push(Read { at, from, records });
                 }
                 (_, CompletionType::Ok, other) => {
-                    return events.reject(
-                        at,
-                        format!(
-                            "expected a log read to return a list of records, found {}",
-                            other.to_edn_string()
-                        ),
-                    );
+                    return events.reject_value(at, "a log read to return a list of records", other);
                 }
                 (_, CompletionType::Fail | CompletionType::Info, _) => {}
             }
@@ -297,7 +317,9 @@ impl<'a> LogHistory<'a> {
     fn find_unexpected(&self, appended: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let record = read.records.iter().find(|record| !appended.contains_key(record))?;
-            let (client, name) = (self.timeline.describe(read.at), self.record_name(*record));
+            let client = self.timeline.describe(read.at);
+            let name = self.record_name(*record);
+
             Some(match self.failed.get(record) {
                 Some(at) => {
                     let failed = self.timeline.describe(*at);
@@ -311,114 +333,132 @@ impl<'a> LogHistory<'a> {
         })
     }
 
-    /// Determines the record at each index, as far as responses reveal it, and stores each append's index. Returns
-    /// evidence if two responses conflict.
-    fn resolve_slots(&mut self) -> Result<Vec<Slot>, ViolationEvidence> {
+    /// Returns every report of a record's index, first by the appends and then by the reads.
+    fn sightings(&self) -> impl Iterator<Item = Sighting> {
         let appended = self
             .appends
             .iter()
-            .filter_map(|append| Some((append.index?, append.record, append.at)));
+            .filter_map(|&Append { at, record, index }| index.map(|index| Sighting { at, record, index }));
         let read = self.reads.iter().flat_map(|read| {
-            read.records
-                .iter()
-                .enumerate()
-                .map(|(offset, record)| (read.from + offset, *record, read.at))
+            let at = read.at;
+            (read.from..)
+                .zip(&read.records)
+                .map(move |(index, &record)| Sighting { at, record, index })
         });
-        let mut slots: Vec<Slot> = Vec::new();
-        let mut indices: Vec<Option<(usize, usize)>> = vec![None; self.values.names.len()];
+        appended.chain(read)
+    }
+
+    /// Determines the record at each index, as far as responses reveal it, and stores each append's index. Returns
+    /// evidence if two responses conflict.
+    fn resolve_slots(&mut self) -> Result<Vec<Slot>, ViolationEvidence> {
         // Bound the index so that a bogus one cannot exhaust memory.
         let end = |read: &Read| read.from.min(self.appends.len()) + read.records.len();
         let max = self.reads.iter().map(end).max().unwrap_or(0).max(self.appends.len());
-        for (index, record, at) in appended.chain(read) {
-            let name = self.record_name(record);
-            let client = |at: usize| self.timeline.describe(at);
+
+        let mut slots: Vec<Slot> = Vec::new();
+        let mut by_record: Vec<Option<Sighting>> = vec![None; self.values.names.len()];
+        for sighting in self.sightings() {
+            let Sighting { record, index, .. } = sighting;
             if index >= max {
-                let verb = if self.find_read(at).is_some() {
-                    "read"
-                } else {
-                    "appended"
-                };
-                let message = format!(
-                    "{} {verb} {name} at index {index}, but fewer than {index} other records exist",
-                    client(at)
-                );
-                return Err(evidence(message, &[at]));
+                return Err(self.impossible_index(sighting));
             }
+
             if slots.len() <= index {
                 slots.resize(index + 1, None);
             }
-            let (other, by) = *slots[index].get_or_insert((record, at));
-            if other != record {
-                return Err(self.conflicting_records((other, by), (record, at), index));
+            let at_index = *slots[index].get_or_insert(sighting);
+            if at_index.record != record {
+                return Err(self.conflicting_records(at_index, sighting));
             }
-            let (known_index, by) = *indices[record as usize].get_or_insert((index, at));
-            if known_index != index {
-                let message = match by == at {
-                    true => format!(
-                        "{} read {name} twice, at index {known_index} and at {index}",
-                        client(at)
-                    ),
-                    false => {
-                        format!(
-                            "{name} was observed at index {known_index} by {} but at index {index} by {}",
-                            client(by),
-                            client(at)
-                        )
-                    }
-                };
-                return Err(evidence(message, &[by, at]));
+
+            let of_record = *by_record[record as usize].get_or_insert(sighting);
+            if of_record.index != index {
+                return Err(self.conflicting_indices(of_record, sighting));
             }
         }
+
         for append in &mut self.appends {
-            append.index = indices[append.record as usize].map(|(index, _)| index);
+            append.index = by_record[append.record as usize].map(|sighting| sighting.index);
         }
         Ok(slots)
     }
 
-    /// Describes two operations that report different records at the same index.
-    fn conflicting_records(&self, left: (u32, usize), right: (u32, usize), index: usize) -> ViolationEvidence {
-        let timeline = self.timeline;
-        let [(old, first), (new, second)] = if timeline.start(left.1) <= timeline.start(right.1) {
-            [left, right]
+    /// Describes a sighting without its index, for example `client 3 (line 12) read 7`.
+    fn describe_sighting(&self, sighting: Sighting) -> String {
+        let client = self.timeline.describe(sighting.at);
+        let verb = if self.find_read(sighting.at).is_some() {
+            "read"
         } else {
-            [right, left]
+            "appended"
         };
-        let verb = |at: usize| {
-            if self.find_read(at).is_some() {
-                "read"
-            } else {
-                "appended"
-            }
+        format!("{client} {verb} {}", self.record_name(sighting.record))
+    }
+
+    fn impossible_index(&self, sighting: Sighting) -> ViolationEvidence {
+        let action = self.describe_sighting(sighting);
+        let index = sighting.index;
+        let message = format!("{action} at index {index}, but fewer than {index} other records exist");
+        evidence(message, &[sighting.at])
+    }
+
+    /// Describes two reports of the same record at different indices.
+    fn conflicting_indices(&self, first: Sighting, second: Sighting) -> ViolationEvidence {
+        let name = self.record_name(first.record);
+        let first_client = self.timeline.describe(first.at);
+        let second_client = self.timeline.describe(second.at);
+
+        let message = if first.at == second.at {
+            format!(
+                "{first_client} read {name} twice, at index {} and at {}",
+                first.index, second.index
+            )
+        } else {
+            format!(
+                "{name} was observed at index {} by {first_client} but at index {} by {second_client}",
+                first.index, second.index
+            )
         };
-        let (old, new) = (self.record_name(old), self.record_name(new));
-        let lost = if timeline.end(first) < timeline.start(second) {
-            format!("{old} was lost: ")
+        evidence(message, &[first.at, second.at])
+    }
+
+    /// Describes two operations that report different records at the same index.
+    fn conflicting_records(&self, mut first: Sighting, mut second: Sighting) -> ViolationEvidence {
+        let timeline = self.timeline;
+        if timeline.start(second.at) < timeline.start(first.at) {
+            std::mem::swap(&mut first, &mut second);
+        }
+
+        let lost = if timeline.end(first.at) < timeline.start(second.at) {
+            format!("{} was lost: ", self.record_name(first.record))
         } else {
             String::new()
         };
         let message = format!(
-            "{lost}{} {} {old} at index {index}, and {} {} {new} there",
-            timeline.describe(first),
-            verb(first),
-            timeline.describe(second),
-            verb(second)
+            "{lost}{} at index {}, and {} there",
+            self.describe_sighting(first),
+            first.index,
+            self.describe_sighting(second)
         );
-        evidence(message, &[first, second])
+        evidence(message, &[first.at, second.at])
     }
 
     /// Returns the reads and appends sorted by their position in the implied order. An acknowledged append that was
     /// never observed comes last.
-    fn order(&self) -> Vec<(usize, usize)> {
-        let append = |append: &Append| match append.index {
-            Some(index) => Some((2 * index + 1, append.at)),
-            None if self.timeline.end(append.at) < u64::MAX => Some((usize::MAX, append.at)),
-            None => None,
-        };
-        let reads = self
-            .reads
-            .iter()
-            .map(|read| (2 * (read.from + read.records.len()), read.at));
-        let mut order: Vec<(usize, usize)> = self.appends.iter().filter_map(append).chain(reads).collect();
+    fn order(&self) -> Vec<Ordered> {
+        let mut order = Vec::with_capacity(self.appends.len() + self.reads.len());
+        for &Append { at, index, .. } in &self.appends {
+            let position = match index {
+                Some(index) => append_position(index),
+                None if self.timeline.is_ok(at) => usize::MAX,
+                None => continue,
+            };
+            order.push(Ordered { position, at });
+        }
+        for read in &self.reads {
+            let position = read_position(read.end());
+            order.push(Ordered { position, at: read.at });
+        }
+
         order.sort();
         order
     }
@@ -442,15 +482,18 @@ impl<'a> LogHistory<'a> {
         let timeline = self.timeline;
         // The last-invoked operation among all earlier positions.
         let mut last: Option<usize> = None;
-        for group in self.order().chunk_by(|left, right| left.0 == right.0) {
-            for &(_, at) in group {
-                let reversed = last.filter(|before| timeline.end(at) < timeline.start(*before));
-                if let Some(before) = reversed.filter(|_| !self.is_past_the_end(at)) {
+        for group in self.order().chunk_by(|left, right| left.position == right.position) {
+            for &Ordered { at, .. } in group {
+                if let Some(before) = last
+                    && timeline.end(at) < timeline.start(before)
+                    && !self.is_past_the_end(at)
+                {
                     return Some(self.describe_reversed_order(before, at));
                 }
             }
-            let newest = group.iter().map(|(_, at)| *at).max_by_key(|at| timeline.start(*at));
-            last = last.into_iter().chain(newest).max_by_key(|at| timeline.start(*at));
+
+            let candidates = last.into_iter().chain(group.iter().map(|ordered| ordered.at));
+            last = candidates.max_by_key(|at| timeline.start(*at));
         }
         None
     }
@@ -458,7 +501,8 @@ impl<'a> LogHistory<'a> {
     /// Describes a violation in which the responses imply that `before` took effect before `after`, although `after`
     /// completed before `before` was invoked.
     fn describe_reversed_order(&self, before: usize, after: usize) -> ViolationEvidence {
-        let client = |at: usize| self.timeline.describe(at);
+        let before_client = self.timeline.describe(before);
+        let after_client = self.timeline.describe(after);
         let append = |at: usize| {
             self.appends
                 .iter()
@@ -466,6 +510,7 @@ impl<'a> LogHistory<'a> {
                 .expect("an operation that is not a read should be an append")
         };
         let index = |append: &Append| append.index.map_or(String::new(), |index| format!(" at index {index}"));
+
         let message = match (self.find_read(before), self.find_read(after)) {
             (Some(_), None) => {
                 let lost = append(after);
@@ -475,36 +520,26 @@ impl<'a> LogHistory<'a> {
                 });
                 let outcome = if reappears { "was missing" } else { "was lost" };
                 format!(
-                    "{name} {outcome}: {} had appended it{}, but it was absent from a later read by {}",
-                    client(after),
-                    index(lost),
-                    client(before)
+                    "{name} {outcome}: {after_client} had appended it{}, but it was absent from a later read by \
+                     {before_client}",
+                    index(lost)
                 )
             }
             (Some(stale), Some(fresh)) => format!(
-                "the log shrank: {} read {} records, and then {} read only {}",
-                client(after),
-                fresh.from + fresh.records.len(),
-                client(before),
-                stale.from + stale.records.len()
+                "the log shrank: {after_client} read {} records, and then {before_client} read only {}",
+                fresh.end(),
+                stale.end()
             ),
             (None, Some(_)) => {
-                let early = append(before);
-                format!(
-                    "{} had read {} before {} started to append it",
-                    client(after),
-                    self.record_name(early.record),
-                    client(before)
-                )
+                let name = self.record_name(append(before).record);
+                format!("{after_client} had read {name} before {before_client} started to append it")
             }
             (None, None) => {
-                let (old, new) = (append(after), append(before));
-                let (old_name, new_name) = (self.record_name(old.record), self.record_name(new.record));
-                let (at, later) = (index(old), index(new));
+                let describe = |append: &Append| format!("{}{}", self.record_name(append.record), index(append));
                 format!(
-                    "the log is out of order: {} had appended {old_name}{at} before {} appended {new_name}{later}",
-                    client(after),
-                    client(before)
+                    "the log is out of order: {after_client} had appended {} before {before_client} appended {}",
+                    describe(append(after)),
+                    describe(append(before))
                 )
             }
         };
@@ -523,8 +558,22 @@ impl<'a> LogHistory<'a> {
     /// Returns `true` if the position of an acknowledged append is ambiguous: its record could be at an unobserved
     /// index or after the last observed record.
     fn is_ambiguous(&self, slots: &[Slot]) -> bool {
-        let is_unplaced = |append: &Append| append.index.is_none() && self.timeline.end(append.at) < u64::MAX;
+        let is_unplaced = |append: &Append| append.index.is_none() && self.timeline.is_ok(append.at);
         self.holes(slots).next().is_some() && self.appends.iter().any(is_unplaced)
+    }
+
+    /// Returns the positions of the implied order, each with the first-completed operation at or after it.
+    fn first_completions(&self) -> Vec<Ordered> {
+        let mut order = self.order();
+        order.retain(|ordered| !self.is_past_the_end(ordered.at));
+
+        for next in (1..order.len()).rev() {
+            let later = order[next].at;
+            if self.timeline.end(later) <= self.timeline.end(order[next - 1].at) {
+                order[next - 1].at = later;
+            }
+        }
+        order
     }
 
     /// Finds a hole that no remaining append was invoked early enough to fill.
@@ -537,31 +586,22 @@ impl<'a> LogHistory<'a> {
             .map(|append| timeline.start(append.at))
             .collect();
         unplaced.sort_unstable();
-        let order = self.order();
-        // For each position, the first-completed operation at or after it.
-        let mut ends: Vec<(usize, usize)> = Vec::with_capacity(order.len());
-        for &(position, at) in order.iter().rev().filter(|(_, at)| !self.is_past_the_end(*at)) {
-            let first = ends.last().map_or(at, |(_, known)| {
-                if timeline.end(*known) <= timeline.end(at) {
-                    *known
-                } else {
-                    at
-                }
-            });
-            ends.push((position, first));
-        }
-        ends.reverse();
-        self.holes(slots).enumerate().find_map(|(count, index)| {
-            let (_, first) = ends[ends.partition_point(|(position, _)| *position <= 2 * index + 1)..].first()?;
-            let is_filled = unplaced.get(count).is_some_and(|start| *start <= timeline.end(*first));
-            let message = || {
-                format!(
+
+        // The holes take the unplaced appends in order of invocation. Each must start before any later operation ends.
+        let completions = self.first_completions();
+        for (count, index) in self.holes(slots).enumerate() {
+            let after_hole = completions.partition_point(|ordered| ordered.position <= append_position(index));
+            let first = completions.get(after_hole)?.at;
+            let is_filled = unplaced.get(count).is_some_and(|start| *start <= timeline.end(first));
+            if !is_filled {
+                let message = format!(
                     "{} observed more than {index} records, but no append can account for the one at index {index}",
-                    timeline.describe(*first)
-                )
-            };
-            (!is_filled).then(|| evidence(message(), &[*first]))
-        })
+                    timeline.describe(first)
+                );
+                return Some(evidence(message, &[first]));
+            }
+        }
+        None
     }
 }
 

@@ -54,65 +54,109 @@ impl NamedModel {
             "cannot check {} for {consistency}",
             self.name
         );
-        let mut reads = history
-            .operations
-            .iter()
-            .filter(|operation| &*operation.f == "read")
-            .peekable();
-        let are_reads_unanswered = reads.peek().is_some() && reads.all(|read| read.completion != CompletionType::Ok);
-        let mut keys: BTreeMap<Option<String>, usize> = BTreeMap::new();
-        let mut objects: Vec<(Option<String>, Vec<usize>)> = Vec::new();
-        for (at, operation) in history.operations.iter().enumerate() {
-            if !self.operations.contains(&&*operation.f) {
-                let known = self.operations.join(", ");
-                let reason = format!(
-                    ":{} is not an operation of {}, which supports: {known}; if it is an alias of one of these, \
-                     rename it",
-                    operation.f, self.description
-                );
-                return Err(history.locate_error(FormatError {
-                    line: operation.line,
-                    reason,
-                }));
-            }
-            let key = operation.key.as_ref().map(Edn::to_edn_string);
-            let object_index = *keys.entry(key.clone()).or_insert(objects.len());
-            if object_index == objects.len() {
-                objects.push((key, Vec::new()));
-            }
-            objects[object_index].1.push(at);
+        if let Some(error) = self.find_unsupported_operation(history) {
+            return Err(history.locate_error(error));
         }
-        let check_key = |(key, indices): (Option<String>, Vec<usize>)| {
-            // Leave out indeterminate updates whose value is unknown. Such an update may never have taken effect, so if
-            // the remaining operations are valid, the whole history is valid.
-            let (valueless, indices): (Vec<usize>, Vec<usize>) = indices
-                .into_iter()
-                .partition(|at| has_unknown_value(&history.operations[*at]));
-            let operations = indices.iter().map(|at| &history.operations[*at]).collect();
-            let result = (self.check_events)(&KeyEvents::new(operations, history, consistency), budget);
-            let mut verdict = result.map_err(|error| history.locate_error(error))?;
-            if let ModelVerdict::Invalid(evidence) = &mut verdict {
-                evidence
-                    .iter_mut()
-                    .flat_map(|item| &mut item.operations)
-                    .for_each(|at| *at = indices[*at]);
-            }
-            if let (ModelVerdict::Invalid(evidence), Some(at)) = (&verdict, valueless.first()) {
-                let RawOperation { f, line, .. } = &history.operations[*at];
-                verdict = ModelVerdict::Inconclusive(format!(
-                    "the {f} at {} {line} has an unknown outcome and value, which could affect the verdict; \
-                     without it, the history is invalid: {}",
-                    history.location_unit(),
-                    evidence[0].message
-                ));
-            }
+
+        let operations = &history.operations;
+        let are_reads_unanswered = has_operation(operations, "read") && !has_acknowledged(operations, "read");
+
+        let mut verdicts = Vec::new();
+        for (key, indices) in group_by_key(operations) {
+            let mut verdict = self.check_key(history, indices, consistency, budget)?;
             if verdict == ModelVerdict::Valid && are_reads_unanswered {
                 verdict = ModelVerdict::Inconclusive("no read was acknowledged".to_owned());
             }
-            Ok(KeyModelVerdict { key, verdict })
-        };
-        objects.into_iter().map(check_key).collect()
+            verdicts.push(KeyModelVerdict { key, verdict });
+        }
+        Ok(verdicts)
     }
+
+    fn find_unsupported_operation(&self, history: &RawHistory) -> Option<FormatError> {
+        let operation = history
+            .operations
+            .iter()
+            .find(|operation| !self.operations.contains(&&*operation.f))?;
+
+        let known = self.operations.join(", ");
+        let reason = format!(
+            ":{} is not an operation of {}, which supports: {known}; if it is an alias of one of these, rename it",
+            operation.f, self.description
+        );
+        Some(FormatError {
+            line: operation.line,
+            reason,
+        })
+    }
+
+    /// Checks the operations of `history` at `indices`, which are those of one key.
+    fn check_key(
+        &self,
+        history: &RawHistory,
+        indices: Vec<usize>,
+        consistency: ConsistencyModel,
+        budget: SearchBudget,
+    ) -> Result<ModelVerdict, FormatError> {
+        // Leave out indeterminate updates whose value is unknown. Such an update may never have taken effect, so if
+        // the remaining operations are valid, the whole history is valid.
+        let (valueless, indices): (Vec<usize>, Vec<usize>) = indices
+            .into_iter()
+            .partition(|at| has_unknown_value(&history.operations[*at]));
+        let operations = indices.iter().map(|at| &history.operations[*at]).collect();
+        let events = KeyEvents::new(operations, history, consistency);
+
+        let verdict = (self.check_events)(&events, budget).map_err(|error| history.locate_error(error))?;
+        let ModelVerdict::Invalid(mut evidence) = verdict else {
+            return Ok(verdict);
+        };
+
+        if let Some(at) = valueless.first() {
+            let RawOperation { f, line, .. } = &history.operations[*at];
+            return Ok(ModelVerdict::Inconclusive(format!(
+                "the {f} at {} {line} has an unknown outcome and value, which could affect the verdict; without it, \
+                 the history is invalid: {}",
+                history.location_unit(),
+                evidence[0].message
+            )));
+        }
+
+        // Translate the indices within the key to indices into the history.
+        for at in evidence.iter_mut().flat_map(|item| &mut item.operations) {
+            *at = indices[*at];
+        }
+        Ok(ModelVerdict::Invalid(evidence))
+    }
+}
+
+/// Returns each formatted key with the indices of its operations, in order of first appearance.
+fn group_by_key(operations: &[RawOperation]) -> Vec<(Option<String>, Vec<usize>)> {
+    let mut by_key: BTreeMap<Option<String>, Vec<usize>> = BTreeMap::new();
+    for (at, operation) in operations.iter().enumerate() {
+        let key = operation.key.as_ref().map(Edn::to_edn_string);
+        by_key.entry(key).or_default().push(at);
+    }
+
+    let mut groups: Vec<_> = by_key.into_iter().collect();
+    groups.sort_by_key(|(_, indices)| indices[0]);
+    groups
+}
+
+/// Returns the operations named `f`.
+pub(super) fn named<'a>(operations: &'a [RawOperation], f: &'a str) -> impl Iterator<Item = &'a RawOperation> {
+    operations.iter().filter(move |operation| &*operation.f == f)
+}
+
+/// Returns the acknowledged operations named `f`.
+pub(super) fn acknowledged<'a>(operations: &'a [RawOperation], f: &'a str) -> impl Iterator<Item = &'a RawOperation> {
+    named(operations, f).filter(|operation| operation.completion == CompletionType::Ok)
+}
+
+pub(super) fn has_operation(operations: &[RawOperation], f: &str) -> bool {
+    named(operations, f).next().is_some()
+}
+
+pub(super) fn has_acknowledged(operations: &[RawOperation], f: &str) -> bool {
+    acknowledged(operations, f).next().is_some()
 }
 
 /// Returns `true` if `operation` is an indeterminate update with an unknown value. This happens when only the missing
@@ -127,19 +171,14 @@ pub(super) fn has_plain_acknowledgements(operations: &[RawOperation], f: &str) -
     let is_plain = |RawOperation { argument, result, .. }: &RawOperation| {
         *argument == Edn::Nil || result == argument || matches!(result, Edn::Nil | Edn::Bool(true))
     };
-    operations
-        .iter()
-        .filter(|operation| &*operation.f == f && operation.completion == CompletionType::Ok)
-        .all(is_plain)
+    acknowledged(operations, f).all(is_plain)
 }
 
 /// Returns `true` if no two adds to a key have the same value, as is usual for a set and unusual for a counter.
 pub(super) fn has_distinct_adds(operations: &[RawOperation]) -> bool {
-    let mut seen = BTreeSet::new();
-    operations
-        .iter()
-        .filter(|operation| &*operation.f == "add")
-        .all(|add| seen.insert((&add.key, add.update_value())))
+    let adds = || named(operations, "add");
+    let distinct: BTreeSet<_> = adds().map(|add| (&add.key, add.update_value())).collect();
+    distinct.len() == adds().count()
 }
 
 /// The operations on one key, in order of invocation. Dereferences to their [`OperationTimeline`].
@@ -174,6 +213,16 @@ impl<'a> KeyEvents<'a> {
         })
     }
 
+    /// Like [`KeyEvents::reject`], with the reason `expected ..., found ...`.
+    pub(crate) fn reject_value<T>(&self, at: usize, expected: &str, found: &Edn) -> Result<T, FormatError> {
+        self.reject(at, format!("expected {expected}, found {}", found.to_edn_string()))
+    }
+
+    /// Returns the indices of the operations that may have taken effect.
+    pub(crate) fn not_failed(&self) -> impl Iterator<Item = usize> {
+        (0..self.operations.len()).filter(|at| self.operations[*at].completion != CompletionType::Fail)
+    }
+
     /// Returns the verdict for [`ConsistencyModel::Eventual`]. `find_violation` receives the acknowledged final reads.
     pub(crate) fn check_final_reads(
         &self,
@@ -183,11 +232,14 @@ impl<'a> KeyEvents<'a> {
         let quiet_from = updates
             .map(|at| if self.is_ok(at) { self.end(at) } else { self.start(at) })
             .max();
+
+        // A final read is the last operation of its process, and follows every update.
         let last_by_process: BTreeMap<u32, usize> = self.spans.iter().map(|span| span.client).zip(0..).collect();
         let final_reads = last_by_process
             .into_values()
             .filter(|at| Some(self.start(*at)) > quiet_from);
         let (acknowledged, unanswered): (Vec<usize>, Vec<usize>) = final_reads.partition(|at| self.is_ok(*at));
+
         match (find_violation(&acknowledged), unanswered.first()) {
             (Some(evidence), _) => ModelVerdict::Invalid(vec![evidence]),
             (None, Some(at)) => {

@@ -23,43 +23,64 @@ pub fn check<M>(model: &M, history: &[Invocation<M::Op, M::Ret>], budget: Search
 where
     M: Model<Op: Clone + Debug, Ret: Clone + Debug>,
 {
-    let (mut violations, mut is_decided) = (Vec::new(), true);
-    for indices in group_by_key(
-        history
-            .iter()
-            .map(|call| (model.key(&call.op), call.start_ns))
-            .collect(),
-    ) {
+    let mut violations = Vec::new();
+    let mut is_decided = true;
+    for indices in group_by_key(model, history) {
         let calls: Vec<Call<M>> = indices.iter().map(|at| history[*at].clone()).collect();
-        let evidence = match model.fast_check(&calls.iter().map(Invocation::as_ref).collect::<Vec<_>>(), budget) {
-            Some(ModelVerdict::Valid) => None,
-            Some(ModelVerdict::Invalid(evidence)) if !evidence.is_empty() => evidence.into_iter().next(),
-            _ => {
-                let result = is_linearizable(model, &calls, budget);
-                is_decided &= result.is_some();
-                (result == Some(false)).then(|| explain(model, &calls, budget))
+        match check_key(model, &calls, budget) {
+            KeyOutcome::Valid => {}
+            KeyOutcome::BudgetExhausted => is_decided = false,
+            KeyOutcome::Invalid(mut evidence) => {
+                for at in &mut evidence.operations {
+                    *at = indices[*at];
+                }
+                violations.push(evidence);
             }
-        };
-        if let Some(mut evidence) = evidence {
-            evidence.operations.iter_mut().for_each(|at| *at = indices[*at]);
-            violations.push(evidence);
         }
     }
-    match (violations.is_empty(), is_decided) {
-        (false, _) => ModelVerdict::Invalid(violations),
-        (true, true) => ModelVerdict::Valid,
-        (true, false) => ModelVerdict::Inconclusive(BUDGET_EXHAUSTED.to_owned()),
+
+    if !violations.is_empty() {
+        ModelVerdict::Invalid(violations)
+    } else if is_decided {
+        ModelVerdict::Valid
+    } else {
+        ModelVerdict::Inconclusive(BUDGET_EXHAUSTED.to_owned())
     }
 }
 
-/// Groups operation indices by key, in order of invocation. `operations` holds each operation's key and start time.
-fn group_by_key(operations: Vec<(u64, u64)>) -> Vec<Vec<usize>> {
-    let mut indices: Vec<usize> = (0..operations.len()).collect();
-    indices.sort_by_key(|at| operations[*at]);
+/// Groups operation indices by key, in order of invocation.
+fn group_by_key<M: Model>(model: &M, history: &[Call<M>]) -> Vec<Vec<usize>> {
+    let keys: Vec<u64> = history.iter().map(|call| model.key(&call.op)).collect();
+    let mut indices: Vec<usize> = (0..history.len()).collect();
+    indices.sort_by_key(|at| (keys[*at], history[*at].start_ns));
+
     indices
-        .chunk_by(|left, right| operations[*left].0 == operations[*right].0)
+        .chunk_by(|left, right| keys[*left] == keys[*right])
         .map(<[usize]>::to_vec)
         .collect()
+}
+
+enum KeyOutcome {
+    Valid,
+    Invalid(ViolationEvidence),
+    BudgetExhausted,
+}
+
+/// Checks the operations on one key with the model's specialized checker, or else with the search.
+fn check_key<M>(model: &M, calls: &[Call<M>], budget: SearchBudget) -> KeyOutcome
+where
+    M: Model<Op: Clone + Debug, Ret: Clone + Debug>,
+{
+    let borrowed: Vec<_> = calls.iter().map(Invocation::as_ref).collect();
+    match model.fast_check(&borrowed, budget) {
+        Some(ModelVerdict::Valid) => KeyOutcome::Valid,
+        Some(ModelVerdict::Invalid(mut evidence)) if !evidence.is_empty() => KeyOutcome::Invalid(evidence.remove(0)),
+        _ => match is_linearizable(model, calls, budget) {
+            Some(true) => KeyOutcome::Valid,
+            Some(false) => KeyOutcome::Invalid(explain(model, calls, budget)),
+            None => KeyOutcome::BudgetExhausted,
+        },
+    }
 }
 
 /// Builds the evidence for a violation. The evidence names the first response that cannot be linearized and the earlier
@@ -68,57 +89,70 @@ fn explain<M>(model: &M, calls: &[Call<M>], budget: SearchBudget) -> ViolationEv
 where
     M: Model<Op: Clone + Debug, Ret: Clone + Debug>,
 {
-    // The history as known at `at_ns`: the operations invoked so far, with the responses received so far.
-    let until = |at_ns: u64| -> Vec<Call<M>> {
-        let invoked = calls.iter().take_while(|call| call.start_ns <= at_ns);
-        invoked
-            .map(|call| call.with_call(call.op.clone(), call.ret.clone().filter(|_| call.end_ns <= at_ns)))
-            .collect()
-    };
-    let completed = calls.iter().filter(|call| call.ret.is_some());
-    let mut ends: Vec<u64> = completed.map(|call| call.end_ns.max(call.start_ns)).collect();
-    ends.sort_unstable();
-    let first = ends.partition_point(|at_ns| is_linearizable(model, &until(*at_ns), budget) != Some(false));
-    let mut known = ends.get(first).map_or(Vec::new(), |at_ns| until(*at_ns));
-    let mut before: Vec<usize> = (0..known.len()).filter(|at| known[*at].ret.is_some()).collect();
-    before.sort_by_key(|at| Reverse(known[*at].end_ns));
-    let Some((&last, before)) = before.split_first() else {
+    let mut known = shortest_invalid_prefix(model, calls, budget);
+    let mut newest_first: Vec<usize> = (0..known.len()).filter(|at| known[*at].ret.is_some()).collect();
+    newest_first.sort_by_key(|at| Reverse(known[*at].end_ns));
+    let Some((&last, earlier)) = newest_first.split_first() else {
         return ViolationEvidence::new("no linearization explains the responses".to_owned(), &[]);
     };
+
+    // An earlier response conflicts with the last one if the prefix is linearizable without it.
+    let max_candidates = (MAX_EXPLANATION_WORK / known.len()).max(MAX_CONFLICTING_OPERATIONS);
     let mut named = Vec::new();
-    for &at in before
-        .iter()
-        .take((MAX_EXPLANATION_WORK / known.len()).max(MAX_CONFLICTING_OPERATIONS))
-    {
+    for &at in earlier.iter().take(max_candidates) {
         let response = known[at].ret.take();
         if named.len() < MAX_CONFLICTING_OPERATIONS && is_linearizable(model, &known, budget) == Some(true) {
             named.insert(0, at);
         }
         known[at].ret = response;
     }
-    // For example, `client 0's Add(6) returned Some(12) at 0.414 s`.
-    let describe = |at: &usize| {
-        let Invocation {
-            client,
-            op,
-            ret,
-            end_ns,
-            ..
-        } = &calls[*at];
-        let response = ret.as_ref().map_or(String::new(), |ret| format!(" returned {ret:?}"));
-        format!("client {client}'s {op:?}{response} at {}", format_seconds(*end_ns))
+
+    let context = if !named.is_empty() {
+        let others: Vec<String> = named.iter().map(|at| describe(&calls[*at])).collect();
+        format!("which is inconsistent with {}", others.join(", or with "))
+    } else if known.len() == 1 {
+        "which is impossible in the initial state".to_owned()
+    } else {
+        let count = known.len() - 1;
+        format!("and no order of the {count} preceding operations explains this response")
     };
-    let context = match (
-        named.iter().map(describe).collect::<Vec<_>>().join(", or with "),
-        known.len(),
-    ) {
-        (others, _) if !named.is_empty() => format!("which is inconsistent with {others}"),
-        (_, 1) => "which is impossible in the initial state".to_owned(),
-        (_, count) => format!(
-            "and no order of the {} preceding operations explains this response",
-            count - 1
-        ),
-    };
+
     named.push(last);
-    ViolationEvidence::new(format!("{}, {context}", describe(&last)), &named)
+    ViolationEvidence::new(format!("{}, {context}", describe(&calls[last])), &named)
+}
+
+/// Returns the history as known at the first response that leaves it without a linearization, or an empty history if
+/// the search finds no such response.
+fn shortest_invalid_prefix<M>(model: &M, calls: &[Call<M>], budget: SearchBudget) -> Vec<Call<M>>
+where
+    M: Model<Op: Clone, Ret: Clone>,
+{
+    let completed = calls.iter().filter(|call| call.ret.is_some());
+    let mut ends: Vec<u64> = completed.map(|call| call.end_ns.max(call.start_ns)).collect();
+    ends.sort_unstable();
+
+    let first = ends.partition_point(|at_ns| is_linearizable(model, &known_at(calls, *at_ns), budget) != Some(false));
+    ends.get(first).map_or(Vec::new(), |at_ns| known_at(calls, *at_ns))
+}
+
+/// Returns the operations invoked by `at_ns`, with the responses received by then.
+fn known_at<Op: Clone, Ret: Clone>(calls: &[Invocation<Op, Ret>], at_ns: u64) -> Vec<Invocation<Op, Ret>> {
+    let mut known: Vec<_> = calls
+        .iter()
+        .take_while(|call| call.start_ns <= at_ns)
+        .cloned()
+        .collect();
+    for call in &mut known {
+        if call.end_ns > at_ns {
+            call.ret = None;
+        }
+    }
+    known
+}
+
+/// Describes an operation, for example `client 0's Add(6) returned Some(12) at 0.414 s`.
+fn describe<Op: Debug, Ret: Debug>(call: &Invocation<Op, Ret>) -> String {
+    let Invocation { client, op, ret, .. } = call;
+    let response = ret.as_ref().map_or(String::new(), |ret| format!(" returned {ret:?}"));
+    format!("client {client}'s {op:?}{response} at {}", format_seconds(call.end_ns))
 }

@@ -16,7 +16,9 @@
 //! search decides.
 
 use super::ConsistencyModel;
-use super::check_by_model_name::{KeyEvents, NamedModel, has_distinct_adds, has_plain_acknowledgements};
+use super::check_by_model_name::{
+    KeyEvents, NamedModel, acknowledged, has_acknowledged, has_distinct_adds, has_plain_acknowledgements, named,
+};
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationSpan, OperationTimeline};
 use crate::history::columnar::CompletionType;
@@ -74,23 +76,27 @@ impl Model for Counter {
         history: &[Invocation<&CounterOp, &Option<u64>>],
         budget: SearchBudget,
     ) -> Option<ModelVerdict> {
-        let signed = |call: &Invocation<&CounterOp, &Option<u64>>| match (*call.op, call.ret) {
-            (CounterOp::Add(amount), None | Some(None)) => {
-                Some(call.with_call(PnCounterOp::Add(amount.try_into().ok()?), call.ret.map(|_| None)))
-            }
-            (CounterOp::Read, Some(Some(total))) => {
-                Some(call.with_call(PnCounterOp::Read, Some(Some((*total).try_into().ok()?))))
-            }
-            (CounterOp::Read, None) => Some(call.with_call(PnCounterOp::Read, None)),
-            // Leave this history to the search, which is fast because a returned total determines the add's position in
-            // the order.
-            _ => None,
-        };
-        let history: Vec<_> = history.iter().map(signed).collect::<Option<_>>()?;
+        let history: Vec<_> = history.iter().map(to_signed).collect::<Option<_>>()?;
         let timeline = OperationTimeline::new(&history);
         let counter = CounterHistory::from_typed(&timeline, &history);
-        (!counter.reads.is_empty() && !counter.overflows()).then(|| counter.decide(budget))
+        if counter.reads.is_empty() || counter.overflows() {
+            return None;
+        }
+        Some(counter.decide(budget))
     }
+}
+
+/// Converts an operation of a [`Counter`] to one of a [`PnCounter`], or returns `None` if the search must check it.
+fn to_signed(call: &Invocation<&CounterOp, &Option<u64>>) -> Option<Invocation<PnCounterOp, Option<i64>>> {
+    let (op, ret) = match (*call.op, call.ret) {
+        (CounterOp::Add(amount), None) => (PnCounterOp::Add(amount.try_into().ok()?), None),
+        (CounterOp::Add(amount), Some(None)) => (PnCounterOp::Add(amount.try_into().ok()?), Some(None)),
+        (CounterOp::Read, None) => (PnCounterOp::Read, None),
+        (CounterOp::Read, Some(&Some(total))) => (PnCounterOp::Read, Some(Some(total.try_into().ok()?))),
+        // The search is fast if adds return totals, because these determine their order.
+        _ => return None,
+    };
+    Some(call.with_call(op, ret))
 }
 
 /// A model of a counter that can also be decremented. It is checked by search, or for eventual consistency.
@@ -148,43 +154,23 @@ impl PnCounter {
     ) -> Vec<ViolationEvidence> {
         let timeline = OperationTimeline::new(history);
         let counter = CounterHistory::from_typed(&timeline, history);
-        let out_of_range = counter.bounds(true).find(|((_, sum), min, max)| sum < min || sum > max);
-        let out_of_range = out_of_range.map(|((at, sum), min, max)| {
-            let bound = if sum > max {
-                format!("at most {max}")
-            } else {
-                format!("at least {min}")
-            };
-            ViolationEvidence::new(
-                format!(
-                    "{} read {sum}, but the counter must have been {bound}",
-                    timeline.describe_response(at)
-                ),
-                &[at],
-            )
-        });
-        let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
-            counter.adds.iter().partition(|(at, _)| timeline.is_ok(*at));
-        let known = acknowledged
-            .iter()
-            .fold(0i64, |sum, (_, delta)| sum.saturating_add(*delta));
-        let mut sums = BTreeSet::from_iter([known]);
-        for (_, delta) in unknown {
-            sums.extend(sums.iter().map(|sum| sum.saturating_add(delta)).collect::<Vec<_>>());
-        }
+        let out_of_range = counter.find_unreachable_total();
+
+        let (known, sums) = counter.final_totals();
+        let note = if sums.len() > 1 {
+            ", and indeterminate adds do not explain the difference"
+        } else {
+            ""
+        };
         let lost = final_reads.iter().find_map(|(at, replica)| {
             let sum = history[*at].ret.flatten().filter(|sum| !sums.contains(sum))?;
             let message = format!(
-                "{} read {sum} in the final read at {replica}, but the acknowledged adds sum to {known}{}",
+                "{} read {sum} in the final read at {replica}, but the acknowledged adds sum to {known}{note}",
                 timeline.describe_response(*at),
-                if sums.len() > 1 {
-                    ", and indeterminate adds do not explain the difference"
-                } else {
-                    ""
-                }
             );
             Some(ViolationEvidence::new(message, &[*at]))
         });
+
         out_of_range.into_iter().chain(lost).collect()
     }
 }
@@ -194,26 +180,59 @@ pub(super) const MODEL: NamedModel = NamedModel {
     description: "a counter",
     consistency_models: ConsistencyModel::LINEARIZABLE_OR_EVENTUAL,
     operations: &["add", "read"],
-    is_unambiguous: |operations: &[RawOperation]| {
-        let mut reads = operations
-            .iter()
-            .filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
-        let is_number = |add: &RawOperation| {
-            let has_plain_result = matches!(add.result, Edn::Nil | Edn::Bool(true) | Edn::Integer(_));
-            matches!(add.update_value(), Edn::Integer(_)) && (has_plain_result || add.completion != CompletionType::Ok)
-        };
-        let mut adds = operations.iter().filter(|operation| &*operation.f == "add").peekable();
-        adds.peek().is_some()
-            && adds.any(is_number)
-            && (reads.clone().next().is_some()
-                || has_plain_acknowledgements(operations, "add") && !has_distinct_adds(operations))
-            && reads.all(|read| matches!(read.result, Edn::Integer(_)))
-    },
+    is_unambiguous,
     check_events,
 };
 
+fn is_unambiguous(operations: &[RawOperation]) -> bool {
+    let is_number = |add: &RawOperation| {
+        let has_plain_result = matches!(add.result, Edn::Nil | Edn::Bool(true) | Edn::Integer(_));
+        matches!(add.update_value(), Edn::Integer(_)) && (has_plain_result || add.completion != CompletionType::Ok)
+    };
+    if !named(operations, "add").any(is_number) {
+        return false;
+    }
+
+    if has_acknowledged(operations, "read") {
+        acknowledged(operations, "read").all(|read| matches!(read.result, Edn::Integer(_)))
+    } else {
+        has_plain_acknowledgements(operations, "add") && !has_distinct_adds(operations)
+    }
+}
+
 /// An operation's index, with the amount that it added or the total that it read.
-type IndexedAmount = (usize, i64);
+#[derive(Clone, Copy)]
+struct IndexedAmount {
+    at: usize,
+    amount: i64,
+}
+
+/// Returns the amount of the operation `at`, if it is among `amounts`, which are sorted by index.
+fn amount_of(amounts: &[IndexedAmount], at: usize) -> Option<i64> {
+    let position = amounts.binary_search_by_key(&at, |entry| entry.at).ok()?;
+    Some(amounts[position].amount)
+}
+
+/// A read, with the least and the greatest total that it may return.
+struct BoundedRead {
+    at: usize,
+    sum: i64,
+    min: i64,
+    max: i64,
+}
+
+impl BoundedRead {
+    fn is_within_bounds(&self) -> bool {
+        (self.min..=self.max).contains(&self.sum)
+    }
+}
+
+/// The total that an add returns, if it returns one.
+#[derive(Clone, Copy)]
+enum ReturnedTotal {
+    Previous,
+    New,
+}
 
 #[derive(Clone)]
 struct CounterHistory<'a> {
@@ -233,61 +252,78 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     if events.consistency == ConsistencyModel::Eventual {
         return Ok(counter.check_eventual(events, budget));
     }
-    let mut verdict = counter.decide(budget);
-    if let ModelVerdict::Invalid(evidence) = &mut verdict
-        && let Some(first) = counter.infer_initial_value(budget)
-    {
+
+    let verdict = counter.decide(budget);
+    let ModelVerdict::Invalid(mut evidence) = verdict else {
+        return Ok(verdict);
+    };
+    if let Some(reason) = find_ambiguous_result(events, &counter, budget) {
+        return Ok(ModelVerdict::Inconclusive(reason));
+    }
+
+    if let Some(first) = counter.infer_initial_value(budget) {
         let weaker_model =
             format!("a counter that started at {first} (to declare this, start the history with an add of {first})");
-        evidence
-            .iter_mut()
-            .for_each(|item| item.explained_by = Some(weaker_model.clone()));
+        for item in &mut evidence {
+            item.explained_by = Some(weaker_model.clone());
+        }
     }
-    if matches!(verdict, ModelVerdict::Invalid(_))
-        && events.history.returns_totals
-        && counter
-            .without_totals(events)
-            .is_some_and(|counter| counter.decide(budget) == ModelVerdict::Valid)
+    Ok(ModelVerdict::Invalid(evidence))
+}
+
+/// Returns the reason why a violation may only be due to reading the result of an add in the wrong way.
+fn find_ambiguous_result(events: &KeyEvents, counter: &CounterHistory, budget: SearchBudget) -> Option<String> {
+    if events.history.returns_totals
+        && let Some(alternative) = counter.without_totals(events)
+        && alternative.decide(budget) == ModelVerdict::Valid
     {
-        return Ok(ModelVerdict::Inconclusive(
+        return Some(
             "an inc returned 1, but it is unclear whether that is the amount added or the new total".to_owned(),
-        ));
+        );
     }
+
     let lacks_amount =
         |add: &RawOperation| &*add.f == "add" && add.argument == Edn::Nil && add.completion == CompletionType::Ok;
-    Ok(
-        match (verdict, events.operations.iter().position(|add| lacks_amount(add))) {
-            (ModelVerdict::Invalid(_), Some(at)) => {
-                let client = events.describe(at);
-                ModelVerdict::Inconclusive(format!(
-                    "{client} invoked an add without an amount, so its result could be either the amount added or the total"
-                ))
-            }
-            (verdict, _) => verdict,
-        },
-    )
+    let at = events.operations.iter().position(|add| lacks_amount(add))?;
+    let client = events.describe(at);
+    Some(format!(
+        "{client} invoked an add without an amount, so its result could be either the amount added or the total"
+    ))
+}
+
+/// Returns `true` if the results of adds are totals. Some services return the amount added instead, so at least one add
+/// must return something else.
+fn adds_return_totals(events: &KeyEvents) -> bool {
+    let returns_other_number = |add: &&RawOperation| {
+        let is_number = matches!((&add.argument, &add.result), (Edn::Integer(_), Edn::Integer(_)));
+        &*add.f == "add" && add.completion == CompletionType::Ok && is_number && add.result != add.argument
+    };
+    events.history.returns_totals || events.operations.iter().any(returns_other_number)
 }
 
 /// Prefix sums of amounts, ordered by time.
-struct PrefixSums(Vec<(u64, i64)>);
+struct PrefixSums {
+    /// Each instant with the sum up to it.
+    sums: Vec<(u64, i64)>,
+}
 
 impl PrefixSums {
-    fn new(mut numbers: Vec<(u64, i64)>) -> PrefixSums {
-        numbers.sort();
+    fn new(amounts: impl Iterator<Item = (u64, i64)>) -> PrefixSums {
+        let mut sums: Vec<(u64, i64)> = amounts.collect();
+        sums.sort();
+
         let mut sum = 0i64;
-        numbers.iter_mut().for_each(|(_, number)| {
+        for (_, number) in &mut sums {
             sum = sum.saturating_add(*number);
             *number = sum;
-        });
-        PrefixSums(numbers)
+        }
+        PrefixSums { sums }
     }
 
     /// Returns the sum of all amounts before `instant`.
     fn before(&self, instant: u64) -> i64 {
-        self.0
-            .partition_point(|(at, _)| *at < instant)
-            .checked_sub(1)
-            .map_or(0, |last| self.0[last].1)
+        let count = self.sums.partition_point(|(at, _)| *at < instant);
+        self.sums[..count].last().map_or(0, |(_, sum)| *sum)
     }
 }
 
@@ -308,63 +344,47 @@ impl<'a> CounterHistory<'a> {
     ) -> CounterHistory<'a> {
         let mut counter = CounterHistory::new(timeline);
         for (at, call) in history.iter().enumerate() {
-            match call.op {
-                PnCounterOp::Add(0) => {}
-                PnCounterOp::Add(delta) => counter.adds.push((at, delta)),
-                PnCounterOp::Read => counter.reads.extend(call.ret.flatten().map(|sum| (at, sum))),
+            match (call.op, call.ret.flatten()) {
+                (PnCounterOp::Add(0), _) | (PnCounterOp::Read, None) => {}
+                (PnCounterOp::Add(amount), _) => counter.adds.push(IndexedAmount { at, amount }),
+                (PnCounterOp::Read, Some(amount)) => counter.reads.push(IndexedAmount { at, amount }),
             }
         }
         counter
     }
 
     fn from_events(events: &'a KeyEvents<'a>) -> Result<CounterHistory<'a>, FormatError> {
-        // Some services return the amount added instead of the total. If any add returns something other than its
-        // amount, treat all results as totals.
-        let is_sum = |add: &&&RawOperation| {
-            let is_number = matches!((&add.argument, &add.result), (Edn::Integer(_), Edn::Integer(_)));
-            &*add.f == "add" && add.completion == CompletionType::Ok && is_number && add.result != add.argument
-        };
-        let returns_totals = events.history.returns_totals || events.operations.iter().any(|add| is_sum(&add));
+        let returns_totals = adds_return_totals(events);
         let mut counter = CounterHistory::new(events);
-        for (at, operation) in events.operations.iter().enumerate() {
-            if let ("add", CompletionType::Ok, Edn::Integer(sum)) =
-                (&*operation.f, operation.completion, &operation.result)
-                && returns_totals
-            {
-                counter.reads.push((at, *sum));
-                counter.adds_with_total.push(at);
-            }
-            match (
-                &*operation.f,
-                operation.completion,
-                operation.update_value(),
-                &operation.result,
-            ) {
-                ("add", CompletionType::Fail, ..) | ("read", CompletionType::Fail | CompletionType::Info, ..) => {}
-                ("add", _, Edn::Integer(0), _) => {}
-                ("add", _, Edn::Integer(delta), _) => counter.adds.push((at, *delta)),
-                ("add", _, other, _) => {
-                    return events.reject(
-                        at,
-                        format!("expected an integer amount to add, found {}", other.to_edn_string()),
-                    );
+        for at in events.not_failed() {
+            let operation = events.operations[at];
+            if &*operation.f == "add" {
+                match operation.update_value() {
+                    Edn::Integer(0) => {}
+                    &Edn::Integer(amount) => counter.adds.push(IndexedAmount { at, amount }),
+                    other => return events.reject_value(at, "an integer amount to add", other),
                 }
-                (_, _, _, Edn::Integer(sum)) => counter.reads.push((at, *sum)),
-                // The counter may be absent before the first add.
-                (_, _, _, Edn::Nil) => counter.reads.push((at, 0)),
-                (_, _, _, other) => {
-                    return events.reject(
-                        at,
-                        format!(
-                            "expected a counter read to return an integer, found {}",
-                            other.to_edn_string()
-                        ),
-                    );
+
+                if returns_totals
+                    && events.is_ok(at)
+                    && let Edn::Integer(amount) = operation.result
+                {
+                    counter.reads.push(IndexedAmount { at, amount });
+                    counter.adds_with_total.push(at);
                 }
+            } else if events.is_ok(at) {
+                let amount = match &operation.result {
+                    Edn::Integer(sum) => *sum,
+                    // The counter may be absent before the first add.
+                    Edn::Nil => 0,
+                    other => return events.reject_value(at, "a counter read to return an integer", other),
+                };
+                counter.reads.push(IndexedAmount { at, amount });
             }
         }
+
         match counter.adds.first() {
-            Some((at, _)) if counter.overflows() => events.reject(*at, "the amounts added to this counter exceed 2^63"),
+            Some(add) if counter.overflows() => events.reject(add.at, "the amounts added to this counter exceed 2^63"),
             _ => Ok(counter),
         }
     }
@@ -372,7 +392,7 @@ impl<'a> CounterHistory<'a> {
     fn overflows(&self) -> bool {
         self.adds
             .iter()
-            .try_fold(0i64, |sum, (_, delta)| sum.checked_add(delta.checked_abs()?))
+            .try_fold(0i64, |sum, add| sum.checked_add(add.amount.checked_abs()?))
             .is_none()
     }
 
@@ -383,11 +403,11 @@ impl<'a> CounterHistory<'a> {
     /// Returns a copy of the history in which adds return their amounts instead of totals. Returns `None` if any add's
     /// result differs from its amount.
     fn without_totals(&self, events: &KeyEvents) -> Option<CounterHistory<'a>> {
-        let (result, reads): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
-            self.reads.iter().partition(|(at, _)| self.returned_total(*at));
-        let are_repeated = result
+        let (results, reads): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
+            self.reads.iter().partition(|read| self.returned_total(read.at));
+        let are_repeated = results
             .iter()
-            .all(|(at, sum)| events.operations[*at].argument == Edn::Integer(*sum));
+            .all(|result| events.operations[result.at].argument == Edn::Integer(result.amount));
         are_repeated.then(|| CounterHistory {
             reads,
             adds_with_total: Vec::new(),
@@ -397,43 +417,69 @@ impl<'a> CounterHistory<'a> {
 
     /// Returns a non-default initial value that would make the history linearizable, if there is one.
     fn infer_initial_value(&self, budget: SearchBudget) -> Option<i64> {
-        let (at, first) = *self.reads.iter().min_by_key(|(at, _)| self.timeline.end(*at))?;
+        let first = self.reads.iter().min_by_key(|read| self.timeline.end(read.at))?;
         // Only a read that precedes all adds observes the initial value.
-        if self
-            .adds
-            .iter()
-            .any(|add| self.timeline.start(add.0) < self.timeline.end(at))
-        {
+        let first_end = self.timeline.end(first.at);
+        if self.adds.iter().any(|add| self.timeline.start(add.at) < first_end) {
             return None;
         }
-        let since = |(at, sum): &IndexedAmount| Some((*at, sum.checked_sub(first)?));
-        let reads = self.reads.iter().map(since).collect::<Option<_>>()?;
-        let counter = CounterHistory { reads, ..self.clone() };
-        (counter.decide(budget) == ModelVerdict::Valid).then_some(first)
+
+        let mut shifted = self.clone();
+        for read in &mut shifted.reads {
+            read.amount = read.amount.checked_sub(first.amount)?;
+        }
+        (shifted.decide(budget) == ModelVerdict::Valid).then_some(first.amount)
+    }
+
+    /// Finds a read whose total lies outside the range that the adds invoked so far can produce.
+    fn find_unreachable_total(&self) -> Option<ViolationEvidence> {
+        let BoundedRead { at, sum, min, max } = self
+            .bounds(ConsistencyModel::Eventual)
+            .find(|read| !read.is_within_bounds())?;
+
+        let bound = if sum > max {
+            format!("at most {max}")
+        } else {
+            format!("at least {min}")
+        };
+        let client = self.timeline.describe_response(at);
+        let message = format!("{client} read {sum}, but the counter must have been {bound}");
+        Some(ViolationEvidence::new(message, &[at]))
+    }
+
+    /// Returns the sum of the acknowledged adds, and every total that results if some of the other adds take effect too.
+    fn final_totals(&self) -> (i64, BTreeSet<i64>) {
+        let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
+            self.adds.iter().partition(|add| self.timeline.is_ok(add.at));
+        let known = acknowledged.iter().map(|add| add.amount).fold(0, i64::saturating_add);
+
+        let mut sums = BTreeSet::from([known]);
+        for add in unknown {
+            let with_add: Vec<i64> = sums.iter().map(|sum| sum.saturating_add(add.amount)).collect();
+            sums.extend(with_add);
+        }
+        (known, sums)
     }
 
     /// Checks the events with [`PnCounter::check_eventual`], unless its set of sums could exceed the memory budget.
     fn check_eventual(&self, events: &KeyEvents, budget: SearchBudget) -> ModelVerdict {
         const BYTES_PER_SUM: u64 = 32;
-        let unknown = self.adds.iter().filter(|(at, _)| !events.is_ok(*at));
-        let range: u64 = unknown.clone().map(|(_, delta)| delta.unsigned_abs()).sum();
-        if range.min(2u64.saturating_pow(unknown.count() as u32)) > budget.memory_bytes as u64 / BYTES_PER_SUM {
+        let unknown = self.adds.iter().filter(|add| !events.is_ok(add.at));
+        let range: u64 = unknown.clone().map(|add| add.amount.unsigned_abs()).sum();
+        let subsets = 2u64.saturating_pow(unknown.count() as u32);
+        if range.min(subsets) > budget.memory_bytes as u64 / BYTES_PER_SUM {
             return ModelVerdict::Inconclusive(fallback_search::BUDGET_EXHAUSTED.to_owned());
         }
-        let amount = |amounts: &[IndexedAmount], at: usize| {
-            amounts
-                .binary_search_by_key(&at, |(at, _)| *at)
-                .ok()
-                .map(|position| amounts[position].1)
-        };
+
         let to_invocation = |(at, span): (usize, &OperationSpan)| Invocation {
             client: span.client,
-            op: amount(&self.adds, at).map_or(PnCounterOp::Read, PnCounterOp::Add),
-            ret: span.is_ok.then(|| amount(&self.reads, at)),
+            op: amount_of(&self.adds, at).map_or(PnCounterOp::Read, PnCounterOp::Add),
+            ret: span.is_ok.then(|| amount_of(&self.reads, at)),
             start_ns: span.start_ns,
             end_ns: span.end_ns,
         };
         let history: Vec<_> = events.spans.iter().enumerate().map(to_invocation).collect();
+
         events.check_final_reads(|final_reads| {
             let final_reads: Vec<_> = final_reads.iter().map(|at| (*at, events.location(*at))).collect();
             PnCounter.check_eventual(&history, &final_reads).into_iter().next()
@@ -447,74 +493,79 @@ impl<'a> CounterHistory<'a> {
                 ..evidence
             }]);
         }
-        let are_ones = self.adds.iter().all(|add| add.1 == 1);
+
+        // Increments by one need no search, unless they return totals.
+        let are_ones = self.adds.iter().all(|add| add.amount == 1);
         let violation = if are_ones { self.order_violation() } else { None };
         let mut verdict = match violation {
             Some(evidence) => ModelVerdict::Invalid(vec![evidence]),
             None if are_ones && self.adds_with_total.is_empty() => ModelVerdict::Valid,
             None => self.search(budget),
         };
+
         if let ModelVerdict::Invalid(evidence) = &mut verdict {
-            let weaker_model = "a counter whose reads only have to lie between the acknowledged and the attempted adds (Jepsen's \
-             counter)";
-            evidence
-                .iter_mut()
-                .for_each(|item| item.explained_by = Some(weaker_model.to_owned()));
+            let weaker_model = "a counter whose reads only have to lie between the acknowledged and the attempted adds \
+                                (Jepsen's counter)";
+            for item in evidence {
+                item.explained_by = Some(weaker_model.to_owned());
+            }
         }
         verdict
     }
 
-    /// Returns each read with the minimum and maximum total that it may return. If `allow_late` is set, adds may become
-    /// visible late or never.
-    fn bounds(&self, allow_late: bool) -> impl Iterator<Item = (IndexedAmount, i64, i64)> {
+    /// Returns each read with the least and the greatest total that `consistency` allows it to return.
+    fn bounds(&self, consistency: ConsistencyModel) -> impl Iterator<Item = BoundedRead> {
         let timeline = self.timeline;
-        let numbers = |is_wanted: fn(i64) -> bool, instant: &dyn Fn(usize) -> u64| {
-            PrefixSums::new(
-                self.adds
-                    .iter()
-                    .filter(|add| is_wanted(add.1))
-                    .map(|(at, delta)| (instant(*at), *delta))
-                    .collect(),
-            )
+        let invoked = |add: &IndexedAmount| (timeline.start(add.at), add.amount);
+        let visible = |add: &IndexedAmount| match consistency {
+            ConsistencyModel::Linearizable => (timeline.end(add.at), add.amount),
+            ConsistencyModel::Eventual => (u64::MAX, add.amount),
         };
-        let start = |at| timeline.start(at);
-        let end = |at| if allow_late { u64::MAX } else { timeline.end(at) };
-        let (up_invoked, up_completed) = (numbers(|delta| delta > 0, &start), numbers(|delta| delta > 0, &end));
-        let (down_invoked, down_completed) = (numbers(|delta| delta < 0, &start), numbers(|delta| delta < 0, &end));
-        self.reads.iter().map(move |&(at, sum)| {
-            let min = up_completed
-                .before(timeline.start(at))
-                .saturating_add(down_invoked.before(timeline.end(at)));
-            let max = up_invoked
-                .before(timeline.end(at))
-                .saturating_add(down_completed.before(timeline.start(at)));
-            ((at, sum), min, max)
+
+        let increments = || self.adds.iter().filter(|add| add.amount > 0);
+        let decrements = || self.adds.iter().filter(|add| add.amount < 0);
+        let up_invoked = PrefixSums::new(increments().map(invoked));
+        let up_visible = PrefixSums::new(increments().map(visible));
+        let down_invoked = PrefixSums::new(decrements().map(invoked));
+        let down_visible = PrefixSums::new(decrements().map(visible));
+
+        // A read includes the adds that must be visible at its start, and may include those invoked before its end.
+        self.reads.iter().map(move |read| {
+            let start = timeline.start(read.at);
+            let end = timeline.end(read.at);
+            BoundedRead {
+                at: read.at,
+                sum: read.amount,
+                min: up_visible.before(start).saturating_add(down_invoked.before(end)),
+                max: up_invoked.before(end).saturating_add(down_visible.before(start)),
+            }
         })
     }
 
     /// Finds the first read that is outside its bounds.
     fn out_of_bounds(&self) -> Option<ViolationEvidence> {
-        self.bounds(false).find_map(|((at, sum), min, max)| {
-            let read = self.describe_read(at);
-            let message = match (sum < min, sum > max) {
-                (true, _) => {
-                    format!("{read} {sum}, but the adds acknowledged before its invocation sum to at least {min}")
-                }
-                (_, true) => {
-                    format!("{read} {sum}, but the adds invoked before its completion sum to at most {max}")
-                }
-                _ => return None,
-            };
-            Some(ViolationEvidence::new(message, &[at]))
-        })
+        let BoundedRead { at, sum, min, max } = self
+            .bounds(ConsistencyModel::Linearizable)
+            .find(|read| !read.is_within_bounds())?;
+
+        let read = self.describe_read(at);
+        let message = if sum < min {
+            format!("{read} {sum}, but the adds acknowledged before its invocation sum to at least {min}")
+        } else {
+            format!("{read} {sum}, but the adds invoked before its completion sum to at most {max}")
+        };
+        Some(ViolationEvidence::new(message, &[at]))
     }
 
     /// Returns a description of the eventually consistent counter model if the history satisfies that model. The model
     /// requires that no read exceeds the sum of the attempted adds, and that the last read is correct.
     fn weaker_model(&self) -> Option<String> {
-        let is_within = |((_, sum), min, max): (IndexedAmount, i64, i64)| min <= sum && sum <= max;
-        let last = self.bounds(false).max_by_key(|((at, _), ..)| self.timeline.end(*at))?;
-        (is_within(last) && self.bounds(true).all(is_within)).then(|| {
+        let last = self
+            .bounds(ConsistencyModel::Linearizable)
+            .max_by_key(|read| self.timeline.end(read.at))?;
+        let mut reads = self.bounds(ConsistencyModel::Eventual);
+        let holds = last.is_within_bounds() && reads.all(|read| read.is_within_bounds());
+        holds.then(|| {
             "an eventually consistent counter: the last read is correct (see --consistency eventual)".to_owned()
         })
     }
@@ -528,106 +579,25 @@ impl<'a> CounterHistory<'a> {
     /// Finds two reads whose difference is inconsistent with the adds between them. Requires that every add is an
     /// increment by one.
     fn order_violation(&self) -> Option<ViolationEvidence> {
-        let timeline = self.timeline;
-        let mut reads = self.reads.clone();
-        reads.sort_by_key(|(at, sum)| (*sum, timeline.start(*at)));
-        let max = reads.last().map_or(0, |read| read.1) as usize;
-        // For each count `n`, find the last-invoked read that returned at most `n`, and the first-completed read that
-        // returned at least `n`.
-        let mut last_invoked: Vec<Option<usize>> = vec![None; max + 1];
-        let mut first_completed: Vec<Option<usize>> = vec![None; max + 2];
-        for &(at, sum) in &reads {
-            let sum = sum as usize;
-            last_invoked[sum] = last_invoked[sum]
-                .filter(|known| timeline.start(*known) >= timeline.start(at))
-                .or(Some(at));
-            first_completed[sum] = first_completed[sum]
-                .filter(|known| timeline.end(*known) <= timeline.end(at))
-                .or(Some(at));
+        let windows = Windows::new(self.timeline, &self.reads);
+        if let Some(position) = (1..=windows.max).find(|position| windows.start(*position) > windows.end(*position)) {
+            let higher = windows.first_completed[position]?;
+            let lower = windows.last_invoked[position - 1]?;
+            return Some(self.non_monotonic_reads(higher, lower));
         }
-        for sum in 1..=max {
-            let (known, own) = (last_invoked[sum - 1], last_invoked[sum]);
-            last_invoked[sum] = [known, own].into_iter().flatten().max_by_key(|at| timeline.start(*at));
-        }
-        for sum in (0..=max).rev() {
-            first_completed[sum] = [first_completed[sum], first_completed[sum + 1]]
-                .into_iter()
-                .flatten()
-                .min_by_key(|at| timeline.end(*at));
-        }
-        let from = |add: usize| {
-            add.checked_sub(1)
-                .and_then(|less| last_invoked[less])
-                .map_or(0, |at| timeline.start(at))
-        };
-        let by = |add: usize| first_completed[add].map_or(u64::MAX, |at| timeline.end(at));
-        if let Some(add) = (1..=max).find(|add| from(*add) > by(*add)) {
-            return Some(self.non_monotonic_reads(first_completed[add]?, last_invoked[add - 1]?));
-        }
-        self.assign(max, &from, &by).err().map(|(first, last)| {
-            // If one of the two reads does not exist, the other read is out of bounds on its own.
-            self.too_many_between(first_completed[first - 1], last_invoked[last])
-        })
-    }
 
-    /// Assigns an add to each of the first `max` positions. On failure, returns a range of positions, possibly empty,
-    /// that is too small for the adds that must fall within it.
-    fn assign(&self, max: usize, from: &dyn Fn(usize) -> u64, by: &dyn Fn(usize) -> u64) -> Result<(), (usize, usize)> {
-        // The first and last position that each add fits. `max + 1` represents all positions after the last read.
-        let position = |&(at, _): &IndexedAmount| {
-            let (start, end) = (self.timeline.start(at), self.timeline.end(at));
-            (
-                partition_point(max + 1, |add| by(add) < start),
-                partition_point(max + 2, |add| from(add) <= end) - 1,
-            )
-        };
-        let mut adds: Vec<(usize, usize)> = self.adds.iter().map(position).collect();
-        if let Some(unplaceable) = adds.iter().find(|(first, last)| first > last) {
-            return Err(*unplaceable);
-        }
-        adds.sort();
-        let (mut next, mut waiting) = (0, BinaryHeap::new());
-        // Each entry holds an assigned position and the last position that the add assigned to it could have taken.
-        let mut run: Vec<(usize, usize)> = Vec::new();
-        for add in 1..=max {
-            while let Some((_, last)) = adds.get(next).filter(|(first, _)| *first <= add) {
-                waiting.push(Reverse(*last));
-                next += 1;
-            }
-            let Reverse(last) = waiting
-                .pop()
-                .expect("the bounds check should guarantee enough invoked adds");
-            if last < add {
-                let first = run
-                    .iter()
-                    .rev()
-                    .take_while(|(_, other)| *other <= last)
-                    .last()
-                    .map_or(add, |(position, _)| *position);
-                return Err((first, last));
-            }
-            run.push((add, last));
-        }
-        match waiting.pop().filter(|Reverse(last)| *last <= max) {
-            Some(Reverse(last)) => {
-                let first = run
-                    .iter()
-                    .rev()
-                    .take_while(|(_, other)| *other <= last)
-                    .last()
-                    .map_or(max, |(position, _)| *position);
-                Err((first, last))
-            }
-            None => Ok(()),
-        }
+        let Positions { first, last } = windows.assign(&self.adds).err()?;
+        // If one of the two reads does not exist, the other read is out of bounds on its own.
+        Some(self.too_many_between(windows.first_completed[first - 1], windows.last_invoked[last]))
     }
 
     fn sum(&self, read: usize) -> i64 {
-        self.reads.iter().find(|(at, _)| *at == read).map_or(0, |read| read.1)
+        amount_of(&self.reads, read).unwrap_or(0)
     }
 
     fn non_monotonic_reads(&self, first: usize, second: usize) -> ViolationEvidence {
-        let (earlier, later) = (self.describe_read(first), self.describe_read(second));
+        let earlier = self.describe_read(first);
+        let later = self.describe_read(second);
         let message = format!(
             "{earlier} {}, and afterwards {later} {}",
             self.sum(first),
@@ -636,14 +606,17 @@ impl<'a> CounterHistory<'a> {
         ViolationEvidence::new(message, &[first, second])
     }
 
+    /// Describes two reads that differ by less than the number of increments between them.
     fn too_many_between(&self, first: Option<usize>, second: Option<usize>) -> ViolationEvidence {
         let start = first.map_or(0, |at| self.timeline.end(at));
         let end = second.map_or(u64::MAX, |at| self.timeline.start(at));
-        let between: Vec<usize> = self.adds.iter().map(|add| add.0).collect();
-        let between: Vec<usize> = between
-            .into_iter()
+        let between: Vec<usize> = self
+            .adds
+            .iter()
+            .map(|add| add.at)
             .filter(|at| self.timeline.start(*at) > start && self.timeline.end(*at) < end)
             .collect();
+
         let describe = |read: Option<usize>| {
             read.map_or("the counter started at 0".to_owned(), |at| {
                 format!("{} {}", self.describe_read(at), self.sum(at))
@@ -659,58 +632,168 @@ impl<'a> CounterHistory<'a> {
         ViolationEvidence::new(message, &operations)
     }
 
+    /// Checks the history by search. If adds return totals, they may all be the new totals or all the previous ones.
     fn search(&self, budget: SearchBudget) -> ModelVerdict {
-        let after = fallback_search::check_calls(&PnCounter, self.timeline, &self.calls(false), budget);
-        match (self.adds_with_total.is_empty(), &after) {
-            (false, ModelVerdict::Invalid(_)) => {
-                match fallback_search::check_calls(&PnCounter, self.timeline, &self.calls(true), budget) {
-                    ModelVerdict::Invalid(_) => after,
-                    before => before,
-                }
-            }
-            _ => after,
+        let check = |total| fallback_search::check_calls(&PnCounter, self.timeline, &self.calls(total), budget);
+
+        let verdict = check(ReturnedTotal::New);
+        if self.adds_with_total.is_empty() || !matches!(verdict, ModelVerdict::Invalid(_)) {
+            return verdict;
+        }
+
+        match check(ReturnedTotal::Previous) {
+            ModelVerdict::Invalid(_) => verdict,
+            alternative => alternative,
         }
     }
 
-    /// Returns the operations for the search. `returns_previous` selects whether an add returns the total before it or
-    /// after it.
-    fn calls(&self, returns_previous: bool) -> Vec<IndexedCall<PnCounterOp, Option<i64>>> {
-        let is_add = |at: usize| self.adds.binary_search_by_key(&at, |add| add.0).is_ok();
-        let add = |&(at, delta): &IndexedAmount| {
-            let result = self
-                .reads
-                .binary_search_by_key(&at, |read| read.0)
-                .ok()
-                .map(|position| self.reads[position].1);
-            let after = result.map(|sum| {
-                if returns_previous {
-                    sum.saturating_add(delta)
-                } else {
-                    sum
-                }
+    /// Returns the operations for the search, in which an add returns the new total or none.
+    fn calls(&self, returned: ReturnedTotal) -> Vec<IndexedCall<PnCounterOp, Option<i64>>> {
+        let mut calls = Vec::new();
+        for &IndexedAmount { at, amount } in &self.adds {
+            let new_total = amount_of(&self.reads, at).map(|total| match returned {
+                ReturnedTotal::Previous => total.saturating_add(amount),
+                ReturnedTotal::New => total,
             });
-            IndexedCall {
+            calls.push(IndexedCall {
                 at,
-                op: PnCounterOp::Add(delta),
-                ret: self.timeline.is_ok(at).then_some(after),
+                op: PnCounterOp::Add(amount),
+                ret: self.timeline.is_ok(at).then_some(new_total),
+            });
+        }
+
+        for &IndexedAmount { at, amount } in &self.reads {
+            let is_add = amount_of(&self.adds, at).is_some();
+            if !is_add {
+                calls.push(IndexedCall {
+                    at,
+                    op: PnCounterOp::Read,
+                    ret: Some(Some(amount)),
+                });
             }
-        };
-        let read = |&(at, sum): &IndexedAmount| IndexedCall {
-            at,
-            op: PnCounterOp::Read,
-            ret: Some(Some(sum)),
-        };
-        self.adds
-            .iter()
-            .map(add)
-            .chain(self.reads.iter().filter(|(at, _)| !is_add(*at)).map(read))
-            .collect()
+        }
+        calls
     }
+}
+
+/// The time window in which the increment at each position must take effect. The first increment has position 1.
+struct Windows<'a> {
+    timeline: &'a OperationTimeline<'a>,
+    /// The greatest total that was read.
+    max: usize,
+    /// For each count `n`, the last-invoked read that returned at most `n`.
+    last_invoked: Vec<Option<usize>>,
+    /// For each count `n`, the first-completed read that returned at least `n`.
+    first_completed: Vec<Option<usize>>,
+}
+
+/// An inclusive range of positions, which may be empty.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Positions {
+    first: usize,
+    last: usize,
+}
+
+impl<'a> Windows<'a> {
+    /// Computes the windows from `reads`, which must be within their bounds.
+    fn new(timeline: &'a OperationTimeline<'a>, reads: &[IndexedAmount]) -> Windows<'a> {
+        let mut reads = reads.to_vec();
+        reads.sort_by_key(|read| (read.amount, timeline.start(read.at)));
+        let max = reads.last().map_or(0, |read| read.amount) as usize;
+
+        // First consider only the reads that returned exactly each count.
+        let mut last_invoked: Vec<Option<usize>> = vec![None; max + 1];
+        let mut first_completed: Vec<Option<usize>> = vec![None; max + 2];
+        for IndexedAmount { at, amount } in reads {
+            let sum = amount as usize;
+            if last_invoked[sum].is_none_or(|known| timeline.start(known) < timeline.start(at)) {
+                last_invoked[sum] = Some(at);
+            }
+            if first_completed[sum].is_none_or(|known| timeline.end(at) < timeline.end(known)) {
+                first_completed[sum] = Some(at);
+            }
+        }
+
+        // Then include the lower and the higher counts, respectively.
+        for sum in 1..=max {
+            let candidates = [last_invoked[sum - 1], last_invoked[sum]];
+            last_invoked[sum] = candidates.into_iter().flatten().max_by_key(|at| timeline.start(*at));
+        }
+        for sum in (0..=max).rev() {
+            let candidates = [first_completed[sum], first_completed[sum + 1]];
+            first_completed[sum] = candidates.into_iter().flatten().min_by_key(|at| timeline.end(*at));
+        }
+
+        Windows {
+            timeline,
+            max,
+            last_invoked,
+            first_completed,
+        }
+    }
+
+    fn start(&self, position: usize) -> u64 {
+        self.last_invoked[position - 1].map_or(0, |at| self.timeline.start(at))
+    }
+
+    fn end(&self, position: usize) -> u64 {
+        self.first_completed[position].map_or(u64::MAX, |at| self.timeline.end(at))
+    }
+
+    /// Returns the positions whose windows overlap the add `at`. `max + 1` represents all positions after the last read.
+    fn positions_of(&self, at: usize) -> Positions {
+        Positions {
+            first: partition_point(self.max + 1, |position| self.end(position) < self.timeline.start(at)),
+            last: partition_point(self.max + 2, |position| self.start(position) <= self.timeline.end(at)) - 1,
+        }
+    }
+
+    /// Gives each of the first `max` positions to the add whose range ends first. On failure, returns a range of
+    /// positions that is too small for the adds that must fall within it.
+    fn assign(&self, adds: &[IndexedAmount]) -> Result<(), Positions> {
+        let mut ranges: Vec<Positions> = adds.iter().map(|add| self.positions_of(add.at)).collect();
+        if let Some(empty) = ranges.iter().find(|range| range.first > range.last) {
+            return Err(*empty);
+        }
+        ranges.sort();
+
+        // An add that has become available is represented by its last possible position.
+        let mut upcoming = ranges.into_iter().peekable();
+        let mut waiting = BinaryHeap::new();
+        let mut assigned = Vec::new();
+        for position in 1..=self.max {
+            while let Some(range) = upcoming.next_if(|range| range.first <= position) {
+                waiting.push(Reverse(range.last));
+            }
+
+            let Reverse(last) = waiting
+                .pop()
+                .expect("the bounds check should guarantee enough invoked adds");
+            if last < position {
+                return Err(overfull_range(&assigned, position, last));
+            }
+            assigned.push(last);
+        }
+
+        match waiting.pop() {
+            Some(Reverse(last)) if last <= self.max => Err(overfull_range(&assigned, self.max, last)),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns the range that has no room for an add that is due by `last` and is still waiting at `position`. It extends
+/// back over the `assigned` adds that were also due by then.
+fn overfull_range(assigned: &[usize], position: usize, last: usize) -> Positions {
+    let also_due = assigned.iter().rev().take_while(|other| **other <= last).count();
+    let first = position.min(assigned.len() + 1 - also_due);
+    Positions { first, last }
 }
 
 /// Returns the first number in `1..end` for which `is_before` is false, or `end` if there is none.
 fn partition_point(end: usize, is_before: impl Fn(usize) -> bool) -> usize {
-    let (mut low, mut high) = (1, end);
+    let mut low = 1;
+    let mut high = end;
     while low < high {
         let middle = low + (high - low) / 2;
         if is_before(middle) {

@@ -51,15 +51,16 @@ where
 {
     let to_invocation = |call: &IndexedCall<M::Op, M::Ret>| {
         let operation = &timeline.spans[call.at];
-        let ret = call.ret.clone().filter(|_| operation.end_ns <= instant_ns);
+        let has_completed = operation.end_ns <= instant_ns;
         Invocation {
             client: operation.client,
             op: call.op.clone(),
-            ret,
+            ret: if has_completed { call.ret.clone() } else { None },
             start_ns: operation.start_ns,
             end_ns: operation.end_ns,
         }
     };
+
     let invoked = calls
         .iter()
         .filter(|call| timeline.spans[call.at].start_ns <= instant_ns);
@@ -81,9 +82,11 @@ where
         Some(false) => {}
         None => return ModelVerdict::Inconclusive(BUDGET_EXHAUSTED.to_owned()),
     }
+
     let involved = calls.iter().map(|call| call.at).collect();
     let is_prefix_valid = |instant_ns| is_linearizable_until(model, timeline, calls, instant_ns, budget) != Some(false);
     let (breaking, operations) = find_breaking_response(timeline, involved, is_prefix_valid);
+
     let message = format!(
         "{} received a response that no linearization explains (every order was tried); the history is \
          linearizable up to that response",
@@ -103,6 +106,7 @@ pub(super) fn find_breaking_response(
 ) -> (usize, Vec<usize>) {
     involved.sort_unstable();
     involved.dedup();
+
     let end_ns = |at: usize| timeline.spans[at].end_ns;
     let is_acknowledged = |at: &usize| timeline.is_ok(*at);
     let mut responses: Vec<usize> = involved.iter().copied().filter(is_acknowledged).collect();
@@ -111,6 +115,7 @@ pub(super) fn find_breaking_response(
         .partition_point(|at| is_prefix_valid(end_ns(*at)))
         .min(responses.len() - 1);
     let breaking = responses[breaking];
+
     let mut near: Vec<usize> = involved
         .into_iter()
         .filter(|at| timeline.spans[*at].start_ns <= end_ns(breaking))

@@ -73,16 +73,11 @@ impl Model for Lock {
     }
 
     fn step(&self, state: &LockState, op: &LockOp, ret: Option<&LockResponse>) -> Option<LockState> {
-        self.steps(
-            state,
-            op,
-            ret,
-            OperationTimes {
-                called_ns: 0,
-                returned_ns: Some(0),
-            },
-        )
-        .pop()
+        let times = OperationTimes {
+            called_ns: 0,
+            returned_ns: Some(0),
+        };
+        self.steps(state, op, ret, times).pop()
     }
 
     fn steps(
@@ -92,47 +87,37 @@ impl Model for Lock {
         ret: Option<&LockResponse>,
         times: OperationTimes,
     ) -> Vec<LockState> {
-        let (is_held, token, until_ns) = match state.holder {
-            Holder::Free => (false, None, 0),
-            Holder::Held { token, until_ns } => (true, token, until_ns),
+        let is_held = state.holder != Holder::Free;
+        let is_held_with =
+            |presented: u64| matches!(state.holder, Holder::Held { token, .. } if token == Some(presented));
+        let may_be_free = match state.holder {
+            Holder::Free => true,
+            Holder::Held { until_ns, .. } => {
+                self.lease.is_some() && times.returned_ns.is_none_or(|at_ns| at_ns >= until_ns)
+            }
         };
-        let may_have_expired = self.lease.is_some() && times.returned_ns.is_none_or(|at_ns| at_ns >= until_ns);
-        let may_be_free = !is_held || may_have_expired;
+
         let lease_ns = self.lease.map_or(u64::MAX, |lease| lease.as_nanos() as u64);
-        let held = |token| Holder::Held {
-            token,
-            until_ns: times.called_ns.saturating_add(lease_ns),
-        };
-        let after = match (op, ret) {
+        let until_ns = times.called_ns.saturating_add(lease_ns);
+        let held_with = |token| Holder::Held { token, until_ns };
+
+        let mut after = *state;
+        match (*op, ret.copied()) {
             (LockOp::Acquire, Some(LockResponse::Granted { token }))
-                if may_be_free && Some(*token) > state.max_token =>
+                if may_be_free && Some(token) > state.max_token =>
             {
-                Some(LockState {
-                    max_token: Some(*token),
-                    holder: held(Some(*token)),
-                })
+                after.max_token = Some(token);
+                after.holder = held_with(Some(token));
             }
-            (LockOp::Acquire, Some(LockResponse::Busy)) if is_held => Some(*state),
-            (LockOp::Acquire, None) if may_be_free => Some(LockState {
-                holder: held(None),
-                ..*state
-            }),
-            (LockOp::Release { token: presented }, None | Some(LockResponse::Released))
-                if is_held && token == Some(*presented) =>
-            {
-                Some(LockState {
-                    holder: Holder::Free,
-                    ..*state
-                })
+            (LockOp::Acquire, Some(LockResponse::Busy)) if is_held => {}
+            (LockOp::Acquire, None) if may_be_free => after.holder = held_with(None),
+            (LockOp::Release { token }, None | Some(LockResponse::Released)) if is_held_with(token) => {
+                after.holder = Holder::Free
             }
-            (LockOp::Release { token: presented }, Some(LockResponse::NotHeld))
-                if !is_held || token != Some(*presented) || may_have_expired =>
-            {
-                Some(*state)
-            }
-            _ => None,
-        };
-        after.into_iter().collect()
+            (LockOp::Release { token }, Some(LockResponse::NotHeld)) if may_be_free || !is_held_with(token) => {}
+            _ => return Vec::new(),
+        }
+        vec![after]
     }
 
     fn is_permanently_illegal(&self, state: &LockState, _: &LockOp, ret: &LockResponse) -> bool {

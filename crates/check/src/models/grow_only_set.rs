@@ -10,7 +10,9 @@
 //! unless configured to require linearizability. Histories with repeated elements are left to the search.
 
 use super::ConsistencyModel;
-use super::check_by_model_name::{KeyEvents, NamedModel, has_distinct_adds, has_plain_acknowledgements};
+use super::check_by_model_name::{
+    KeyEvents, NamedModel, acknowledged, has_acknowledged, has_distinct_adds, has_operation, has_plain_acknowledgements,
+};
 use super::fallback_search::{self, IndexedCall};
 use super::operation_intervals::{OperationTimeline, ValueInterner};
 use crate::history::columnar::CompletionType;
@@ -77,7 +79,8 @@ impl Model for Set {
         for (at, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
                 (SetOp::Add(element), None | Some(SetResponse::Added)) => {
-                    set.adds.push((at, set.values.intern_u64(*element)))
+                    let element = set.values.intern_u64(*element);
+                    set.adds.push(Add { at, element });
                 }
                 (SetOp::Read, Some(SetResponse::Elements(seen))) => {
                     let seen = seen.iter().map(|element| set.values.intern_u64(*element)).collect();
@@ -87,6 +90,7 @@ impl Model for Set {
                 _ => return None,
             }
         }
+
         Some(set.decide(budget))
     }
 }
@@ -108,52 +112,69 @@ impl Set {
         final_reads: &[(usize, String)],
     ) -> Vec<ViolationEvidence> {
         let timeline = OperationTimeline::new(history);
-        let added = |at: usize| {
-            if let SetOp::Add(element) = history[at].op {
-                Some((element, at))
-            } else {
-                None
-            }
-        };
-        let adds = || (0..history.len()).filter_map(added);
-        let seen = |at: usize| {
-            if let Some(SetResponse::Elements(seen)) = &history[at].ret {
-                &seen[..]
-            } else {
-                &[]
-            }
-        };
-        // Iterate in reverse so that the first add of each element wins.
-        let first_adds: BTreeMap<u64, usize> = adds().rev().collect();
-        let unexpected = (0..history.len()).find_map(|at| {
-            let mut distinct = BTreeSet::new();
-            seen(at).iter().find_map(|element| {
-                let is_added = first_adds
-                    .get(element)
-                    .is_some_and(|add| timeline.start(*add) < timeline.end(at));
-                let anomaly = match (distinct.insert(*element), is_added) {
-                    (false, _) => " twice in one response",
-                    (true, false) => ", which no client had sent",
-                    (true, true) => return None,
-                };
-                Some(ViolationEvidence::new(
-                    format!("{} read {element}{anomaly}", timeline.describe_response(at)),
-                    &[at],
-                ))
-            })
-        });
+        let unexpected = find_unexpected_element(history, &timeline);
+
         let lost = final_reads.iter().find_map(|(read, replica)| {
-            let elements: BTreeSet<u64> = seen(*read).iter().copied().collect();
-            let (element, add) = adds().find(|(element, at)| timeline.is_ok(*at) && !elements.contains(element))?;
-            let (writer, reader) = (timeline.describe_response(add), timeline.describe_response(*read));
+            let elements: BTreeSet<u64> = elements_read(&history[*read]).iter().copied().collect();
+            let (element, add) =
+                adds(history).find(|(element, at)| timeline.is_ok(*at) && !elements.contains(element))?;
+
+            let writer = timeline.describe_response(add);
+            let reader = timeline.describe_response(*read);
             let message = format!(
                 "element {element} was acknowledged to {writer}, but is missing from the final \
                  read at {replica}, which was returned to {reader}"
             );
             Some(ViolationEvidence::new(message, &[add, *read]))
         });
+
         unexpected.into_iter().chain(lost).collect()
     }
+}
+
+/// Returns the element and the index of each add.
+fn adds(history: &[Invocation<SetOp, SetResponse>]) -> impl DoubleEndedIterator<Item = (u64, usize)> {
+    history.iter().enumerate().filter_map(|(at, call)| match call.op {
+        SetOp::Add(element) => Some((element, at)),
+        SetOp::Read => None,
+    })
+}
+
+fn elements_read(call: &Invocation<SetOp, SetResponse>) -> &[u64] {
+    match &call.ret {
+        Some(SetResponse::Elements(elements)) => elements,
+        _ => &[],
+    }
+}
+
+/// Finds a read that returned an element twice, or before any add of it was invoked.
+fn find_unexpected_element(
+    history: &[Invocation<SetOp, SetResponse>],
+    timeline: &OperationTimeline,
+) -> Option<ViolationEvidence> {
+    // Iterate in reverse so that the first add of each element wins.
+    let first_adds: BTreeMap<u64, usize> = adds(history).rev().collect();
+
+    for (at, call) in history.iter().enumerate() {
+        let mut distinct = BTreeSet::new();
+        for element in elements_read(call) {
+            let is_new = distinct.insert(*element);
+            let is_added = first_adds
+                .get(element)
+                .is_some_and(|add| timeline.start(*add) < timeline.end(at));
+            let anomaly = if !is_new {
+                " twice in one response"
+            } else if !is_added {
+                ", which no client had sent"
+            } else {
+                continue;
+            };
+
+            let message = format!("{} read {element}{anomaly}", timeline.describe_response(at));
+            return Some(ViolationEvidence::new(message, &[at]));
+        }
+    }
+    None
 }
 
 pub(super) const MODEL: NamedModel = NamedModel {
@@ -161,18 +182,28 @@ pub(super) const MODEL: NamedModel = NamedModel {
     description: "a grow-only set",
     consistency_models: ConsistencyModel::LINEARIZABLE_OR_EVENTUAL,
     operations: &["add", "read"],
-    is_unambiguous: |operations: &[RawOperation]| {
-        let mut reads = operations
-            .iter()
-            .filter(|operation| &*operation.f == "read" && operation.completion == CompletionType::Ok);
-        let is_list = |read: &RawOperation| matches!(read.result, Edn::Vector(_) | Edn::Set(_));
-        operations.iter().any(|operation| &*operation.f == "add")
-            && has_plain_acknowledgements(operations, "add")
-            && (reads.clone().next().is_some() || has_distinct_adds(operations))
-            && reads.all(is_list)
-    },
+    is_unambiguous,
     check_events,
 };
+
+fn is_unambiguous(operations: &[RawOperation]) -> bool {
+    if !has_operation(operations, "add") || !has_plain_acknowledgements(operations, "add") {
+        return false;
+    }
+
+    if has_acknowledged(operations, "read") {
+        acknowledged(operations, "read").all(|read| matches!(read.result, Edn::Vector(_) | Edn::Set(_)))
+    } else {
+        has_distinct_adds(operations)
+    }
+}
+
+/// An add that did not fail.
+#[derive(Clone, Copy)]
+struct Add {
+    at: usize,
+    element: u32,
+}
 
 /// An acknowledged read, with the sorted IDs of the elements that it observed.
 struct Read {
@@ -180,11 +211,26 @@ struct Read {
     seen: Vec<u32>,
 }
 
+impl Read {
+    fn contains(&self, element: u32) -> bool {
+        self.seen.binary_search(&element).is_ok()
+    }
+}
+
+/// An operation in the order that the responses imply.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Ordered {
+    /// The number of elements that a read returned. An add has that of the smallest read with its element.
+    size: usize,
+    /// An add precedes the reads of the same size.
+    is_read: bool,
+    at: usize,
+}
+
 struct SetHistory<'a> {
     timeline: &'a OperationTimeline<'a>,
     values: ValueInterner,
-    /// The adds that did not fail, as `(operation, element)`.
-    adds: Vec<(usize, u32)>,
+    adds: Vec<Add>,
     failed: BTreeMap<u32, usize>,
     reads: Vec<Read>,
 }
@@ -213,30 +259,30 @@ impl<'a> SetHistory<'a> {
         for (at, operation) in events.operations.iter().enumerate() {
             match (&*operation.f, operation.completion, &operation.result) {
                 ("add", CompletionType::Fail, _) => {
-                    set.failed.insert(set.values.intern_edn(operation.update_value()), at);
+                    let element = set.values.intern_edn(operation.update_value());
+                    set.failed.insert(element, at);
                 }
                 ("add", CompletionType::Ok, result @ Edn::Integer(_)) if result != operation.update_value() => {
-                    let (element, result) = (operation.argument.abbreviate(), result.abbreviate());
+                    let element = operation.argument.abbreviate();
+                    let result = result.abbreviate();
                     return events.reject(at, format!("expected an add of {element} to return it, found {result}"));
                 }
-                ("add", _, _) => set.adds.push((at, set.values.intern_edn(operation.update_value()))),
+                ("add", _, _) => {
+                    let element = set.values.intern_edn(operation.update_value());
+                    set.adds.push(Add { at, element });
+                }
                 (_, CompletionType::Ok, Edn::Vector(result) | Edn::Set(result)) => {
                     let seen = result.iter().map(|element| set.values.intern_edn(element)).collect();
                     set.push_read(at, seen);
                 }
                 (_, CompletionType::Ok, Edn::Nil) => set.push_read(at, Vec::new()),
                 (_, CompletionType::Ok, other) => {
-                    return events.reject(
-                        at,
-                        format!(
-                            "expected a set read to return a list of elements, found {}",
-                            other.to_edn_string()
-                        ),
-                    );
+                    return events.reject_value(at, "a set read to return a list of elements", other);
                 }
                 (_, CompletionType::Fail | CompletionType::Info, _) => {}
             }
         }
+
         Ok(set)
     }
 
@@ -252,12 +298,15 @@ impl<'a> SetHistory<'a> {
         if let Some(evidence) = self.find_duplicate() {
             return ModelVerdict::Invalid(vec![evidence]);
         }
-        let added: BTreeMap<u32, usize> = self.adds.iter().map(|(at, element)| (*element, *at)).collect();
+
+        let added: BTreeMap<u32, usize> = self.adds.iter().map(|add| (add.element, add.at)).collect();
         let repeated = added.len() < self.adds.len();
-        match self
-            .find_unexpected(&added)
-            .or_else(|| if repeated { None } else { self.order_violation(&added) })
-        {
+        let mut violation = self.find_unexpected(&added);
+        if violation.is_none() && !repeated {
+            violation = self.order_violation(&added);
+        }
+
+        match violation {
             Some(evidence) => ModelVerdict::Invalid(vec![ViolationEvidence {
                 explained_by: self.weaker_model(&added),
                 ..evidence
@@ -269,37 +318,55 @@ impl<'a> SetHistory<'a> {
 
     /// Finds a violation of eventual consistency. The rules are those of [`Set::check_eventual`].
     fn find_divergence(&self, final_reads: &[usize]) -> Option<ViolationEvidence> {
-        let timeline = self.timeline;
         // Iterate in reverse so that the first add of each element wins.
-        let added: BTreeMap<u32, usize> = self.adds.iter().rev().map(|(at, element)| (*element, *at)).collect();
-        let find_in = |read: &Read| {
-            let mut adds = read.seen.iter().map(|element| (*element, added[element]));
-            if let Some((element, add)) = adds.find(|(_, add)| timeline.end(read.at) < timeline.start(*add)) {
-                let (reader, name, writer) = (
-                    timeline.describe(read.at),
-                    self.element_name(element),
-                    timeline.describe(add),
-                );
-                let message = format!("{reader} had read {name} before {writer} started to add it");
-                return Some(ViolationEvidence::new(message, &[read.at, add]));
+        let added: BTreeMap<u32, usize> = self.adds.iter().rev().map(|add| (add.element, add.at)).collect();
+        if let Some(evidence) = self.find_duplicate().or_else(|| self.find_unexpected(&added)) {
+            return Some(evidence);
+        }
+
+        for read in &self.reads {
+            if let Some(evidence) = self.find_premature(read, &added) {
+                return Some(evidence);
             }
-            let is_lost =
-                |(at, element): &&(usize, u32)| timeline.is_ok(*at) && read.seen.binary_search(element).is_err();
-            let &(add, element) = final_reads
-                .contains(&read.at)
-                .then(|| self.adds.iter().find(is_lost))??;
-            let (reader, name, writer) = (
-                timeline.describe(read.at),
-                self.element_name(element),
-                timeline.describe(add),
-            );
-            let message =
-                format!("{name} was lost: {writer} had added it, but it is missing from the final read by {reader}");
-            Some(ViolationEvidence::new(message, &[add, read.at]))
-        };
-        self.find_duplicate()
-            .or_else(|| self.find_unexpected(&added))
-            .or_else(|| self.reads.iter().find_map(find_in))
+            if final_reads.contains(&read.at)
+                && let Some(evidence) = self.find_lost(read)
+            {
+                return Some(evidence);
+            }
+        }
+        None
+    }
+
+    /// Finds an element of `read` whose add was invoked only after the read had completed.
+    fn find_premature(&self, read: &Read, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
+        let timeline = self.timeline;
+        let mut adds = read.seen.iter().map(|element| (*element, added[element]));
+        let (element, add) = adds.find(|(_, add)| timeline.end(read.at) < timeline.start(*add))?;
+
+        let reader = timeline.describe(read.at);
+        let name = self.element_name(element);
+        let writer = timeline.describe(add);
+        let message = format!("{reader} had read {name} before {writer} started to add it");
+        Some(ViolationEvidence::new(message, &[read.at, add]))
+    }
+
+    /// Returns the first acknowledged add whose element `read` lacks.
+    fn missing_add(&self, read: &Read) -> Option<&Add> {
+        self.adds
+            .iter()
+            .find(|add| self.timeline.is_ok(add.at) && !read.contains(add.element))
+    }
+
+    /// Finds an acknowledged element that is missing from a final read.
+    fn find_lost(&self, read: &Read) -> Option<ViolationEvidence> {
+        let add = self.missing_add(read)?;
+
+        let reader = self.timeline.describe(read.at);
+        let name = self.element_name(add.element);
+        let writer = self.timeline.describe(add.at);
+        let message =
+            format!("{name} was lost: {writer} had added it, but it is missing from the final read by {reader}");
+        Some(ViolationEvidence::new(message, &[add.at, read.at]))
     }
 
     /// Finds a read that contains an element twice.
@@ -311,7 +378,8 @@ impl<'a> SetHistory<'a> {
                 self.timeline.describe(read.at),
                 self.element_name(twice)
             );
-            let is_bag = self.adds.iter().filter(|(_, element)| *element == twice).count() > 1;
+
+            let is_bag = self.adds.iter().filter(|add| add.element == twice).count() > 1;
             let explained_by =
                 is_bag.then(|| "a multiset, which contains an element as often as it was added".to_owned());
             Some(ViolationEvidence {
@@ -330,18 +398,17 @@ impl<'a> SetHistory<'a> {
     fn find_unexpected(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let element = read.seen.iter().find(|element| !added.contains_key(element))?;
-            let (client, name) = (self.timeline.describe(read.at), self.element_name(*element));
-            let (message, operations) = match self.failed.get(element) {
-                Some(at) => {
-                    let failed = self.timeline.describe(*at);
-                    (
-                        format!("{client} read {name}, but its add by {failed} had failed"),
-                        vec![*at, read.at],
-                    )
-                }
-                None => (format!("{client} read {name}, which was never added"), vec![read.at]),
+            let client = self.timeline.describe(read.at);
+            let name = self.element_name(*element);
+
+            let Some(&add) = self.failed.get(element) else {
+                let message = format!("{client} read {name}, which was never added");
+                return Some(ViolationEvidence::new(message, &[read.at]));
             };
-            Some(ViolationEvidence::new(message, &operations))
+
+            let failed = self.timeline.describe(add);
+            let message = format!("{client} read {name}, but its add by {failed} had failed");
+            Some(ViolationEvidence::new(message, &[add, read.at]))
         })
     }
 
@@ -349,70 +416,82 @@ impl<'a> SetHistory<'a> {
     fn order_violation(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         let mut reads: Vec<&Read> = self.reads.iter().collect();
         reads.sort_by_key(|read| read.seen.len());
-        if let Some(pair) = reads
-            .windows(2)
-            .find(|pair| first_missing(&pair[1].seen, &pair[0].seen).is_some())
-        {
-            return Some(self.describe_incomparable_reads(pair[0], pair[1]));
-        }
-        // For each element, the position in `reads` of the first read that observed it. Reads that returned the same
-        // elements are all assigned the same position.
-        let mut first_seen: Vec<usize> = vec![usize::MAX; self.values.names.len()];
-        let mut order: Vec<(usize, bool, usize)> = Vec::new();
-        let mut position = 0;
-        for (at, read) in reads.iter().enumerate() {
-            if at > 0 && reads[at - 1].seen.len() < read.seen.len() {
-                position = at;
-            }
-            order.push((position, true, read.at));
-            if position == at {
-                let is_new = |element: &&u32| first_seen[**element as usize] == usize::MAX;
-                let new: Vec<u32> = read.seen.iter().filter(is_new).copied().collect();
-                new.iter().for_each(|element| first_seen[*element as usize] = position);
+        for pair in reads.windows(2) {
+            if first_missing(&pair[1].seen, &pair[0].seen).is_some() {
+                return Some(self.describe_incomparable_reads(pair[0], pair[1]));
             }
         }
-        for (element, at) in added {
-            let position = first_seen[*element as usize];
-            // An add that was neither observed nor acknowledged need not have taken effect.
-            if position < usize::MAX || self.timeline.end(*at) < u64::MAX {
-                order.push((position, false, *at));
-            }
-        }
-        order.sort();
+
+        let timeline = self.timeline;
+        let order = self.implied_order(&reads, added);
         // The last-invoked operation among all earlier positions.
-        let (mut last, mut waiting): (Option<usize>, Option<usize>) = (None, None);
-        let later = |current: Option<usize>, at: usize| {
-            current
-                .filter(|current| self.timeline.start(*current) >= self.timeline.start(at))
-                .or(Some(at))
-        };
-        for (index, &(position, is_read, at)) in order.iter().enumerate() {
-            if index > 0 && (order[index - 1].0, order[index - 1].1) != (position, is_read) {
-                last = waiting;
+        let mut last: Option<usize> = None;
+        for group in order.chunk_by(|left, right| left.size == right.size && left.is_read == right.is_read) {
+            for &Ordered { at, .. } in group {
+                if let Some(before) = last
+                    && timeline.end(at) < timeline.start(before)
+                {
+                    return Some(self.describe_reversed_order(before, at, &reads));
+                }
             }
-            if let Some(before) = last.filter(|before| self.timeline.end(at) < self.timeline.start(*before)) {
-                return Some(self.describe_reversed_order(before, at, &reads));
+
+            for &Ordered { at, .. } in group {
+                if last.is_none_or(|last| timeline.start(last) < timeline.start(at)) {
+                    last = Some(at);
+                }
             }
-            waiting = later(waiting, at);
         }
         None
     }
 
+    /// Sorts the adds and `reads`, each of which must be a subset of the next.
+    fn implied_order(&self, reads: &[&Read], added: &BTreeMap<u32, usize>) -> Vec<Ordered> {
+        // For each element, the size of the first read that observed it. Reads of equal size have the same elements.
+        let mut first_seen: Vec<Option<usize>> = vec![None; self.values.names.len()];
+        for equal in reads.chunk_by(|left, right| left.seen.len() == right.seen.len()) {
+            let elements = &equal[0].seen;
+            for element in elements {
+                first_seen[*element as usize].get_or_insert(elements.len());
+            }
+        }
+
+        let mut order = Vec::new();
+        for read in reads {
+            order.push(Ordered {
+                size: read.seen.len(),
+                is_read: true,
+                at: read.at,
+            });
+        }
+        for (&element, &at) in added {
+            let size = match first_seen[element as usize] {
+                Some(size) => size,
+                None if self.timeline.is_ok(at) => usize::MAX,
+                // An add that was neither observed nor acknowledged need not have taken effect.
+                None => continue,
+            };
+            order.push(Ordered {
+                size,
+                is_read: false,
+                at,
+            });
+        }
+
+        order.sort();
+        order
+    }
+
     fn describe_incomparable_reads(&self, first: &Read, second: &Read) -> ViolationEvidence {
-        let (only_first, only_second) = (
-            first_missing(&second.seen, &first.seen),
-            first_missing(&first.seen, &second.seen),
-        );
         let name =
             |element: Option<u32>| self.element_name(element.expect("neither read should be a subset of the other"));
-        let (first_client, second_client) = (self.timeline.describe(first.at), self.timeline.describe(second.at));
+        let only_first = name(first_missing(&second.seen, &first.seen));
+        let only_second = name(first_missing(&first.seen, &second.seen));
+        let first_client = self.timeline.describe(first.at);
+        let second_client = self.timeline.describe(second.at);
+
         let message = format!(
-            "{first_client} read {} but not {}, and {second_client} read {} but not {}, although one of the two must have \
-             been added first",
-            name(only_first),
-            name(only_second),
-            name(only_second),
-            name(only_first)
+            "{first_client} read {only_first} but not {only_second}, and {second_client} read {only_second} but not \
+             {only_first}, although one of the two must have been added first"
         );
         ViolationEvidence::new(message, &[first.at, second.at])
     }
@@ -420,90 +499,67 @@ impl<'a> SetHistory<'a> {
     /// Describes a real-time violation: the responses imply that operation `before` took effect first, but operation
     /// `after` had completed before it was invoked.
     fn describe_reversed_order(&self, before: usize, after: usize, reads: &[&Read]) -> ViolationEvidence {
-        let client = |at: usize| self.timeline.describe(at);
+        let before_client = self.timeline.describe(before);
+        let after_client = self.timeline.describe(after);
         let read = |at: usize| reads.iter().find(|read| read.at == at).copied();
-        let lost = |name: &str, element: u32| {
-            let is_seen = reads
-                .last()
-                .is_some_and(|read| read.seen.binary_search(&element).is_ok());
-            if is_seen {
-                String::new()
-            } else {
-                format!("{name} was lost: ")
-            }
-        };
-        let element = |at: usize| {
-            self.adds
-                .iter()
-                .find(|add| add.0 == at)
-                .map(|add| add.1)
-                .expect("the operation should be an add")
-        };
-        let (message, operations) = match (read(before), read(after)) {
+
+        let message = match (read(before), read(after)) {
             (Some(stale), Some(fresh)) => {
-                let name = self.element_name(
-                    first_missing(&stale.seen, &fresh.seen).expect("the stale read should lack an element"),
-                );
-                let message = format!(
-                    "{} did not see {name}, which {} had read earlier",
-                    client(before),
-                    client(after)
-                );
-                (message, vec![after, before])
+                let element = first_missing(&stale.seen, &fresh.seen).expect("the stale read should lack an element");
+                let name = self.element_name(element);
+                format!("{before_client} did not see {name}, which {after_client} had read earlier")
             }
             (Some(_), None) => {
-                let name = self.element_name(element(after));
-                let lost = lost(name, element(after));
-                let message = format!(
-                    "{lost}{} did not see {name}, which {} had added earlier",
-                    client(before),
-                    client(after)
-                );
-                (message, vec![after, before])
+                let element = self.element_of(after);
+                let name = self.element_name(element);
+                let missed = format!("{before_client} did not see {name}, which {after_client} had added earlier");
+                let is_ever_seen = reads.last().is_some_and(|largest| largest.contains(element));
+                if is_ever_seen {
+                    missed
+                } else {
+                    format!("{name} was lost: {missed}")
+                }
             }
             (None, Some(_)) => {
-                let name = self.element_name(element(before));
-                (
-                    format!(
-                        "{} had read {name} before {} started to add it",
-                        client(after),
-                        client(before)
-                    ),
-                    vec![after, before],
-                )
+                let name = self.element_name(self.element_of(before));
+                format!("{after_client} had read {name} before {before_client} started to add it")
             }
-            (None, None) => {
-                let (old, new) = (element(after), element(before));
-                let separates_adds =
-                    |read: &&&Read| read.seen.binary_search(&new).is_ok() && read.seen.binary_search(&old).is_err();
-                let between = reads
-                    .iter()
-                    .find(separates_adds)
-                    .expect("some read should separate the two adds")
-                    .at;
-                let message = format!(
-                    "{} had added {} before {} started to add {}, but {} read a set that contains the later \
-                     element and not the earlier one",
-                    client(after),
-                    self.element_name(old),
-                    client(before),
-                    self.element_name(new),
-                    client(between)
-                );
-                (message, vec![after, before, between])
-            }
+            (None, None) => return self.describe_reversed_adds(after, before, reads),
         };
-        ViolationEvidence::new(message, &operations)
+        ViolationEvidence::new(message, &[after, before])
+    }
+
+    /// Describes two successive adds, of which a read contains only the `later` one.
+    fn describe_reversed_adds(&self, earlier: usize, later: usize, reads: &[&Read]) -> ViolationEvidence {
+        let old = self.element_of(earlier);
+        let new = self.element_of(later);
+        let read = reads
+            .iter()
+            .find(|read| read.contains(new) && !read.contains(old))
+            .expect("some read should separate the two adds");
+
+        let message = format!(
+            "{} had added {} before {} started to add {}, but {} read a set that contains the later element and not \
+             the earlier one",
+            self.timeline.describe(earlier),
+            self.element_name(old),
+            self.timeline.describe(later),
+            self.element_name(new),
+            self.timeline.describe(read.at)
+        );
+        ViolationEvidence::new(message, &[earlier, later, read.at])
+    }
+
+    fn element_of(&self, at: usize) -> u32 {
+        let add = self.adds.iter().find(|add| add.at == at);
+        add.expect("the operation should be an add").element
     }
 
     /// Returns a description of Jepsen's weaker `set` model if the history satisfies that model. The model requires the
     /// last read to contain every acknowledged element, and no element that no client tried to add.
     fn weaker_model(&self, added: &BTreeMap<u32, usize>) -> Option<String> {
         let last = self.reads.iter().max_by_key(|read| self.timeline.end(read.at))?;
-        let acknowledged = self.adds.iter().filter(|(at, _)| self.timeline.is_ok(*at));
-        let is_complete = acknowledged
-            .clone()
-            .all(|(_, element)| last.seen.binary_search(element).is_ok());
+        let is_complete = self.missing_add(last).is_none();
         let holds = is_complete && last.seen.iter().all(|element| added.contains_key(element));
         holds.then(|| {
             "an eventually consistent set: nothing is missing from the last read (see --consistency eventual)"
@@ -512,7 +568,7 @@ impl<'a> SetHistory<'a> {
     }
 
     fn search(&self, budget: SearchBudget) -> ModelVerdict {
-        let add = |&(at, element): &(usize, u32)| IndexedCall {
+        let add = |&Add { at, element }: &Add| IndexedCall {
             at,
             op: SetOp::Add(element.into()),
             ret: self.timeline.is_ok(at).then_some(SetResponse::Added),
@@ -525,6 +581,7 @@ impl<'a> SetHistory<'a> {
                 ret: Some(SetResponse::Elements(seen)),
             }
         };
+
         let calls: Vec<_> = self.adds.iter().map(add).chain(self.reads.iter().map(read)).collect();
         fallback_search::check_calls(&Set, self.timeline, &calls, budget)
     }
@@ -532,11 +589,16 @@ impl<'a> SetHistory<'a> {
 
 /// Returns an element of `other` that is not in `seen`. Both slices must be sorted.
 fn first_missing(seen: &[u32], other: &[u32]) -> Option<u32> {
-    let mut seen = seen.iter().peekable();
-    other.iter().copied().find(|element| {
-        while seen.next_if(|known| *known < element).is_some() {}
-        seen.peek() != Some(&element)
-    })
+    let mut position = 0;
+    for &element in other {
+        while seen.get(position).is_some_and(|known| *known < element) {
+            position += 1;
+        }
+        if seen.get(position) != Some(&element) {
+            return Some(element);
+        }
+    }
+    None
 }
 
 /// Checks the events using only the search.

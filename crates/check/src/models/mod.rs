@@ -59,6 +59,10 @@ pub fn infer_model(history: &RawHistory) -> Option<&'static NamedModel> {
             && operations.iter().all(|operation| known(&operation.f))
             && (model.is_unambiguous)(operations)
     };
-    let mut matching = MODELS.iter().filter(is_match);
-    matching.next().filter(|_| matching.next().is_none())
+
+    let matching: Vec<&NamedModel> = MODELS.iter().filter(is_match).collect();
+    match matching[..] {
+        [only] => Some(only),
+        _ => None,
+    }
 }

@@ -35,6 +35,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     if !events.has_acknowledged("acquire") {
         return Ok(ModelVerdict::Inconclusive("no acquire was acknowledged".to_owned()));
     }
+
     let fences = fencing_tokens(events)?;
     Ok(match verdict_at(events, NEVER_NS, budget) {
         LinearizabilityVerdict::Linearizable if fences.is_empty() => ModelVerdict::Valid,
@@ -57,51 +58,52 @@ fn verdict_at(events: &KeyEvents, instant_ns: u64, budget: SearchBudget) -> Line
     let invoked = (0..)
         .zip(&events.operations)
         .filter(|(_, operation)| operation.start_ns <= instant_ns);
-    let row = |(id, operation): (u32, &&RawOperation)| {
-        let [expected, new] = if &*operation.f == "acquire" {
-            [FREE, HELD]
-        } else {
-            [HELD, FREE]
-        };
-        let RawOperation { process, start_ns, .. } = **operation;
-        let is_known = operation.end_ns <= instant_ns;
-        let (completion, end_ns) = if is_known {
-            (operation.completion, operation.end_ns)
-        } else {
-            (CompletionType::Info, NEVER_NS)
-        };
-        let call = RegisterCall::Cas {
-            expected: Some(expected),
-            new,
-        };
-        OperationRow {
-            id,
-            client: process,
-            key: 0,
-            call,
-            start_ns,
-            end_ns,
-            completion,
-        }
-    };
-    let mut columns: ColumnarHistory = invoked.map(row).collect();
+    let mut columns: ColumnarHistory = invoked
+        .map(|(id, operation)| to_row(id, operation, instant_ns))
+        .collect();
     columns.add_initial_values(&[(0, FREE)]);
-    check_columns(
-        &columns,
-        CheckOptions {
-            budget,
-            record_linearizations: false,
-            jobs: 1,
+
+    let options = CheckOptions {
+        budget,
+        record_linearizations: false,
+        jobs: 1,
+    };
+    check_columns(&columns, options).verdict
+}
+
+/// Converts an acquire or release to a cas, which is indeterminate unless it had completed by `instant_ns`.
+fn to_row(id: u32, operation: &RawOperation, instant_ns: u64) -> OperationRow {
+    let call = match &*operation.f {
+        "acquire" => RegisterCall::Cas {
+            expected: Some(FREE),
+            new: HELD,
         },
-    )
-    .verdict
+        _ => RegisterCall::Cas {
+            expected: Some(HELD),
+            new: FREE,
+        },
+    };
+    let is_known = operation.end_ns <= instant_ns;
+    let (completion, end_ns) = if is_known {
+        (operation.completion, operation.end_ns)
+    } else {
+        (CompletionType::Info, NEVER_NS)
+    };
+
+    OperationRow {
+        id,
+        client: operation.process,
+        key: 0,
+        call,
+        start_ns: operation.start_ns,
+        end_ns,
+        completion,
+    }
 }
 
 /// Describes the first response that cannot be linearized.
 fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> ViolationEvidence {
-    let not_failed = (0..events.operations.len())
-        .filter(|at| events.operations[*at].completion != CompletionType::Fail)
-        .collect();
+    let not_failed = events.not_failed().collect();
     let is_linearizable = |instant_ns| {
         !matches!(
             verdict_at(events, instant_ns, budget),
@@ -109,6 +111,7 @@ fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> Violation
         )
     };
     let (breaking, operations) = fallback_search::find_breaking_response(events, not_failed, is_linearizable);
+
     let (verb, state) = if &*events.operations[breaking].f == "acquire" {
         ("acquired", "free")
     } else {
@@ -121,32 +124,36 @@ fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> Violation
     ViolationEvidence::new(message, &operations)
 }
 
+/// An acquire and the fencing token that it returned.
+#[derive(Clone, Copy)]
+struct Fence {
+    at: usize,
+    token: i64,
+}
+
+fn acknowledged_acquires(events: &KeyEvents) -> impl Iterator<Item = usize> {
+    (0..events.operations.len()).filter(|at| &*events.operations[*at].f == "acquire" && events.is_ok(*at))
+}
+
 /// Returns the fencing token of each acquire that returned one.
-fn fencing_tokens(events: &KeyEvents) -> Result<Vec<(usize, i64)>, FormatError> {
+fn fencing_tokens(events: &KeyEvents) -> Result<Vec<Fence>, FormatError> {
     let mut fences = Vec::new();
-    for (at, operation) in events.operations.iter().enumerate() {
-        let RawOperation {
-            f,
-            argument,
-            result,
-            completion,
-            ..
-        } = operation;
-        match result {
-            _ if &**f != "acquire" || *completion != CompletionType::Ok => {}
+    for at in acknowledged_acquires(events) {
+        let RawOperation { argument, result, .. } = events.operations[at];
+        if let Some(&Edn::Integer(token)) = result.get("fence") {
             // Hazelcast's tokens start at 1, and 0 means no token.
-            result => match (result.get("fence"), number_in(result)) {
-                (Some(Edn::Integer(fence)), _) => fences.extend((*fence > 0).then_some((at, *fence))),
-                (_, Some(number)) if result != argument => {
-                    let reason = format!(
-                        "this acquire returned {}; if {number} is a fencing token, write it in the form {{:fence \
-                         4}}, using an integer below 2^63; if it is not, remove it",
-                        result.to_edn_string()
-                    );
-                    return events.reject(at, reason);
-                }
-                _ => {}
-            },
+            if token > 0 {
+                fences.push(Fence { at, token });
+            }
+        } else if result != argument
+            && let Some(number) = number_in(result)
+        {
+            let reason = format!(
+                "this acquire returned {}; if {number} is a fencing token, write it in the form {{:fence 4}}, using an \
+                 integer below 2^63; if it is not, remove it",
+                result.to_edn_string()
+            );
+            return events.reject(at, reason);
         }
     }
     Ok(fences)
@@ -156,7 +163,7 @@ fn fencing_tokens(events: &KeyEvents) -> Result<Vec<(usize, i64)>, FormatError> 
 fn number_in(response: &Edn) -> Option<String> {
     match response {
         Edn::Integer(number) => Some(number.to_string()),
-        Edn::Text(text) | Edn::Other(text) => Some(text.clone()).filter(|text| text.parse::<f64>().is_ok()),
+        Edn::Text(text) | Edn::Other(text) if text.parse::<f64>().is_ok() => Some(text.clone()),
         Edn::Vector(values) => values.iter().find_map(number_in),
         Edn::Map(entries) => entries
             .iter()
@@ -175,121 +182,157 @@ fn is_fence_field(name: &Edn) -> bool {
 }
 
 /// Checks that the fencing tokens increase, given that the lock is otherwise linearizable.
-fn check_fences(events: &KeyEvents, fences: &[(usize, i64)], budget: SearchBudget) -> ModelVerdict {
-    let explained_by = Some("a lock without fencing tokens".to_owned());
-    let (mut by_start, mut by_end) = (fences.to_vec(), fences.to_vec());
-    by_start.sort_by_key(|(at, _)| events.start(*at));
-    by_end.sort_by_key(|(at, _)| events.end(*at));
-    let mut ended = by_end.into_iter().peekable();
-    let mut greatest: Option<(usize, i64)> = None;
-    for (at, fence) in by_start {
-        while let Some(before) = ended.next_if(|(before, _)| events.end(*before) < events.start(at)) {
-            greatest = greatest.filter(|known| known.1 >= before.1).or(Some(before));
-        }
-        if let Some((first, other)) = greatest.filter(|(_, other)| *other >= fence) {
-            let (earlier, later) = (events.describe(first), events.describe(at));
-            let message = format!(
-                "fencing tokens must increase, but {earlier} acquired the lock with token {other}, and \
-                 afterwards {later} acquired it with token {fence}"
-            );
-            return ModelVerdict::Invalid(vec![ViolationEvidence {
-                message,
-                operations: vec![first, at],
-                explained_by,
-            }]);
-        }
-    }
-    let call = |at: usize| {
-        let operation = events.operations[at];
-        let is_acquire = &*operation.f == "acquire";
-        let fence = fences
-            .binary_search_by_key(&at, |(at, _)| *at)
-            .ok()
-            .map(|position| fences[position].1);
-        SearchCall {
-            at,
-            op: (is_acquire, fence),
-            ret: (operation.completion == CompletionType::Ok).then_some(()),
-        }
+fn check_fences(events: &KeyEvents, fences: &[Fence], budget: SearchBudget) -> ModelVerdict {
+    let mut verdict = match find_stale_token(events, fences) {
+        Some(evidence) => ModelVerdict::Invalid(vec![evidence]),
+        None => fallback_search::check_calls(&FencedLock, events, &search_calls(events, fences), budget),
     };
-    let not_failed =
-        (0..events.operations.len()).filter(|at| events.operations[*at].completion != CompletionType::Fail);
-    let mut verdict =
-        fallback_search::check_calls(&FencedLock, events, &not_failed.map(call).collect::<Vec<_>>(), budget);
+
     if let ModelVerdict::Invalid(evidence) = &mut verdict {
-        evidence
-            .iter_mut()
-            .for_each(|item| item.explained_by.clone_from(&explained_by));
+        for item in evidence {
+            item.explained_by = Some("a lock without fencing tokens".to_owned());
+        }
     }
     verdict
+}
+
+/// Finds an acquire whose token does not exceed that of an acquire which had completed before it was invoked.
+fn find_stale_token(events: &KeyEvents, fences: &[Fence]) -> Option<ViolationEvidence> {
+    let mut by_start = fences.to_vec();
+    by_start.sort_by_key(|fence| events.start(fence.at));
+    let mut by_end = fences.to_vec();
+    by_end.sort_by_key(|fence| events.end(fence.at));
+
+    let mut ended = by_end.into_iter().peekable();
+    let mut greatest: Option<Fence> = None;
+    for later in by_start {
+        while let Some(fence) = ended.next_if(|fence| events.end(fence.at) < events.start(later.at)) {
+            if greatest.is_none_or(|known| known.token < fence.token) {
+                greatest = Some(fence);
+            }
+        }
+
+        if let Some(earlier) = greatest
+            && earlier.token >= later.token
+        {
+            let message = format!(
+                "fencing tokens must increase, but {} acquired the lock with token {}, and afterwards {} acquired it \
+                 with token {}",
+                events.describe(earlier.at),
+                earlier.token,
+                events.describe(later.at),
+                later.token
+            );
+            return Some(ViolationEvidence::new(message, &[earlier.at, later.at]));
+        }
+    }
+    None
+}
+
+fn search_calls(events: &KeyEvents, fences: &[Fence]) -> Vec<SearchCall<FencedOp, ()>> {
+    let token_of = |at: usize| {
+        let position = fences.binary_search_by_key(&at, |fence| fence.at).ok()?;
+        Some(fences[position].token)
+    };
+    let call = |at: usize| {
+        let op = match &*events.operations[at].f {
+            "acquire" => FencedOp::Acquire { token: token_of(at) },
+            _ => FencedOp::Release,
+        };
+        let ret = events.is_ok(at).then_some(());
+        SearchCall { at, op, ret }
+    };
+
+    events.not_failed().map(call).collect()
 }
 
 /// The search model of a lock with fencing tokens.
 struct FencedLock;
 
+#[derive(Clone, Copy, Default, Hash)]
+struct FencedState {
+    is_held: bool,
+    max_token: i64,
+}
+
+#[derive(Clone, Copy)]
+enum FencedOp {
+    /// An acquire, with the token that it returned.
+    Acquire {
+        token: Option<i64>,
+    },
+    Release,
+}
+
 impl Model for FencedLock {
-    /// Whether the lock is held, and the greatest token so far.
-    type State = (bool, i64);
-    /// Whether the operation is an acquire, and the token that it returned.
-    type Op = (bool, Option<i64>);
+    type State = FencedState;
+    type Op = FencedOp;
     type Ret = ();
 
-    fn initial(&self) -> Self::State {
-        (false, 0)
+    fn initial(&self) -> FencedState {
+        FencedState::default()
     }
 
-    fn step(
-        &self,
-        &(is_held, last): &Self::State,
-        &(is_acquire, fence): &Self::Op,
-        _: Option<&()>,
-    ) -> Option<Self::State> {
-        let next = fence.unwrap_or(last);
-        (is_held != is_acquire && (fence.is_none() || next > last)).then_some((is_acquire, next))
+    fn step(&self, state: &FencedState, op: &FencedOp, _: Option<&()>) -> Option<FencedState> {
+        match *op {
+            FencedOp::Acquire { token } if !state.is_held && token.is_none_or(|token| token > state.max_token) => {
+                Some(FencedState {
+                    is_held: true,
+                    max_token: token.unwrap_or(state.max_token),
+                })
+            }
+            FencedOp::Release if state.is_held => Some(FencedState {
+                is_held: false,
+                ..*state
+            }),
+            _ => None,
+        }
     }
 
-    fn is_permanently_illegal(&self, (_, last): &Self::State, (_, fence): &Self::Op, _: &()) -> bool {
-        fence.is_some_and(|fence| fence <= *last)
+    fn is_permanently_illegal(&self, state: &FencedState, op: &FencedOp, _: &()) -> bool {
+        matches!(*op, FencedOp::Acquire { token: Some(token) } if token <= state.max_token)
     }
 }
 
 /// Finds two clients that held the lock at the same time. Ignores cases in which another client could have released the
 /// lock between the two acquires.
 fn find_concurrent_holders(events: &KeyEvents) -> Option<ViolationEvidence> {
-    let count = events.operations.len();
-    let is_call_of =
-        |at: usize, f: &str| &*events.operations[at].f == f && events.operations[at].completion != CompletionType::Fail;
-    let acquired = || {
-        (0..count).filter(|at| is_call_of(*at, "acquire") && events.operations[*at].completion == CompletionType::Ok)
-    };
-    let process = |at: usize| events.operations[at].process;
-    // The current holder is the client that last acquired the lock and has not yet invoked a release.
-    let mut holder: Option<usize> = None;
-    let mut in_order: Vec<usize> = acquired().collect();
-    in_order.sort_by_key(|at| events.end(*at));
-    for second in in_order {
-        if let Some(first) = holder.filter(|first| events.end(*first) < events.start(second)) {
-            let release = (first..count).find(|at| is_call_of(*at, "release") && process(*at) == process(first));
-            let until = release.map_or(u64::MAX, |at| events.start(at));
-            let by_another = |at: usize| {
-                is_call_of(at, "release")
-                    && events.start(at) < events.end(second)
-                    && events.end(at) > events.start(first)
-            };
-            if events.end(second) < until && !(0..count).any(by_another) {
-                let outcome = release.map_or("never released it".to_owned(), |at| {
-                    format!("released it only later ({})", events.location(at))
-                });
-                let message = format!(
-                    "{} acquired the lock while it was held by {}, which {outcome}",
-                    events.describe(second),
-                    events.describe(first)
-                );
-                let operations: Vec<usize> = [first, second].into_iter().chain(release).collect();
-                return Some(ViolationEvidence::new(message, &operations));
-            }
-        }
-        holder = Some(second);
+    let mut acquires: Vec<usize> = acknowledged_acquires(events).collect();
+    acquires.sort_by_key(|at| events.end(*at));
+    acquires
+        .windows(2)
+        .find_map(|pair| check_handover(events, pair[0], pair[1]))
+}
+
+/// Returns evidence if the acquire `second` followed the acquire `first`, and no release can lie between them.
+fn check_handover(events: &KeyEvents, first: usize, second: usize) -> Option<ViolationEvidence> {
+    if events.start(second) <= events.end(first) {
+        return None;
     }
-    None
+
+    let is_release =
+        |at: usize| &*events.operations[at].f == "release" && events.operations[at].completion != CompletionType::Fail;
+    let process = |at: usize| events.operations[at].process;
+    let count = events.operations.len();
+    let own_release = (first..count).find(|at| is_release(*at) && process(*at) == process(first));
+    if own_release.is_some_and(|at| events.start(at) <= events.end(second)) {
+        return None;
+    }
+
+    let may_lie_between = |at: usize| events.start(at) < events.end(second) && events.end(at) > events.start(first);
+    if (0..count).any(|at| is_release(at) && may_lie_between(at)) {
+        return None;
+    }
+
+    let outcome = match own_release {
+        Some(at) => format!("released it only later ({})", events.location(at)),
+        None => "never released it".to_owned(),
+    };
+    let message = format!(
+        "{} acquired the lock while it was held by {}, which {outcome}",
+        events.describe(second),
+        events.describe(first)
+    );
+    let operations: Vec<usize> = [first, second].into_iter().chain(own_release).collect();
+    Some(ViolationEvidence::new(message, &operations))
 }

@@ -27,7 +27,8 @@ pub(super) struct OperationTimeline<'a> {
 impl<'a> OperationTimeline<'a> {
     pub(crate) fn new<Op, Ret>(history: &[Invocation<Op, Ret>]) -> OperationTimeline<'a> {
         let span = |call: &Invocation<Op, Ret>| {
-            let (is_ok, start_ns) = (call.ret.is_some(), call.start_ns.min(MAX_TIME_NS));
+            let is_ok = call.ret.is_some();
+            let start_ns = call.start_ns.min(MAX_TIME_NS);
             let end_ns = if is_ok {
                 call.end_ns.clamp(start_ns, MAX_TIME_NS)
             } else {
@@ -41,6 +42,7 @@ impl<'a> OperationTimeline<'a> {
                 line: 0,
             }
         };
+
         OperationTimeline {
             spans: history.iter().map(span).collect(),
             source: None,
@@ -48,19 +50,12 @@ impl<'a> OperationTimeline<'a> {
     }
 
     pub(crate) fn from_events(operations: &[&RawOperation], source: &'a RawHistory) -> OperationTimeline<'a> {
-        let span = |&&RawOperation {
-                        line,
-                        process,
-                        completion,
-                        start_ns,
-                        end_ns,
-                        ..
-                    }: &&RawOperation| OperationSpan {
-            client: process,
-            is_ok: completion == CompletionType::Ok,
-            start_ns,
-            end_ns,
-            line,
+        let span = |operation: &&RawOperation| OperationSpan {
+            client: operation.process,
+            is_ok: operation.completion == CompletionType::Ok,
+            start_ns: operation.start_ns,
+            end_ns: operation.end_ns,
+            line: operation.line,
         };
         OperationTimeline {
             spans: operations.iter().map(span).collect(),
@@ -140,6 +135,7 @@ impl ValueInterner {
         if let Some(number) = self.numbers.get(&name) {
             return *number;
         }
+
         let number = self.names.len() as u32;
         self.names.push(name.clone());
         self.numbers.insert(name, number);

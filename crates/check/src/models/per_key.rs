@@ -46,12 +46,11 @@ impl<M: Model> Model for PerKey<M> {
     }
 
     fn fast_check(&self, history: &[Invocation<&Self::Op, &M::Ret>], budget: SearchBudget) -> Option<ModelVerdict> {
-        self.0.fast_check(
-            &history
-                .iter()
-                .map(|call| call.with_call(&call.op.1, call.ret))
-                .collect::<Vec<_>>(),
-            budget,
-        )
+        let mut without_keys = Vec::with_capacity(history.len());
+        for call in history {
+            let (_, op) = call.op;
+            without_keys.push(call.with_call(op, call.ret));
+        }
+        self.0.fast_check(&without_keys, budget)
     }
 }

@@ -44,14 +44,13 @@ impl Model for KeyValue {
             .zip(history)
             .map(|(id, call)| row(id, call))
             .collect::<Option<_>>()?;
-        let report = check_columns(
-            &columns,
-            CheckOptions {
-                budget,
-                record_linearizations: false,
-                jobs: 1,
-            },
-        );
+        let options = CheckOptions {
+            budget,
+            record_linearizations: false,
+            jobs: 1,
+        };
+
+        let report = check_columns(&columns, options);
         (report.verdict == LinearizabilityVerdict::Linearizable).then_some(ModelVerdict::Valid)
     }
 }
@@ -59,14 +58,7 @@ impl Model for KeyValue {
 /// Converts an invocation to a row. Returns `None` if the response does not match the request, or if a value is in the
 /// range reserved for interned IDs.
 fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow> {
-    let Invocation {
-        client,
-        op,
-        ret,
-        start_ns,
-        end_ns,
-    } = *invocation;
-    let (call, max_value) = match (*op, ret) {
+    let (call, max_value) = match (*invocation.op, invocation.ret) {
         (Op::Get { .. }, None) => (RegisterCall::Get(None), None),
         (Op::Get { .. }, Some(Response::Value(seen))) => (RegisterCall::Get(*seen), *seen),
         (Op::Put { value, .. }, None | Some(Response::Done)) => (RegisterCall::Put(value), Some(value)),
@@ -80,13 +72,18 @@ fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow>
         }
         _ => return None,
     };
-    let start_ns = start_ns.min(MAX_TIME_NS);
-    let (completion, end_ns) = ret.map_or((CompletionType::Info, NEVER_NS), |_| {
-        (CompletionType::Ok, end_ns.clamp(start_ns, MAX_TIME_NS))
-    });
-    (max_value < Some(InternTable::FIRST_ID)).then_some(OperationRow {
+    if max_value >= Some(InternTable::FIRST_ID) {
+        return None;
+    }
+
+    let start_ns = invocation.start_ns.min(MAX_TIME_NS);
+    let (completion, end_ns) = match invocation.ret {
+        Some(_) => (CompletionType::Ok, invocation.end_ns.clamp(start_ns, MAX_TIME_NS)),
+        None => (CompletionType::Info, NEVER_NS),
+    };
+    Some(OperationRow {
         id,
-        client,
+        client: invocation.client,
         key: 0,
         call,
         start_ns,

@@ -32,97 +32,121 @@ fn random_history(implementation: &mut dyn Implementation, seed: u64) -> RawHist
     let mut random = rng::stream(seed, "models");
     let mut history = RawHistory::default();
     for at in 0..random.random_range(2..10u64) {
-        let (f, argument) = implementation.request(&mut random);
-        let completion = match random.random_range(0..10) {
-            0 => CompletionType::Info,
-            1 => CompletionType::Fail,
-            _ => CompletionType::Ok,
-        };
-        let happened = completion == CompletionType::Ok || completion == CompletionType::Info && random.random();
-        let result = if happened {
-            implementation.respond(f, &argument)
-        } else {
-            Edn::Nil
-        };
-        let result = if completion == CompletionType::Ok {
-            result
-        } else {
-            Edn::Nil
-        };
-        let instant_ns = 10 * at + 100;
-        // Some operations take much longer than others.
-        let longest = if random.random_range(0..4) == 0 { 100 } else { 8 };
-        let (before, after) = (random.random_range(0..longest), random.random_range(0..longest));
-        let (start_ns, end_ns) = (instant_ns - before, instant_ns + after);
-        let end_ns = if completion == CompletionType::Info {
-            NEVER_NS
-        } else {
-            end_ns
-        };
-        let f = Arc::from(f);
-        let (line, process) = (at as usize + 1, at as u32);
-        history.operations.push(RawOperation {
-            line,
-            process,
-            f,
-            key: None,
-            state_error: None,
-            argument,
-            result,
-            completion,
-            start_ns,
-            end_ns,
-        });
+        let operation = random_operation(implementation, &mut random, at);
+        history.operations.push(operation);
     }
+
+    let is_corrupted: bool = random.random();
+    if is_corrupted {
+        copy_response(&mut history.operations, &mut random);
+    }
+
+    history.operations.sort_by_key(|operation| operation.start_ns);
+    history
+}
+
+/// Generates and executes the operation that takes effect at position `at`, unless it fails or is lost.
+fn random_operation(implementation: &mut dyn Implementation, random: &mut RngStream, at: u64) -> RawOperation {
+    let (f, argument) = implementation.request(random);
+    let completion = match random.random_range(0..10) {
+        0 => CompletionType::Info,
+        1 => CompletionType::Fail,
+        _ => CompletionType::Ok,
+    };
+
+    let result = match completion {
+        CompletionType::Ok => implementation.respond(f, &argument),
+        CompletionType::Fail => Edn::Nil,
+        CompletionType::Info => {
+            let takes_effect: bool = random.random();
+            if takes_effect {
+                implementation.respond(f, &argument);
+            }
+            Edn::Nil
+        }
+    };
+
+    let instant_ns = 10 * at + 100;
+    // Some operations take much longer than others.
+    let longest = if random.random_range(0..4) == 0 { 100 } else { 8 };
+    let start_ns = instant_ns - random.random_range(0..longest);
+    let end_ns = instant_ns + random.random_range(0..longest);
+    let end_ns = if completion == CompletionType::Info {
+        NEVER_NS
+    } else {
+        end_ns
+    };
+
+    RawOperation {
+        line: at as usize + 1,
+        process: at as u32,
+        f: Arc::from(f),
+        key: None,
+        state_error: None,
+        argument,
+        result,
+        completion,
+        start_ns,
+        end_ns,
+    }
+}
+
+/// Tries a few times to give a query the different response of another query with the same name.
+fn copy_response(operations: &mut [RawOperation], random: &mut RngStream) {
     let returns_value = |operation: &RawOperation| {
         operation.completion == CompletionType::Ok && !matches!(&*operation.f, "add" | "enqueue")
     };
-    for _ in 0..if random.random() { 9 } else { 0 } {
-        let count = history.operations.len();
-        let from = history.operations[random.random_range(0..count)].clone();
-        let to = &mut history.operations[random.random_range(0..count)];
+
+    let count = operations.len();
+    for _ in 0..9 {
+        let from = operations[random.random_range(0..count)].clone();
+        let to = &mut operations[random.random_range(0..count)];
         if returns_value(&from) && returns_value(to) && from.f == to.f && from.result != to.result {
             to.result = from.result;
             break;
         }
     }
-    history.operations.sort_by_key(|operation| operation.start_ns);
-    history
+}
+
+/// Returns whether a verdict is a pass, or `None` if it is inconclusive.
+fn validity(verdict: &ModelVerdict) -> Option<bool> {
+    match verdict {
+        ModelVerdict::Valid => Some(true),
+        ModelVerdict::Invalid(_) => Some(false),
+        ModelVerdict::Inconclusive(_) => None,
+    }
 }
 
 /// Asserts that both checkers agree on random histories, and that the sample includes enough valid histories and enough
 /// invalid ones.
 fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>, fast: CheckFn, slow: CheckFn) {
     let seeds = SeedRange::from_env(4_000).unwrap();
-    let mut counts = [0; 2];
+    let mut valid = 0;
+    let mut invalid = 0;
     for seed in seeds.iter() {
         let history = random_history(&mut *new_implementation(seed), seed);
         let operations = history.operations.iter().collect();
         let events = KeyEvents::new(operations, &history, ConsistencyModel::Linearizable);
-        let run = |checker: CheckFn| match checker(&events, SearchBudget::default()).unwrap() {
-            ModelVerdict::Valid => Some(true),
-            ModelVerdict::Invalid(_) => Some(false),
-            ModelVerdict::Inconclusive(_) => None,
-        };
-        let (Some(fast_verdict), Some(search_verdict)) = (run(fast), run(slow)) else {
-            continue;
-        };
-        assert_eq!(
-            fast_verdict,
-            search_verdict,
-            "seed {seed}: {:?} {history:#?}",
-            fast(&events, SearchBudget::default())
-        );
-        counts[usize::from(fast_verdict)] += 1;
+
+        let verdict = fast(&events, SearchBudget::default()).unwrap();
+        let expected = slow(&events, SearchBudget::default()).unwrap();
+        match (validity(&verdict), validity(&expected)) {
+            (Some(true), Some(true)) => valid += 1,
+            (Some(false), Some(false)) => invalid += 1,
+            (Some(_), Some(_)) => panic!("seed {seed}: {verdict:?} instead of {expected:?} for {history:#?}"),
+            _ => {}
+        }
     }
-    let enough = seeds.count() / 40;
-    assert!(
-        seeds.count() == 1 || counts.iter().all(|count| *count > enough),
-        "{counts:?}"
-    );
+
+    if seeds.count() != 1 {
+        let enough = seeds.count() / 40;
+        assert!(valid > enough, "{valid}");
+        assert!(invalid > enough, "{invalid}");
+    }
 }
 
 /// A queue. With `repeats`, values are enqueued more than once. With `is_buggy`, drains return the newest item first.
+#[derive(Default)]
 struct Fifo {
     items: VecDeque<Edn>,
     next: i64,
@@ -133,11 +157,9 @@ struct Fifo {
 impl Implementation for Fifo {
     fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         self.next += 1;
+        let value = if self.repeats { self.next % 3 } else { self.next };
         match random.random_range(0..20) {
-            0..11 => (
-                "enqueue",
-                Edn::Integer(if self.repeats { self.next % 3 } else { self.next }),
-            ),
+            0..11 => ("enqueue", Edn::Integer(value)),
             11..18 => ("dequeue", Edn::Nil),
             _ => ("drain", Edn::Nil),
         }
@@ -157,62 +179,46 @@ impl Implementation for Fifo {
 /// The history is far too long for the search.
 #[test]
 fn long_queue_history_needs_no_search() {
-    let mut fifo = Fifo {
-        items: VecDeque::new(),
-        next: 0,
-        repeats: false,
-        is_buggy: false,
-    };
+    let mut fifo = Fifo::default();
     let mut random = rng::stream(0, "models");
     let mut history = RawHistory::default();
     for at in 0..100_000 {
         let (f, argument) = fifo.request(&mut random);
         let result = fifo.respond(f, &argument);
-        let (start_ns, end_ns) = (10 * at, 10 * at + random.random_range(0..100));
-        let (f, completion, line, process) = (Arc::from(f), CompletionType::Ok, at as usize + 1, at as u32 % 10);
+        let end_ns = 10 * at + random.random_range(0..100);
         history.operations.push(RawOperation {
-            line,
-            process,
-            f,
+            line: at as usize + 1,
+            process: at as u32 % 10,
+            f: Arc::from(f),
             key: None,
             state_error: None,
             argument,
             result,
-            completion,
-            start_ns,
+            completion: CompletionType::Ok,
+            start_ns: 10 * at,
             end_ns,
         });
     }
+
     let budget = SearchBudget {
         steps: 0,
         memory_bytes: 0,
     };
-    assert_eq!(
-        queue::MODEL
-            .check(&history, ConsistencyModel::Linearizable, budget)
-            .unwrap()[0]
-            .verdict,
-        ModelVerdict::Valid
-    );
+    let check = |history: &RawHistory| {
+        let verdicts = queue::MODEL.check(history, ConsistencyModel::Linearizable, budget);
+        verdicts.unwrap().remove(0).verdict
+    };
+    assert_eq!(check(&history), ModelVerdict::Valid);
+
     // Make the first dequeue return the same value as the last.
-    let last = history
-        .operations
-        .iter()
-        .rposition(|operation| &*operation.f == "dequeue" && operation.result != Edn::Nil);
-    let duplicate = history.operations[last.unwrap()].result.clone();
-    history
+    let mut dequeues = history
         .operations
         .iter_mut()
-        .find(|operation| &*operation.f == "dequeue")
-        .unwrap()
-        .result = duplicate;
-    assert!(matches!(
-        &queue::MODEL
-            .check(&history, ConsistencyModel::Linearizable, budget)
-            .unwrap()[0]
-            .verdict,
-        ModelVerdict::Invalid(_)
-    ));
+        .filter(|operation| &*operation.f == "dequeue");
+    let first = dequeues.next().unwrap();
+    let last = dequeues.rfind(|dequeue| dequeue.result != Edn::Nil).unwrap();
+    first.result = last.result.clone();
+    assert!(matches!(check(&history), ModelVerdict::Invalid(_)));
 }
 
 #[test]
@@ -281,14 +287,8 @@ struct TestCounter {
 impl Implementation for TestCounter {
     fn request(&mut self, random: &mut RngStream) -> (&'static str, Edn) {
         match random.random_range(0..2) {
-            0 => (
-                "add",
-                Edn::Integer(if self.max_amount == 1 {
-                    1
-                } else {
-                    random.random_range(-1..=self.max_amount)
-                }),
-            ),
+            0 if self.max_amount == 1 => ("add", Edn::Integer(1)),
+            0 => ("add", Edn::Integer(random.random_range(-1..=self.max_amount))),
             _ => ("read", Edn::Nil),
         }
     }
@@ -305,7 +305,8 @@ impl Implementation for TestCounter {
             }
             _ => {
                 self.reads += 1;
-                Edn::Integer(self.total - i64::from(self.is_buggy && self.reads % 2 == 0 && self.total > 0))
+                let is_too_low = self.is_buggy && self.reads % 2 == 0 && self.total > 0;
+                Edn::Integer(if is_too_low { self.total - 1 } else { self.total })
             }
         }
     }
@@ -349,13 +350,15 @@ impl Implementation for TestVersionedRegister {
         let Edn::Vector(pair) = argument else {
             unreachable!("every request is a pair")
         };
-        self.version += i64::from(f != "read");
+
         match (f, &pair[1]) {
             ("write", value) => self.value = value.clone(),
             ("cas", Edn::Vector(swap)) => self.value = swap[1].clone(),
             _ if self.version == 0 => return argument.clone(),
             _ => return Edn::Vector(vec![Edn::Integer(self.version), self.value.clone()]),
         }
+
+        self.version += 1;
         Edn::Vector(vec![Edn::Integer(self.version), pair[1].clone()])
     }
 }

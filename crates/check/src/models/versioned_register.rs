@@ -24,21 +24,25 @@ pub(super) const MODEL: NamedModel = NamedModel {
     description: "a versioned register",
     consistency_models: ConsistencyModel::LINEARIZABLE,
     operations: &["read", "write", "cas"],
-    is_unambiguous: |operations: &[RawOperation]| {
-        // An update's version is nil in its invocation and known in its response.
-        let mut updates = operations
-            .iter()
-            .filter(|operation| &*operation.f != "read" && operation.completion == CompletionType::Ok);
-        let is_versioned = |update: &RawOperation| match (&update.argument, &update.result) {
-            (Edn::Vector(asked), Edn::Vector(told)) => {
-                matches!((&asked[..], &told[..]), ([Edn::Nil, asked], [Edn::Integer(_), told]) if asked == told)
-            }
-            _ => false,
-        };
-        updates.clone().next().is_some() && updates.all(is_versioned)
-    },
+    is_unambiguous,
     check_events,
 };
+
+fn is_unambiguous(operations: &[RawOperation]) -> bool {
+    // An update's version is nil in its invocation and known in its response.
+    let is_versioned = |update: &RawOperation| match (&update.argument, &update.result) {
+        (Edn::Vector(request), Edn::Vector(response)) => match (&request[..], &response[..]) {
+            ([Edn::Nil, requested], [Edn::Integer(_), written]) => requested == written,
+            _ => false,
+        },
+        _ => false,
+    };
+
+    let mut updates = operations
+        .iter()
+        .filter(|operation| &*operation.f != "read" && operation.completion == CompletionType::Ok);
+    updates.clone().next().is_some() && updates.all(is_versioned)
+}
 
 /// An operation's version, if known, and the value that it wrote or read. A value of `None` means that the register was
 /// empty.
@@ -47,9 +51,23 @@ struct VersionedOp {
     at: usize,
     version: Option<u64>,
     value: Option<u32>,
-    /// The expected value of a cas.
-    expected: Option<u32>,
-    is_cas: bool,
+    kind: OpKind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OpKind {
+    Read,
+    Write,
+    Cas { expected: Option<u32> },
+}
+
+/// An operation in the order that the versions imply.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Ordered {
+    version: u64,
+    /// An update precedes the reads of its version.
+    is_read: bool,
+    at: usize,
 }
 
 struct VersionedHistory<'a> {
@@ -63,43 +81,63 @@ struct VersionedHistory<'a> {
 
 fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
     let register = VersionedHistory::from_events(events)?;
-    let is_observation = |update: &VersionedOp| events.is_ok(update.at) && (update.version.is_some() || update.is_cas);
+    let is_observation = |update: &VersionedOp| {
+        events.is_ok(update.at) && (update.version.is_some() || matches!(update.kind, OpKind::Cas { .. }))
+    };
     if register.reads.is_empty() && !register.updates.iter().any(is_observation) {
         return Ok(ModelVerdict::Inconclusive(
             "no response reveals the contents of the register".to_owned(),
         ));
     }
-    // The update that created each version, as far as responses report it.
-    let mut creators: BTreeMap<u64, VersionedOp> = BTreeMap::new();
-    for update in register.updates.iter().filter(|update| update.version.is_some()) {
-        let version = update.version.expect("only updates with a version should remain");
-        if let Some(other) = creators.insert(version, *update) {
-            let message = format!(
-                "{} and {} both created version {version}",
-                events.describe(other.at),
-                events.describe(update.at)
-            );
-            return Ok(ModelVerdict::Invalid(vec![ViolationEvidence::new(
-                message,
-                &[other.at, update.at],
-            )]));
-        }
-    }
-    if let Some(evidence) = register
+
+    let creators = match register.creators() {
+        Ok(creators) => creators,
+        Err(evidence) => return Ok(ModelVerdict::Invalid(vec![evidence])),
+    };
+    let violation = register
         .find_contradiction(&creators)
         .or_else(|| register.order_violation())
-        .or_else(|| register.find_missing_version(&creators))
-    {
+        .or_else(|| register.find_missing_version(&creators));
+    if let Some(evidence) = violation {
         return Ok(ModelVerdict::Invalid(vec![evidence]));
     }
-    let unplaced =
-        |seen: &VersionedOp| seen.version.is_none() && events.operations[seen.at].completion == CompletionType::Ok;
+
+    // The search is needed unless every version has a known creator, and every response has a version.
     let newest = register.operations().filter_map(|seen| seen.version).max().unwrap_or(0);
-    let is_placed = !register.operations().any(unplaced);
-    Ok(match creators.len() as u64 == newest && is_placed {
-        true => ModelVerdict::Valid,
-        false => register.search(creators, budget),
-    })
+    let lacks_version = |seen: &VersionedOp| seen.version.is_none() && events.is_ok(seen.at);
+    if creators.len() as u64 == newest && !register.operations().any(lacks_version) {
+        return Ok(ModelVerdict::Valid);
+    }
+    Ok(register.search(creators, budget))
+}
+
+/// Returns the version and the value of the operation `at`, from its acknowledgement or else from its invocation.
+fn split_version<'a>(events: &KeyEvents<'a>, at: usize) -> Result<(Option<u64>, &'a Edn), FormatError> {
+    let operation = events.operations[at];
+    let is_read = &*operation.f == "read";
+    let pair_value = if events.is_ok(at) && operation.result != Edn::Nil {
+        &operation.result
+    } else {
+        &operation.argument
+    };
+
+    let (version, value) = match pair_value {
+        Edn::Vector(pair) if pair.len() == 2 => (&pair[0], &pair[1]),
+        Edn::Nil if is_read => (&Edn::Nil, &Edn::Nil),
+        other => {
+            let expected = "a versioned register's value to be [version value], with nil for an unknown version";
+            return events.reject_value(at, expected, other);
+        }
+    };
+
+    let version = match version {
+        // A register that was never written has no version.
+        Edn::Nil if is_read && *value == Edn::Nil => Some(0),
+        Edn::Nil => None,
+        Edn::Integer(version @ 0..) => Some(*version as u64),
+        other => return events.reject_value(at, "an integer or nil as the version", other),
+    };
+    Ok((version, value))
 }
 
 impl<'a> VersionedHistory<'a> {
@@ -110,73 +148,65 @@ impl<'a> VersionedHistory<'a> {
             updates: Vec::new(),
             reads: Vec::new(),
         };
-        for (at, operation) in events.operations.iter().enumerate() {
-            let (f, completion) = (&*operation.f, operation.completion);
-            if completion == CompletionType::Fail || f == "read" && completion == CompletionType::Info {
+
+        for at in events.not_failed() {
+            let f = &*events.operations[at].f;
+            if f == "read" && !events.is_ok(at) {
                 continue;
             }
-            let pair_value = if completion == CompletionType::Ok && operation.result != Edn::Nil {
-                &operation.result
-            } else {
-                &operation.argument
-            };
-            let expected_form = "[version value], with nil for an unknown version";
-            let (version, value) = match pair_value {
-                Edn::Vector(pair) if pair.len() == 2 => (&pair[0], &pair[1]),
-                Edn::Nil if f == "read" => (&Edn::Nil, &Edn::Nil),
-                other => {
-                    return events.reject(
-                        at,
-                        format!(
-                            "expected a versioned register's value to be {expected_form}, found {}",
-                            other.to_edn_string()
-                        ),
-                    );
+
+            let (version, value) = split_version(events, at)?;
+            let (kind, value) = match (f, value) {
+                ("read", value) => (OpKind::Read, value),
+                ("cas", Edn::Vector(pair)) if pair.len() == 2 => {
+                    let expected = register.intern(&pair[0]);
+                    (OpKind::Cas { expected }, &pair[1])
                 }
-            };
-            let version = match version {
-                // A register that was never written has no version.
-                Edn::Nil if f == "read" && *value == Edn::Nil => Some(0),
-                Edn::Nil => None,
-                Edn::Integer(version @ 0..) => Some(*version as u64),
-                other => {
-                    return events.reject(
-                        at,
-                        format!(
-                            "expected an integer or nil as the version, found {}",
-                            other.to_edn_string()
-                        ),
-                    );
-                }
-            };
-            let mut number = |value: &Edn| (*value != Edn::Nil).then(|| register.values.intern_edn(value));
-            let (expected, value) = match (f, value) {
-                ("cas", Edn::Vector(pair)) if pair.len() == 2 => (number(&pair[0]), number(&pair[1])),
                 ("cas", other) => {
-                    return events.reject(
-                        at,
-                        format!(
-                            "expected the value of a cas to be [version [old new]], found {}",
-                            other.to_edn_string()
-                        ),
-                    );
+                    return events.reject_value(at, "the value of a cas to be [version [old new]]", other);
                 }
-                (_, value) => (None, number(value)),
+                (_, value) => (OpKind::Write, value),
             };
-            let seen = VersionedOp {
+
+            let value = register.intern(value);
+            let operation = VersionedOp {
                 at,
                 version,
                 value,
-                expected,
-                is_cas: f == "cas",
+                kind,
             };
-            if f == "read" {
-                register.reads.push(seen)
-            } else {
-                register.updates.push(seen)
+            match kind {
+                OpKind::Read => register.reads.push(operation),
+                OpKind::Write | OpKind::Cas { .. } => register.updates.push(operation),
             }
         }
         Ok(register)
+    }
+
+    fn intern(&mut self, value: &Edn) -> Option<u32> {
+        match value {
+            Edn::Nil => None,
+            value => Some(self.values.intern_edn(value)),
+        }
+    }
+
+    /// Returns the update that created each version, as far as responses report it, or evidence that two updates
+    /// created the same version.
+    fn creators(&self) -> Result<BTreeMap<u64, VersionedOp>, ViolationEvidence> {
+        let mut creators = BTreeMap::new();
+        for update in &self.updates {
+            let Some(version) = update.version else { continue };
+            let earlier = creators.insert(version, *update);
+            if let Some(other) = earlier {
+                let message = format!(
+                    "{} and {} both created version {version}",
+                    self.events.describe(other.at),
+                    self.events.describe(update.at)
+                );
+                return Err(ViolationEvidence::new(message, &[other.at, update.at]));
+            }
+        }
+        Ok(creators)
     }
 
     fn operations(&self) -> impl Iterator<Item = &VersionedOp> {
@@ -190,13 +220,14 @@ impl<'a> VersionedHistory<'a> {
     /// Finds a version that must exist but that no update can have created. A version must exist if it, or any later
     /// version, was observed.
     fn find_missing_version(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
-        let newest = self
-            .operations()
-            .filter(|seen| seen.version.is_some())
-            .max_by_key(|seen| seen.version)?;
-        let missing = (1..=newest.version?).find(|version| !creators.contains_key(version))?;
-        let has_unversioned_update = self.updates.iter().any(|update| update.version.is_none());
-        let version = newest.version.filter(|_| !has_unversioned_update)?;
+        if self.updates.iter().any(|update| update.version.is_none()) {
+            return None;
+        }
+
+        let newest = self.operations().max_by_key(|seen| seen.version)?;
+        let version = newest.version?;
+        let missing = (1..=version).find(|version| !creators.contains_key(version))?;
+
         let message = format!(
             "{} saw version {version}, but no update created version {missing}",
             self.events.describe(newest.at)
@@ -207,78 +238,87 @@ impl<'a> VersionedHistory<'a> {
     /// Finds two responses that disagree about the value of a version.
     fn find_contradiction(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
         let client = |seen: &VersionedOp| self.events.describe(seen.at);
+
         // The first operation to report each version's value. A read that reports only the version is ignored.
         let mut held: BTreeMap<u64, VersionedOp> = creators.clone();
         for read in self.reads.iter().filter(|read| read.value.is_some()) {
             let Some(version) = read.version else { continue };
-            let known = *held.entry(version).or_insert(*read);
-            let (observed, in_version) = (self.name(read.value), format!("in version {version}"));
+            let observation = || format!("{} read {} in version {version}", client(read), self.name(read.value));
             if version == 0 {
-                let message = format!("{} read {observed} {in_version}, before the first update", client(read));
+                let message = format!("{}, before the first update", observation());
                 return Some(ViolationEvidence::new(message, &[read.at]));
             }
+
+            let known = *held.entry(version).or_insert(*read);
             if known.value != read.value {
-                let verb = if creators.contains_key(&version) {
-                    "wrote"
-                } else {
-                    "read"
-                };
-                let (known_by, other) = (client(&known), self.name(known.value));
-                let message = format!(
-                    "{} read {observed} {in_version}, but {known_by} {verb} {other} there",
-                    client(read)
-                );
+                let verb = if known.kind == OpKind::Read { "read" } else { "wrote" };
+                let other = self.name(known.value);
+                let message = format!("{}, but {} {verb} {other} there", observation(), client(&known));
                 return Some(ViolationEvidence::new(message, &[known.at, read.at]));
             }
         }
-        creators
-            .iter()
-            .filter(|(_, seen)| seen.is_cas)
-            .find_map(|(version, cas)| {
-                let below = version.checked_sub(1)?;
-                let before = held.get(&below);
-                let value = if below == 0 { None } else { before?.value };
-                let message = format!(
-                    "{} swapped {} for {} to create version {version}, but the swap should have failed: version \
-                 {below} held {}",
-                    client(cas),
-                    self.name(cas.expected),
-                    self.name(cas.value),
-                    self.name(value)
-                );
-                let operations: Vec<usize> = before.map(|seen| seen.at).into_iter().chain([cas.at]).collect();
-                (value != cas.expected).then(|| ViolationEvidence::new(message, &operations))
-            })
+
+        creators.values().find_map(|update| self.check_cas(update, &held))
+    }
+
+    /// Returns evidence if `cas` is a cas that did not expect the value that the preceding version `held`.
+    fn check_cas(&self, cas: &VersionedOp, held: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
+        let OpKind::Cas { expected } = cas.kind else {
+            return None;
+        };
+        let version = cas.version?;
+        let below = version.checked_sub(1)?;
+        let before = held.get(&below);
+        let value = if below == 0 { None } else { before?.value };
+        if value == expected {
+            return None;
+        }
+
+        let message = format!(
+            "{} swapped {} for {} to create version {version}, but the swap should have failed: version {below} \
+             held {}",
+            self.events.describe(cas.at),
+            self.name(expected),
+            self.name(cas.value),
+            self.name(value)
+        );
+        let operations: Vec<usize> = before.map(|seen| seen.at).into_iter().chain([cas.at]).collect();
+        Some(ViolationEvidence::new(message, &operations))
     }
 
     /// Finds two operations whose version order contradicts their real-time order.
     fn order_violation(&self) -> Option<ViolationEvidence> {
-        let position = |seen: &VersionedOp, is_read: bool| seen.version.map(|version| (version, is_read, seen.at));
-        let updates = self.updates.iter().filter_map(|update| position(update, false));
-        let mut order: Vec<(u64, bool, usize)> = updates
-            .chain(self.reads.iter().filter_map(|read| position(read, true)))
-            .collect();
+        let mut order = Vec::new();
+        for &VersionedOp { at, version, kind, .. } in self.operations() {
+            let Some(version) = version else { continue };
+            let is_read = kind == OpKind::Read;
+            order.push(Ordered { version, is_read, at });
+        }
         order.sort();
+
         let events = self.events;
         // The last-invoked operation among all earlier positions.
-        let mut last: Option<(u64, usize)> = None;
-        for group in order.chunk_by(|left, right| (left.0, left.1) == (right.0, right.1)) {
-            for &(version, is_read, at) in group {
-                if let Some((older, before)) = last.filter(|(_, before)| events.end(at) < events.start(*before)) {
+        let mut last: Option<&Ordered> = None;
+        for group in order.chunk_by(|left, right| left.version == right.version && left.is_read == right.is_read) {
+            for &Ordered { version, is_read, at } in group {
+                if let Some(older) = last
+                    && events.end(at) < events.start(older.at)
+                {
                     let verb = if is_read { "read" } else { "created" };
                     let message = format!(
-                        "{} had {verb} version {version}, but afterwards {} saw version {older}",
+                        "{} had {verb} version {version}, but afterwards {} saw version {}",
                         events.describe(at),
-                        events.describe(before)
+                        events.describe(older.at),
+                        older.version
                     );
-                    return Some(ViolationEvidence::new(message, &[at, before]));
+                    return Some(ViolationEvidence::new(message, &[at, older.at]));
                 }
             }
-            let newest = group
-                .iter()
-                .map(|(version, _, at)| (*version, *at))
-                .max_by_key(|(_, at)| events.start(*at));
-            last = last.into_iter().chain(newest).max_by_key(|(_, at)| events.start(*at));
+
+            last = last
+                .into_iter()
+                .chain(group)
+                .max_by_key(|ordered| events.start(ordered.at));
         }
         None
     }
@@ -287,15 +327,13 @@ impl<'a> VersionedHistory<'a> {
         fallback_search::check_calls(&VersionedRegisterModel { creators }, self.events, &self.calls(), budget)
     }
 
-    fn calls(&self) -> Vec<IndexedCall<(VersionedOp, bool), ()>> {
-        let ret = |seen: &VersionedOp| (self.events.operations[seen.at].completion == CompletionType::Ok).then_some(());
-        let call = |seen: &VersionedOp, is_read| IndexedCall {
-            at: seen.at,
-            op: (*seen, is_read),
-            ret: ret(seen),
+    fn calls(&self) -> Vec<IndexedCall<VersionedOp, ()>> {
+        let call = |op: &VersionedOp| IndexedCall {
+            at: op.at,
+            op: *op,
+            ret: self.events.is_ok(op.at).then_some(()),
         };
-        let updates = self.updates.iter().map(|update| call(update, false));
-        updates.chain(self.reads.iter().map(|read| call(read, true))).collect()
+        self.operations().map(call).collect()
     }
 }
 
@@ -304,29 +342,45 @@ struct VersionedRegisterModel {
     creators: BTreeMap<u64, VersionedOp>,
 }
 
+#[derive(Clone, Copy, Default, Hash)]
+struct VersionedValue {
+    version: u64,
+    value: Option<u32>,
+}
+
 impl Model for VersionedRegisterModel {
-    /// The version and the value.
-    type State = (u64, Option<u32>);
-    /// The operation, and whether it is a read.
-    type Op = (VersionedOp, bool);
+    type State = VersionedValue;
+    type Op = VersionedOp;
     type Ret = ();
 
-    fn initial(&self) -> Self::State {
-        (0, None)
+    fn initial(&self) -> VersionedValue {
+        VersionedValue::default()
     }
 
-    fn step(&self, &(version, value): &Self::State, (seen, is_read): &Self::Op, _: Option<&()>) -> Option<Self::State> {
-        let next = if *is_read { version } else { version + 1 };
-        let is_other = |creator: &VersionedOp| creator.at != seen.at;
-        let is_legal = seen.version.is_none_or(|version| version == next)
-            && (!is_read || seen.value.is_none() || seen.value == value)
-            && (!seen.is_cas || seen.expected == value)
-            && (*is_read || !self.creators.get(&next).is_some_and(is_other));
-        is_legal.then_some((next, if *is_read { value } else { seen.value }))
+    fn step(&self, state: &VersionedValue, op: &VersionedOp, _: Option<&()>) -> Option<VersionedValue> {
+        let after = match op.kind {
+            OpKind::Read if op.value.is_some() && op.value != state.value => return None,
+            OpKind::Read => *state,
+            OpKind::Cas { expected } if expected != state.value => return None,
+            OpKind::Cas { .. } | OpKind::Write => {
+                let version = state.version + 1;
+                if self.creators.get(&version).is_some_and(|creator| creator.at != op.at) {
+                    return None;
+                }
+                VersionedValue {
+                    version,
+                    value: op.value,
+                }
+            }
+        };
+
+        op.version
+            .is_none_or(|version| version == after.version)
+            .then_some(after)
     }
 
-    fn is_read(&self, (_, is_read): &Self::Op) -> bool {
-        *is_read
+    fn is_read(&self, op: &VersionedOp) -> bool {
+        op.kind == OpKind::Read
     }
 }
 

@@ -28,6 +28,21 @@ use std::collections::{BTreeMap, VecDeque};
 /// The maximum number of values to list when explaining why the queue was not empty.
 const MAX_LISTED_ITEMS: usize = 3;
 
+/// One attempt to remove a value. A drain consists of several.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Dequeue {
+    /// The index of the operation.
+    pub at: usize,
+    /// The number of values that the operation had removed before.
+    pub ordinal: u32,
+}
+
+impl Dequeue {
+    pub(super) fn first(at: usize) -> Dequeue {
+        Dequeue { at, ordinal: 0 }
+    }
+}
+
 /// The operations of a queue history, with interned values.
 #[derive(Default)]
 pub(super) struct QueueOps {
@@ -35,10 +50,10 @@ pub(super) struct QueueOps {
     /// The enqueues that did not fail, as `(operation, value)`.
     pub enqueues: Vec<(usize, u32)>,
     pub failed: BTreeMap<u32, usize>,
-    /// The dequeues, as `(operation, ordinal within a drain, value)`.
-    pub dequeues: Vec<(usize, u32, u32)>,
-    /// The operations that found the queue empty, each with the number of values that it dequeued first.
-    pub empty: Vec<(usize, u32)>,
+    /// The dequeues that returned a value, each with that value.
+    pub dequeues: Vec<(Dequeue, u32)>,
+    /// The dequeues that found the queue empty.
+    pub empty: Vec<Dequeue>,
     /// The acknowledged drains.
     pub drained: Vec<usize>,
     /// The indeterminate dequeues.
@@ -59,8 +74,7 @@ enum PairingError {
 struct QueueItem {
     value: u32,
     enqueue: usize,
-    /// The operation that dequeued the value, and the value's ordinal within that operation.
-    dequeue: Option<(usize, u32)>,
+    dequeue: Option<Dequeue>,
     /// The interval in which the value entered the queue.
     in_from: u64,
     in_by: u64,
@@ -69,153 +83,172 @@ struct QueueItem {
     out_by: u64,
 }
 
-pub(super) struct QueueHistory<'a> {
-    pub timeline: &'a OperationTimeline<'a>,
-    pub ops: &'a QueueOps,
+/// The operations on one value.
+#[derive(Clone, Default)]
+struct ValueOps {
+    enqueues: Vec<usize>,
+    dequeues: Vec<Dequeue>,
 }
 
-impl QueueHistory<'_> {
+/// The constraint that every item enqueued before `start` must be dequeued by `deadline`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Limit {
+    start: u64,
+    deadline: u64,
+}
+
+/// A maximal interval in which the queue certainly held a value.
+struct NonEmptySpan {
+    /// The position of the item with which the span starts.
+    first_item: usize,
+    start: u64,
+    end: u64,
+}
+
+pub(super) struct QueueHistory<'a> {
+    timeline: &'a OperationTimeline<'a>,
+    ops: &'a QueueOps,
+}
+
+impl<'a> QueueHistory<'a> {
+    pub(super) fn new(timeline: &'a OperationTimeline<'a>, ops: &'a QueueOps) -> QueueHistory<'a> {
+        QueueHistory { timeline, ops }
+    }
+
     pub(crate) fn check(&self, budget: SearchBudget) -> ModelVerdict {
         if self.ops.dequeues.is_empty() && self.ops.empty.is_empty() {
             return ModelVerdict::Inconclusive(
                 "no dequeue was acknowledged, so the behaviour of the queue was not observed".to_owned(),
             );
         }
-        let mut verdict = match self.items().map(|items| self.decide(items)) {
-            Ok(Some(Ok(()))) => ModelVerdict::Valid,
-            Ok(Some(Err(evidence))) | Err(PairingError::Violation(evidence)) => ModelVerdict::Invalid(vec![evidence]),
-            Ok(None) | Err(PairingError::Repeated) => self.search(budget),
+
+        let mut verdict = match self.items() {
+            Ok(items) => self.decide(items).unwrap_or_else(|| self.search(budget)),
+            Err(PairingError::Violation(evidence)) => ModelVerdict::Invalid(vec![evidence]),
+            Err(PairingError::Repeated) => self.search(budget),
         };
+
         if let ModelVerdict::Invalid(evidence) = &mut verdict {
-            evidence
-                .iter_mut()
-                .for_each(|item| item.explained_by = self.weaker_model());
+            for item in evidence {
+                item.explained_by = self.weaker_model();
+            }
         }
         verdict
     }
 
+    /// Returns the operations on each value, indexed by its ID.
+    fn by_value(&self) -> Vec<ValueOps> {
+        let mut by_value = vec![ValueOps::default(); self.ops.values.names.len()];
+        for &(at, value) in &self.ops.enqueues {
+            by_value[value as usize].enqueues.push(at);
+        }
+        for &(dequeue, value) in &self.ops.dequeues {
+            by_value[value as usize].dequeues.push(dequeue);
+        }
+        by_value
+    }
+
+    /// Pairs the enqueue of each value with its dequeue.
     fn items(&self) -> Result<Vec<QueueItem>, PairingError> {
-        let (timeline, ops) = (self.timeline, self.ops);
-        let mut enqueues: Vec<Vec<usize>> = vec![Vec::new(); ops.values.names.len()];
-        ops.enqueues
-            .iter()
-            .for_each(|(at, value)| enqueues[*value as usize].push(*at));
-        let mut dequeues: Vec<Vec<(usize, u32)>> = vec![Vec::new(); ops.values.names.len()];
-        ops.dequeues
-            .iter()
-            .for_each(|(at, ordinal, value)| dequeues[*value as usize].push((*at, *ordinal)));
-        for (value, (enqueues, dequeues)) in (0..).zip(enqueues.iter().zip(&dequeues)) {
+        let by_value = self.by_value();
+        for (value, ValueOps { enqueues, dequeues }) in (0..).zip(&by_value) {
             if dequeues.len() > enqueues.len() {
-                return Err(PairingError::Violation(
-                    self.describe_excess_dequeue(value, enqueues, dequeues),
-                ));
+                let evidence = self.describe_excess_dequeue(value, enqueues, dequeues);
+                return Err(PairingError::Violation(evidence));
             }
         }
-        if enqueues.iter().any(|enqueues| enqueues.len() > 1) {
+        if by_value.iter().any(|ops| ops.enqueues.len() > 1) {
             return Err(PairingError::Repeated);
         }
+
         let mut items = Vec::new();
-        for (value, (enqueues, dequeues)) in (0..).zip(enqueues.iter().zip(&dequeues)) {
+        for (value, ValueOps { enqueues, dequeues }) in (0..).zip(&by_value) {
             let Some(&enqueue) = enqueues.first() else { continue };
             let dequeue = dequeues.first().copied();
-            // An enqueue that was neither observed nor acknowledged need not have taken effect.
-            if dequeue.is_none() && timeline.end(enqueue) == u64::MAX {
-                continue;
+            match dequeue {
+                // An enqueue that was neither observed nor acknowledged need not have taken effect.
+                None if !self.timeline.is_ok(enqueue) => {}
+                Some(Dequeue { at, .. }) if self.timeline.end(at) < self.timeline.start(enqueue) => {
+                    return Err(PairingError::Violation(self.describe_early_dequeue(value, enqueue, at)));
+                }
+                _ => items.push(QueueItem::new(self.timeline, value, enqueue, dequeue)),
             }
-            let (out_from, out_by) =
-                dequeue.map_or((u64::MAX, u64::MAX), |(at, _)| (timeline.start(at), timeline.end(at)));
-            let in_from = timeline.start(enqueue);
-            if out_by < in_from {
-                return Err(PairingError::Violation(self.describe_early_dequeue(
-                    value,
-                    enqueue,
-                    dequeue.expect("a bounded interval implies a dequeue").0,
-                )));
-            }
-            let in_by = timeline.end(enqueue).min(out_by);
-            items.push(QueueItem {
-                value,
-                enqueue,
-                dequeue,
-                in_from,
-                in_by,
-                out_from: out_from.max(in_from),
-                out_by,
-            });
         }
         Ok(items)
     }
 
     /// Checks the items for violations. Returns `None` if the search must decide.
-    fn decide(&self, mut items: Vec<QueueItem>) -> Option<Result<(), ViolationEvidence>> {
-        let (timeline, ops) = (self.timeline, self.ops);
+    fn decide(&self, mut items: Vec<QueueItem>) -> Option<ModelVerdict> {
+        let invalid = |evidence| Some(ModelVerdict::Invalid(vec![evidence]));
         let Some(evidence) = self.find_contradiction(&items) else {
-            return Some(Ok(()));
+            return Some(ModelVerdict::Valid);
         };
-        let dequeuers: Vec<u64> = ops
-            .indeterminate_dequeues
-            .iter()
-            .map(|at| timeline.start(*at))
-            .collect();
-        let drained_from = ops.indeterminate_drains.iter().map(|at| timeline.start(*at)).min();
+
+        // Only indeterminate dequeues and drains can resolve the contradiction.
+        let start = |at: &usize| self.timeline.start(*at);
+        let dequeuers: Vec<u64> = self.ops.indeterminate_dequeues.iter().map(start).collect();
+        let drained_from = self.ops.indeterminate_drains.iter().map(start).min();
         let Some(earliest) = dequeuers.iter().copied().chain(drained_from).min() else {
-            return Some(Err(evidence));
+            return invalid(evidence);
         };
+
         // Assume the best case: indeterminate dequeues remove every remaining item as early as possible.
         let best_case: Vec<QueueItem> = items.iter().map(|item| item.taken_from(earliest)).collect();
         if let Some(evidence) = self.find_contradiction(&best_case) {
-            return Some(Err(evidence));
+            return invalid(evidence);
         }
-        let deadlines = self.deadlines(&items);
-        let mut due: Vec<usize> = (0..items.len())
-            .filter(|item| items[*item].dequeue.is_none() && deadlines[*item] < u64::MAX)
-            .filter(|item| drained_from.is_none_or(|from| from > deadlines[*item]))
-            .collect();
-        due.sort_by_key(|item| deadlines[*item]);
-        for (position, item) in due.iter().enumerate() {
-            match dequeuers.get(position).filter(|from| **from <= deadlines[*item]) {
-                Some(from) => items[*item] = items[*item].taken_from(*from),
-                None => return Some(Err(self.describe_too_few_dequeues(evidence, position + 1, position))),
+
+        // Each dequeue removes only one item, so give the earliest dequeue to the item that is due first.
+        for (position, (deadline, item)) in self.due_items(&items, drained_from).into_iter().enumerate() {
+            match dequeuers.get(position) {
+                Some(&from) if from <= deadline => items[item] = items[item].taken_from(from),
+                _ => return invalid(self.describe_too_few_dequeues(evidence, position + 1, position)),
             }
         }
         if let Some(from) = drained_from {
-            let rest = |item: &QueueItem| {
-                if item.out_from == u64::MAX {
-                    item.taken_from(from)
-                } else {
-                    *item
-                }
-            };
-            items = items.iter().map(rest).collect();
+            for item in items.iter_mut().filter(|item| item.out_from == u64::MAX) {
+                *item = item.taken_from(from);
+            }
         }
+
         // If a contradiction remains, a different assignment of dequeues might avoid it.
-        self.find_contradiction(&items).is_none().then_some(Ok(()))
+        self.find_contradiction(&items).is_none().then_some(ModelVerdict::Valid)
+    }
+
+    /// Returns the items that have no known dequeue, but must leave the queue before a drain can start at
+    /// `drained_from`. Each is given as `(deadline, index)`, in ascending order.
+    fn due_items(&self, items: &[QueueItem], drained_from: Option<u64>) -> Vec<(u64, usize)> {
+        let mut due: Vec<(u64, usize)> = self.deadlines(items).into_iter().zip(0..).collect();
+        due.retain(|&(deadline, item)| items[item].dequeue.is_none() && deadline < drained_from.unwrap_or(u64::MAX));
+        due.sort();
+        due
     }
 
     /// Returns the deadline by which each item must be dequeued. Only constraints between pairs of operations are
     /// considered.
     fn deadlines(&self, items: &[QueueItem]) -> Vec<u64> {
-        // Each item, and each dequeue that found the queue empty, imposes a limit `(start, deadline)`: every item
-        // enqueued before `start` must be dequeued by `deadline`.
-        let emptied = self
-            .ops
-            .empty
-            .iter()
-            .map(|(at, _)| (self.timeline.start(*at), self.timeline.end(*at)));
-        let mut limits: Vec<(u64, u64)> = items
-            .iter()
-            .map(|item| (item.in_from, item.out_by))
-            .chain(emptied)
-            .collect();
+        // Earlier items must leave before a later item does, and before the queue is found empty.
+        let of_items = items.iter().map(|item| Limit {
+            start: item.in_from,
+            deadline: item.out_by,
+        });
+        let of_empty = self.ops.empty.iter().map(|dequeue| Limit {
+            start: self.timeline.start(dequeue.at),
+            deadline: self.timeline.end(dequeue.at),
+        });
+        let mut limits: Vec<Limit> = of_items.chain(of_empty).collect();
+
+        // An item that is subject to one limit is also subject to those that start later.
         limits.sort();
         for at in (1..limits.len()).rev() {
-            limits[at - 1].1 = limits[at - 1].1.min(limits[at].1);
+            limits[at - 1].deadline = limits[at - 1].deadline.min(limits[at].deadline);
         }
-        let after = |instant: u64| limits.partition_point(|(from, _)| *from <= instant);
-        items
-            .iter()
-            .map(|item| limits.get(after(item.in_by)).map_or(u64::MAX, |limit| limit.1))
-            .collect()
+
+        let deadline = |item: &QueueItem| {
+            let first_later = limits.partition_point(|limit| limit.start <= item.in_by);
+            limits.get(first_later).map_or(u64::MAX, |limit| limit.deadline)
+        };
+        items.iter().map(deadline).collect()
     }
 
     /// Returns the first contradiction, assuming that nothing else was enqueued or dequeued.
@@ -227,17 +260,23 @@ impl QueueHistory<'_> {
 
     /// Finds an item that was enqueued before another, but was still in the queue after the other was dequeued.
     fn find_overtaken(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
-        let (mut by_end, mut by_start): (Vec<&QueueItem>, Vec<&QueueItem>) =
-            (items.iter().collect(), items.iter().collect());
+        let mut by_end: Vec<&QueueItem> = items.iter().collect();
         by_end.sort_by_key(|item| item.in_by);
+        let mut by_start: Vec<&QueueItem> = items.iter().collect();
         by_start.sort_by_key(|item| item.in_from);
+
         let mut before = by_end.into_iter().peekable();
         let mut last_out: Option<&QueueItem> = None;
         for later in by_start {
             while let Some(item) = before.next_if(|item| item.in_by < later.in_from) {
-                last_out = last_out.filter(|known| known.out_from >= item.out_from).or(Some(item));
+                if last_out.is_none_or(|known| known.out_from < item.out_from) {
+                    last_out = Some(item);
+                }
             }
-            if let Some(first) = last_out.filter(|first| first.out_from > later.out_by) {
+
+            if let Some(first) = last_out
+                && first.out_from > later.out_by
+            {
                 return Some(self.describe_overtaking(first, later));
             }
         }
@@ -246,71 +285,87 @@ impl QueueHistory<'_> {
 
     /// Finds an overtaken item within a single drain.
     fn find_overtaken_in_drain(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
-        let mut drained: Vec<(usize, u32, &QueueItem)> = items
-            .iter()
-            .filter_map(|item| item.dequeue.map(|(at, ordinal)| (at, ordinal, item)))
-            .collect();
-        drained.sort_by_key(|(at, ordinal, _)| (*at, *ordinal));
-        drained.chunk_by(|left, right| left.0 == right.0).find_map(|chunk| {
+        let mut dequeued: Vec<(Dequeue, &QueueItem)> =
+            items.iter().filter_map(|item| Some((item.dequeue?, item))).collect();
+        dequeued.sort_by_key(|(dequeue, _)| *dequeue);
+
+        for drain in dequeued.chunk_by(|(left, _), (right, _)| left.at == right.at) {
+            // Among the items that the drain returned later, the one that was enqueued first.
             let mut earliest: Option<&QueueItem> = None;
-            chunk.iter().rev().find_map(|(_, _, item)| {
-                if let Some(first) = earliest.filter(|first| first.in_by < item.in_from) {
+            for &(_, item) in drain.iter().rev() {
+                if let Some(first) = earliest
+                    && first.in_by < item.in_from
+                {
                     return Some(self.describe_overtaking(first, item));
                 }
-                earliest = earliest.filter(|known| known.in_by <= item.in_by).or(Some(item));
-                None
-            })
-        })
+                if earliest.is_none_or(|known| item.in_by < known.in_by) {
+                    earliest = Some(item);
+                }
+            }
+        }
+        None
     }
 
     /// Finds an operation that found the queue empty although the queue held a value throughout that operation.
     fn find_false_empty(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
         let mut present: Vec<&QueueItem> = items.iter().filter(|item| item.in_by < item.out_from).collect();
         present.sort_by_key(|item| item.in_by);
-        // The maximal non-empty spans, as `(index of first item, start, end)`.
-        let mut spans: Vec<(usize, u64, u64)> = Vec::new();
+
+        let mut spans: Vec<NonEmptySpan> = Vec::new();
         for (position, item) in present.iter().enumerate() {
-            match spans.last_mut().filter(|span| item.in_by < span.2) {
-                Some(span) => span.2 = span.2.max(item.out_from),
-                None => spans.push((position, item.in_by, item.out_from)),
+            match spans.last_mut() {
+                Some(span) if item.in_by < span.end => span.end = span.end.max(item.out_from),
+                _ => spans.push(NonEmptySpan {
+                    first_item: position,
+                    start: item.in_by,
+                    end: item.out_from,
+                }),
             }
         }
-        self.ops.empty.iter().find_map(|&(at, _)| {
-            let (start, end) = (self.timeline.start(at), self.timeline.end(at));
-            let span = spans.partition_point(|span| span.1 < start).checked_sub(1)?;
-            let (first, _, until) = spans[span];
-            (end < until).then(|| self.describe_false_empty(at, &present[first..]))
-        })
+
+        for &Dequeue { at, .. } in &self.ops.empty {
+            let started = spans.partition_point(|span| span.start < self.timeline.start(at));
+            if let Some(span) = spans[..started].last()
+                && self.timeline.end(at) < span.end
+            {
+                return Some(self.describe_false_empty(at, &present[span.first_item..]));
+            }
+        }
+        None
     }
 
     /// Returns a description of Jepsen's weaker `total-queue` model if the history satisfies that model. The model
     /// requires that every dequeued value was enqueued, and that every acknowledged value is dequeued before the queue
     /// is found empty.
     fn weaker_model(&self) -> Option<String> {
-        let (ops, timeline) = (self.ops, self.timeline);
-        let (mut enqueued, mut dequeued) = (vec![0; ops.values.names.len()], vec![0; ops.values.names.len()]);
-        ops.enqueues
-            .iter()
-            .for_each(|(_, value)| enqueued[*value as usize] += 1);
-        ops.dequeues
-            .iter()
-            .for_each(|(_, _, value)| dequeued[*value as usize] += 1);
-        let delivered = || {
-            enqueued
-                .iter()
-                .zip(&dequeued)
-                .filter(|(_, dequeued_count)| **dequeued_count > 0)
-        };
-        let emptied = ops.empty.iter().map(|(at, _)| timeline.start(*at)).max().unwrap_or(0);
-        let is_missing = |(at, value): &&(usize, u32)| dequeued[*value as usize] == 0 && timeline.end(*at) < emptied;
-        let is_lost = ops.indeterminate_drains.is_empty()
-            && ops.enqueues.iter().filter(is_missing).count() > ops.indeterminate_dequeues.len();
-        if is_lost || delivered().any(|(enqueued_count, _)| *enqueued_count == 0) {
+        let QueueHistory { timeline, ops } = self;
+        let by_value = self.by_value();
+        let is_invented = |value: &ValueOps| value.enqueues.is_empty() && !value.dequeues.is_empty();
+        if by_value.iter().any(is_invented) {
             return None;
         }
-        let guarantee = match delivered().any(|(enqueued_count, dequeued_count)| dequeued_count > enqueued_count) {
-            true => "may deliver a value more than once: nothing is lost",
-            false => "promises no order: nothing is lost or duplicated",
+
+        let last_empty = ops
+            .empty
+            .iter()
+            .map(|dequeue| timeline.start(dequeue.at))
+            .max()
+            .unwrap_or(0);
+        let missing = by_value
+            .iter()
+            .filter(|value| value.dequeues.is_empty())
+            .flat_map(|value| &value.enqueues)
+            .filter(|enqueue| timeline.end(**enqueue) < last_empty)
+            .count();
+        if ops.indeterminate_drains.is_empty() && missing > ops.indeterminate_dequeues.len() {
+            return None;
+        }
+
+        let has_duplicates = by_value.iter().any(|value| value.dequeues.len() > value.enqueues.len());
+        let guarantee = if has_duplicates {
+            "may deliver a value more than once: nothing is lost"
+        } else {
+            "promises no order: nothing is lost or duplicated"
         };
         Some(format!("a queue that {guarantee} (Jepsen's total-queue)"))
     }
@@ -321,48 +376,69 @@ impl QueueHistory<'_> {
                 "a drain has an unknown outcome, so it is not known which values remained in the queue".to_owned(),
             );
         }
+
         let calls = self.calls();
         fallback_search::check_calls(&Fifo, self.timeline, &calls, budget)
     }
 
+    fn is_drain(&self, at: usize) -> bool {
+        self.ops.drained.binary_search(&at).is_ok()
+    }
+
+    /// Returns the operations for the search.
     fn calls(&self) -> Vec<IndexedCall<Op, Option<u32>>> {
         let ops = self.ops;
-        let acknowledged = |at: usize| self.timeline.is_ok(at).then_some(None);
         let enqueues = ops.enqueues.iter().map(|&(at, value)| IndexedCall {
             at,
             op: Op::Enqueue(value),
-            ret: acknowledged(at),
+            ret: self.timeline.is_ok(at).then_some(None),
         });
-        let dequeues = ops
+
+        let call = |dequeue: Dequeue, ret| IndexedCall {
+            at: dequeue.at,
+            op: Op::Dequeue(self.is_drain(dequeue.at).then_some(dequeue)),
+            ret,
+        };
+        let with_value = ops
             .dequeues
             .iter()
-            .map(|&(at, ordinal, value)| (at, ordinal, Some(Some(value))));
-        let empty = ops.empty.iter().map(|&(at, ordinal)| (at, ordinal, Some(None)));
-        let dequeuers = ops.indeterminate_dequeues.iter().map(|&at| (at, 0, None));
-        let dequeues = dequeues.chain(empty).chain(dequeuers);
-        let is_drain = |at: usize| self.ops.drained.binary_search(&at).is_ok();
-        let op = |at, ordinal| Op::Dequeue(is_drain(at).then_some((at, ordinal)));
-        enqueues
-            .chain(dequeues.map(|(at, ordinal, ret)| IndexedCall {
-                at,
-                op: op(at, ordinal),
-                ret,
-            }))
-            .collect()
+            .map(|&(dequeue, value)| call(dequeue, Some(Some(value))));
+        let empty = ops.empty.iter().map(|&dequeue| call(dequeue, Some(None)));
+        let indeterminate = ops
+            .indeterminate_dequeues
+            .iter()
+            .map(|&at| call(Dequeue::first(at), None));
+
+        enqueues.chain(with_value).chain(empty).chain(indeterminate).collect()
     }
 }
 
 impl QueueItem {
+    fn new(timeline: &OperationTimeline, value: u32, enqueue: usize, dequeue: Option<Dequeue>) -> QueueItem {
+        let in_from = timeline.start(enqueue);
+        let out_from = dequeue.map_or(u64::MAX, |dequeue| timeline.start(dequeue.at));
+        let out_by = dequeue.map_or(u64::MAX, |dequeue| timeline.end(dequeue.at));
+
+        // A value enters the queue before it leaves, so each interval also bounds the other.
+        QueueItem {
+            value,
+            enqueue,
+            dequeue,
+            in_from,
+            in_by: timeline.end(enqueue).min(out_by),
+            out_from: out_from.max(in_from),
+            out_by,
+        }
+    }
+
     /// Returns a copy of the item that is assumed to be dequeued at or after `instant`. An item with a known dequeue is
     /// returned unchanged.
     fn taken_from(&self, instant: u64) -> QueueItem {
-        let is_left = self.dequeue.is_none();
+        if self.dequeue.is_some() {
+            return *self;
+        }
         QueueItem {
-            out_from: if is_left {
-                instant.max(self.in_from)
-            } else {
-                self.out_from
-            },
+            out_from: instant.max(self.in_from),
             ..*self
         }
     }
@@ -374,12 +450,13 @@ impl QueueHistory<'_> {
         self.ops.values.name(value)
     }
 
-    fn describe_excess_dequeue(&self, value: u32, enqueues: &[usize], dequeues: &[(usize, u32)]) -> ViolationEvidence {
+    fn describe_excess_dequeue(&self, value: u32, enqueues: &[usize], dequeues: &[Dequeue]) -> ViolationEvidence {
         let name = self.name(value);
         let client = |at: usize| self.timeline.describe(at);
-        let (last, _) = dequeues[dequeues.len() - 1];
+        let last = dequeues[dequeues.len() - 1].at;
         let mut operations = enqueues.to_vec();
-        operations.extend(dequeues.iter().map(|(at, _)| *at));
+        operations.extend(dequeues.iter().map(|dequeue| dequeue.at));
+
         let message = match (enqueues.len(), self.ops.failed.get(&value)) {
             (0, Some(failed)) => {
                 operations.push(*failed);
@@ -393,7 +470,7 @@ impl QueueHistory<'_> {
             (1, _) => format!(
                 "{name} was dequeued twice: {} enqueued it once, and both {} and {} dequeued it",
                 client(enqueues[0]),
-                client(dequeues[0].0),
+                client(dequeues[0].at),
                 client(last)
             ),
             (times, _) => format!(
@@ -405,23 +482,25 @@ impl QueueHistory<'_> {
     }
 
     fn describe_early_dequeue(&self, value: u32, enqueue: usize, dequeue: usize) -> ViolationEvidence {
-        let (name, timeline) = (self.name(value), self.timeline);
         let message = format!(
-            "{} had dequeued {name} before {} started to enqueue it",
-            timeline.describe(dequeue),
-            timeline.describe(enqueue)
+            "{} had dequeued {} before {} started to enqueue it",
+            self.timeline.describe(dequeue),
+            self.name(value),
+            self.timeline.describe(enqueue)
         );
         ViolationEvidence::new(message, &[dequeue, enqueue])
     }
 
     fn describe_overtaking(&self, first: &QueueItem, later: &QueueItem) -> ViolationEvidence {
         let client = |at: usize| self.timeline.describe(at);
-        let (first_name, later_name) = (self.name(first.value), self.name(later.value));
-        let (dequeuer, _) = later.dequeue.expect("the overtaking item should have been dequeued");
+        let first_name = self.name(first.value);
+        let later_name = self.name(later.value);
+        let dequeuer = later.dequeue.expect("the overtaking item should have been dequeued").at;
+
         let mut operations = vec![first.enqueue, later.enqueue, dequeuer];
-        let outcome = match first.dequeue {
-            Some((at, _)) if at == dequeuer => format!("{} received {later_name} before {first_name}", client(at)),
-            Some((at, _)) => {
+        let outcome = match first.dequeue.map(|dequeue| dequeue.at) {
+            Some(at) if at == dequeuer => format!("{} received {later_name} before {first_name}", client(at)),
+            Some(at) => {
                 operations.push(at);
                 format!(
                     "{} had dequeued {later_name} before {} started to dequeue {first_name}",
@@ -441,8 +520,10 @@ impl QueueHistory<'_> {
                 client(dequeuer)
             ),
         };
+
         let message = format!(
-            "{first_name} was overtaken by {later_name}: {} had enqueued {first_name} before {} started to enqueue {later_name}, but {outcome}",
+            "{first_name} was overtaken by {later_name}: {} had enqueued {first_name} before {} started to enqueue \
+             {later_name}, but {outcome}",
             client(first.enqueue),
             client(later.enqueue)
         );
@@ -452,44 +533,33 @@ impl QueueHistory<'_> {
     /// Explains why the queue cannot have been empty during operation `at`. The first item in `present` must be the one
     /// that began the period in which the queue was non-empty.
     fn describe_false_empty(&self, at: usize, present: &[&QueueItem]) -> ViolationEvidence {
-        let (start, end) = (self.timeline.start(at), self.timeline.end(at));
+        let end = self.timeline.end(at);
         let client = |at: usize| self.timeline.describe(at);
+
         // List as few items as possible to cover the operation's interval. At each step, choose the item that left the
         // queue last.
-        let (mut instant, mut chain) = (start, Vec::new());
-        while instant <= end && chain.len() < MAX_LISTED_ITEMS {
+        let mut instant = self.timeline.start(at);
+        let mut operations = vec![at];
+        let mut clauses = Vec::new();
+        while instant <= end && clauses.len() < MAX_LISTED_ITEMS {
             let enqueued = present.iter().take_while(|item| item.in_by < instant);
-            let longest = enqueued
+            let item = enqueued
                 .max_by_key(|item| item.out_from)
                 .expect("the span should have no gap");
-            chain.push(*longest);
-            instant = longest.out_from;
+            instant = item.out_from;
+
+            clauses.push(self.describe_presence(item));
+            operations.push(item.enqueue);
+            if let Some(dequeue) = item.dequeue {
+                operations.push(dequeue.at);
+            }
         }
-        let found = if self.ops.drained.binary_search(&at).is_ok() {
+
+        let found = if self.is_drain(at) {
             "drained the queue until it was empty"
         } else {
             "found the queue empty"
         };
-        let mut operations = vec![at];
-        let clauses: Vec<String> = chain
-            .iter()
-            .map(|item| {
-                operations.push(item.enqueue);
-                let name = self.name(item.value);
-                let outcome = match item.dequeue {
-                    Some((dequeuer, _)) => {
-                        operations.push(dequeuer);
-                        format!("until {} started to dequeue it", client(dequeuer))
-                    }
-                    None if item.out_from == u64::MAX => "and was never dequeued".to_owned(),
-                    None => "and can only have been removed later, by an indeterminate dequeue".to_owned(),
-                };
-                format!(
-                    "{name}, which {} had enqueued, was in the queue {outcome}",
-                    client(item.enqueue)
-                )
-            })
-            .collect();
         let more = if instant <= end {
             "; and so on, so the queue was never empty"
         } else {
@@ -497,6 +567,19 @@ impl QueueHistory<'_> {
         };
         let message = format!("{} {found}, but {}{more}", client(at), clauses.join("; and "));
         ViolationEvidence::new(message, &operations)
+    }
+
+    /// Describes from when until when `item` was in the queue.
+    fn describe_presence(&self, item: &QueueItem) -> String {
+        let outcome = match item.dequeue {
+            Some(dequeue) => format!("until {} started to dequeue it", self.timeline.describe(dequeue.at)),
+            None if item.out_from == u64::MAX => "and was never dequeued".to_owned(),
+            None => "and can only have been removed later, by an indeterminate dequeue".to_owned(),
+        };
+
+        let name = self.name(item.value);
+        let enqueuer = self.timeline.describe(item.enqueue);
+        format!("{name}, which {enqueuer} had enqueued, was in the queue {outcome}")
     }
 
     /// Explains that more values are missing than indeterminate dequeues can have removed.
@@ -520,17 +603,22 @@ impl QueueHistory<'_> {
 #[derive(Debug, Clone, Copy)]
 enum Op {
     Enqueue(u32),
-    /// A dequeue. If the dequeue is part of a drain, the payload is the index of the drain and the position of this
-    /// dequeue within the drain.
-    Dequeue(Option<(usize, u32)>),
+    /// A dequeue, which is identified if it is part of a drain.
+    Dequeue(Option<Dequeue>),
 }
 
 /// The search model of a queue with drains, which [`Queue`](super::Queue) does not support.
 struct Fifo;
 
+#[derive(Clone, Default, Hash)]
+struct FifoState {
+    queue: VecDeque<u32>,
+    /// The number of dequeues that each unfinished drain has performed.
+    drain_progress: BTreeMap<usize, u32>,
+}
+
 impl Model for Fifo {
-    /// The queue, and the number of dequeues that each drain has performed.
-    type State = (VecDeque<u32>, BTreeMap<usize, u32>);
+    type State = FifoState;
     type Op = Op;
     /// The dequeued value, or `None` for an empty queue or an enqueue.
     type Ret = Option<u32>;
@@ -539,26 +627,36 @@ impl Model for Fifo {
         Self::State::default()
     }
 
-    fn step(&self, (queue, progress): &Self::State, op: &Op, ret: Option<&Option<u32>>) -> Option<Self::State> {
-        let (mut queue, mut progress) = (queue.clone(), progress.clone());
-        match *op {
-            Op::Enqueue(value) => queue.push_back(value),
-            Op::Dequeue(ordinal) => {
-                if ordinal.is_some_and(|(drain, ordinal)| progress.get(&drain).copied().unwrap_or(0) != ordinal) {
-                    return None;
-                }
-                let out = queue.pop_front();
-                // An indeterminate dequeue matters only if it removes a value.
-                if ret.map_or(out.is_none(), |ret| *ret != out) {
-                    return None;
-                }
-                match (ordinal, out) {
-                    (Some((drain, ordinal)), Some(_)) => drop(progress.insert(drain, ordinal + 1)),
-                    (Some((drain, _)), None) => drop(progress.remove(&drain)),
-                    (None, _) => {}
-                }
+    fn step(&self, state: &FifoState, op: &Op, ret: Option<&Option<u32>>) -> Option<FifoState> {
+        let mut after = state.clone();
+        let part_of_drain = match *op {
+            Op::Enqueue(value) => {
+                after.queue.push_back(value);
+                return Some(after);
+            }
+            Op::Dequeue(part_of_drain) => part_of_drain,
+        };
+
+        let out = after.queue.pop_front();
+        let is_legal = match ret {
+            Some(ret) => *ret == out,
+            // An indeterminate dequeue matters only if it removes a value.
+            None => out.is_some(),
+        };
+        if !is_legal {
+            return None;
+        }
+
+        // The dequeues of a drain take effect in order, until one finds the queue empty.
+        if let Some(Dequeue { at, ordinal }) = part_of_drain {
+            let performed = after.drain_progress.remove(&at).unwrap_or(0);
+            if performed != ordinal {
+                return None;
+            }
+            if out.is_some() {
+                after.drain_progress.insert(at, ordinal + 1);
             }
         }
-        Some((queue, progress))
+        Some(after)
     }
 }

@@ -9,8 +9,9 @@ use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
-use fifo_checker::{QueueHistory, QueueOps};
+use fifo_checker::{Dequeue, QueueHistory, QueueOps};
 use serde::{Deserialize, Serialize};
+use std::cell::LazyCell;
 use std::collections::{BTreeSet, VecDeque};
 
 /// A model of a FIFO queue in which each item is dequeued exactly once. A dequeue whose response was lost may have
@@ -68,23 +69,21 @@ impl Model for Queue {
         for (at, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
                 (QueueOp::Enqueue(item), None | Some(QueueResponse::Enqueued)) => {
-                    ops.enqueues.push((at, ops.values.intern_u64(*item)))
+                    let value = ops.values.intern_u64(*item);
+                    ops.enqueues.push((at, value));
                 }
                 (QueueOp::Dequeue, Some(QueueResponse::Item(item))) => {
-                    ops.dequeues.push((at, 0, ops.values.intern_u64(*item)))
+                    let value = ops.values.intern_u64(*item);
+                    ops.dequeues.push((Dequeue::first(at), value));
                 }
-                (QueueOp::Dequeue, Some(QueueResponse::Empty)) => ops.empty.push((at, 0)),
+                (QueueOp::Dequeue, Some(QueueResponse::Empty)) => ops.empty.push(Dequeue::first(at)),
                 (QueueOp::Dequeue, None) => ops.indeterminate_dequeues.push(at),
                 _ => return None,
             }
         }
-        Some(
-            QueueHistory {
-                timeline: &OperationTimeline::new(history),
-                ops: &ops,
-            }
-            .check(budget),
-        )
+
+        let timeline = OperationTimeline::new(history);
+        Some(QueueHistory::new(&timeline, &ops).check(budget))
     }
 }
 
@@ -103,43 +102,42 @@ fn parse_events(events: &KeyEvents) -> Result<QueueOps, FormatError> {
         match (&*operation.f, operation.completion, &operation.result) {
             ("enqueue", completion, _) => {
                 let value = ops.values.intern_edn(operation.update_value());
-                match completion {
-                    CompletionType::Fail => drop(ops.failed.insert(value, at)),
-                    CompletionType::Ok | CompletionType::Info => ops.enqueues.push((at, value)),
+                if completion == CompletionType::Fail {
+                    ops.failed.insert(value, at);
+                } else {
+                    ops.enqueues.push((at, value));
                 }
             }
             (_, CompletionType::Fail, _) => {}
             ("dequeue", CompletionType::Info, _) => ops.indeterminate_dequeues.push(at),
-            ("dequeue", CompletionType::Ok, Edn::Nil) => ops.empty.push((at, 0)),
+            ("dequeue", CompletionType::Ok, Edn::Nil) => ops.empty.push(Dequeue::first(at)),
             ("dequeue", CompletionType::Ok, value) => {
                 let value = ops.values.intern_edn(value);
-                ops.dequeues.push((at, 0, value));
+                ops.dequeues.push((Dequeue::first(at), value));
             }
+
+            // Every other operation is a drain.
             (_, CompletionType::Info, _) => ops.indeterminate_drains.push(at),
-            (_, CompletionType::Ok, Edn::Vector(drained)) => {
-                for (ordinal, value) in (0..).zip(drained) {
-                    let value = ops.values.intern_edn(value);
-                    ops.dequeues.push((at, ordinal, value));
-                }
-                ops.empty.push((at, drained.len() as u32));
-                ops.drained.push(at);
-            }
-            (_, CompletionType::Ok, Edn::Nil) => {
-                ops.empty.push((at, 0));
-                ops.drained.push(at);
-            }
+            (_, CompletionType::Ok, Edn::Vector(values)) => push_drain(&mut ops, at, values),
+            (_, CompletionType::Ok, Edn::Nil) => push_drain(&mut ops, at, &[]),
             (_, CompletionType::Ok, other) => {
-                return events.reject(
-                    at,
-                    format!(
-                        "expected a drain to return a list of values, found {}",
-                        other.to_edn_string()
-                    ),
-                );
+                return events.reject_value(at, "a drain to return a list of values", other);
             }
         }
     }
     Ok(ops)
+}
+
+/// Records a drain as one dequeue for each of its `values`, and one more that finds the queue empty.
+fn push_drain(ops: &mut QueueOps, at: usize, values: &[Edn]) {
+    for (ordinal, value) in (0..).zip(values) {
+        let value = ops.values.intern_edn(value);
+        ops.dequeues.push((Dequeue { at, ordinal }, value));
+    }
+
+    let ordinal = values.len() as u32;
+    ops.empty.push(Dequeue { at, ordinal });
+    ops.drained.push(at);
 }
 
 fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
@@ -153,39 +151,29 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         let reason = format!("a dequeue returned {result}, which was never enqueued as a single value; {hint}");
         return events.reject(at, reason);
     }
-    Ok(QueueHistory {
-        timeline: events,
-        ops: &ops,
-    }
-    .check(budget))
+
+    Ok(QueueHistory::new(events, &ops).check(budget))
 }
 
 /// Finds a dequeue that returns a list of values that were enqueued individually.
 fn find_batched_dequeue(events: &KeyEvents) -> Option<usize> {
-    let lists = (0..events.operations.len()).filter_map(|at| match &events.operations[at] {
-        RawOperation {
-            f,
-            completion: CompletionType::Ok,
-            result: result @ Edn::Vector(values),
-            ..
-        } if &**f == "dequeue" => Some((at, result, values)),
-        _ => None,
+    // In most histories, no dequeue returns a list.
+    let enqueued: LazyCell<BTreeSet<&Edn>, _> = LazyCell::new(|| {
+        let enqueues = events.operations.iter().filter(|operation| &*operation.f == "enqueue");
+        enqueues.map(|enqueue| enqueue.update_value()).collect()
     });
-    let mut lists = lists.peekable();
-    lists.peek()?;
-    let enqueues = events.operations.iter().filter(|operation| &*operation.f == "enqueue");
-    let enqueued: BTreeSet<&Edn> = enqueues.map(|enqueue| enqueue.update_value()).collect();
-    lists
-        .find(|(_, result, values)| !enqueued.contains(result) && values.iter().all(|value| enqueued.contains(&value)))
-        .map(|(at, ..)| at)
+
+    events.operations.iter().position(|operation| match &operation.result {
+        Edn::Vector(values) if &*operation.f == "dequeue" && operation.completion == CompletionType::Ok => {
+            !enqueued.contains(&operation.result) && values.iter().all(|value| enqueued.contains(value))
+        }
+        _ => false,
+    })
 }
 
 /// Checks the events using only the search.
 #[cfg(test)]
 pub(super) fn check_by_search(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
-    Ok(QueueHistory {
-        timeline: events,
-        ops: &parse_events(events)?,
-    }
-    .search(budget))
+    let ops = parse_events(events)?;
+    Ok(QueueHistory::new(events, &ops).search(budget))
 }

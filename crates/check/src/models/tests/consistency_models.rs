@@ -1,30 +1,25 @@
 //! Tests of eventual consistency, in both directions.
 
 use super::super::{ConsistencyModel, infer_model};
-use super::handwritten_histories::{events, read};
-use crate::{ModelVerdict, SearchBudget};
+use super::handwritten_histories::{read, to_edn};
+use super::validity;
+use crate::SearchBudget;
 
 /// Returns whether the events are valid, or `None` if the check is inconclusive.
 fn is_valid(text: &str, consistency: ConsistencyModel) -> Option<bool> {
-    let history = read(&events(text, false));
+    let history = read(&to_edn(text));
     let model = infer_model(&history).unwrap_or_else(|| panic!("cannot infer a model: {text}"));
-    match model
-        .check(&history, consistency, SearchBudget::default())
-        .unwrap()
-        .remove(0)
-        .verdict
-    {
-        ModelVerdict::Valid => Some(true),
-        ModelVerdict::Invalid(_) => Some(false),
-        ModelVerdict::Inconclusive(_) => None,
-    }
+    let verdicts = model.check(&history, consistency, SearchBudget::default()).unwrap();
+    validity(&verdicts[0].verdict)
 }
 
 #[test]
 fn eventual_consistency_depends_on_final_reads() {
+    // The results of a read of a set and of a counter: without adds, after an add of 1, and after adds of 1 and 2.
     for (none, one, two) in [("[]", "[1]", "[1 2]"), ("0", "1", "3")] {
         let read = |process: u32, value: &str| format!("invoke {process} read nil; ok {process} read {value}");
         let stale = format!("invoke 0 add 1; ok 0 add 1; {}", read(1, none));
+
         for (rest, expected) in [
             (format!("{}; {}", read(1, one), read(2, one)), Some(true)),
             (

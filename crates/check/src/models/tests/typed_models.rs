@@ -14,35 +14,50 @@ type RequestFn<M> = fn(Option<u64>, Option<&<M as Model>::Ret>) -> <M as Model>:
 /// A correct implementation, which updates the state and returns the response.
 type ExecuteFn<M> = fn(&mut <M as Model>::State, &<M as Model>::Op) -> <M as Model>::Ret;
 
+#[derive(Clone, Copy, PartialEq)]
+enum Responses {
+    Correct,
+    /// One operation is given the response of another.
+    Corrupted,
+}
+
 /// Generates a history of three clients in which each operation takes effect at a single instant. Some operations have
-/// no response. If `is_corrupted` is set, one operation is given the response of another.
+/// no response.
 fn random_history<M>(
     model: &M,
     request: RequestFn<M>,
     execute: ExecuteFn<M>,
     count: u64,
-    is_corrupted: bool,
+    responses: Responses,
     random: &mut RngStream,
 ) -> Vec<Invocation<M::Op, M::Ret>>
 where
     M: Model<Ret: Clone + PartialEq>,
 {
-    let (mut state, mut last) = (model.initial(), [None, None, None]);
-    let (mut history, mut writes) = (Vec::new(), Vec::new());
+    let mut state = model.initial();
+    let mut last_responses = [None, None, None];
+    let mut history = Vec::new();
+    let mut writes = Vec::new();
     for at in 0..count {
-        let (client, is_write) = (random.random_range(0..3u32), random.random_range(0..3) > 0);
-        let last = &mut last[client as usize];
+        let client = random.random_range(0..3u32);
+        let is_write = random.random_range(0..3) > 0;
+        let last = &mut last_responses[client as usize];
         let op = request(is_write.then_some(at + 1), last.as_ref());
+
         let instant_ns = 10 * at + 100;
-        let (start_ns, end_ns) = (
-            instant_ns - random.random_range(0..30),
-            instant_ns + random.random_range(0..30),
-        );
+        let start_ns = instant_ns - random.random_range(0..30);
+        let end_ns = instant_ns + random.random_range(0..30);
+
         let is_known = random.random_range(0..12) > 0;
-        let ret = (is_known || random.random())
-            .then(|| execute(&mut state, &op))
-            .filter(|_| is_known);
-        *last = ret.clone().or(last.take());
+        let takes_effect = is_known || random.random();
+        let mut ret = None;
+        if is_known {
+            ret = Some(execute(&mut state, &op));
+            last.clone_from(&ret);
+        } else if takes_effect {
+            execute(&mut state, &op);
+        }
+
         history.push(Invocation {
             client,
             op,
@@ -52,19 +67,30 @@ where
         });
         writes.push(is_write);
     }
-    for _ in 0..if is_corrupted { 20 } else { 0 } {
-        let [target, source] = [(); 2].map(|()| random.random_range(0..history.len()));
+
+    if responses == Responses::Corrupted {
+        copy_response(&mut history, &writes, random);
+    }
+    history
+}
+
+/// Tries a few times to give an operation the different response of another. Both must be `writes`, or neither.
+fn copy_response<Op, Ret: Clone + PartialEq>(
+    history: &mut [Invocation<Op, Ret>],
+    writes: &[bool],
+    random: &mut RngStream,
+) {
+    for _ in 0..20 {
+        let target = random.random_range(0..history.len());
+        let source = random.random_range(0..history.len());
         let response = history[source].ret.clone();
-        if writes[target] == writes[source]
-            && response.is_some()
-            && history[target].ret.is_some()
-            && history[target].ret != response
-        {
+
+        let both_responded = response.is_some() && history[target].ret.is_some();
+        if writes[target] == writes[source] && both_responded && history[target].ret != response {
             history[target].ret = response;
             break;
         }
     }
-    history
 }
 
 /// Asserts that valid histories pass, that some corrupted ones fail, and that the specialized checker agrees with the
@@ -74,25 +100,39 @@ fn check_random_histories<M: Model<Op: Clone + Debug, Ret: Clone + Debug + Parti
     request: RequestFn<M>,
     execute: ExecuteFn<M>,
 ) -> u64 {
-    let (mut random, mut caught, mut fast) = (rng::stream(0, "models"), 0, 0);
+    let budget = SearchBudget::default();
+    let mut random = rng::stream(0, "models");
+    let mut caught = 0;
+    let mut fast = 0;
     for seed in 0..400 {
-        let (is_corrupted, budget) = (seed % 2 == 1, SearchBudget::default());
-        let mut history = random_history(&model, request, execute, 5 + seed % 9, is_corrupted, &mut random);
+        let responses = if seed % 2 == 1 {
+            Responses::Corrupted
+        } else {
+            Responses::Correct
+        };
+        let mut history = random_history(&model, request, execute, 5 + seed % 9, responses, &mut random);
+
         let verdict = check(&model, &history, budget);
-        assert!(
-            is_corrupted || verdict == ModelVerdict::Valid,
-            "seed {seed}: {verdict:#?}\n{history:#?}"
-        );
+        if verdict != ModelVerdict::Valid {
+            assert!(
+                responses == Responses::Corrupted,
+                "seed {seed}: {verdict:#?}\n{history:#?}"
+            );
+            caught += 1;
+        }
         assert_eq!(
             Some(verdict == ModelVerdict::Valid),
             is_linearizable(&model, &history, budget),
             "seed {seed}: {verdict:#?}\n{history:#?}"
         );
+
         history.sort_by_key(|call| call.start_ns);
         let decided = model.fast_check(&history.iter().map(Invocation::as_ref).collect::<Vec<_>>(), budget);
-        fast += u64::from(matches!(decided, Some(ModelVerdict::Valid | ModelVerdict::Invalid(_))));
-        caught += u64::from(verdict != ModelVerdict::Valid);
+        if matches!(decided, Some(ModelVerdict::Valid | ModelVerdict::Invalid(_))) {
+            fast += 1;
+        }
     }
+
     assert!(caught > 10, "only {caught} of 200 corrupted histories were detected");
     fast
 }
@@ -117,51 +157,80 @@ fn log(records: &mut Vec<u64>, op: &LogOp) -> LogResponse {
 }
 
 #[test]
-fn built_in_models_detect_corrupted_histories() {
+fn register_detects_corrupted_histories() {
     let request: RequestFn<Register> =
         |value, _| value.map_or(kv::Op::Get { key: Key(0) }, |value| kv::Op::Put { key: Key(0), value });
-    let register = check_random_histories(Register, request, |value, op| match *op {
+
+    let fast = check_random_histories(Register, request, |value, op| match *op {
         kv::Op::Put { value: new, .. } => {
             *value = Some(new);
             Response::Done
         }
         _ => Response::Value(*value),
     });
+    assert!(fast > 100, "{fast}");
+}
+
+#[test]
+fn counter_detects_corrupted_histories() {
     let request: RequestFn<Counter> = |value, _| value.map_or(CounterOp::Read, |_| CounterOp::Add(1));
-    let counter = check_random_histories(Counter, request, |total, op| match op {
+
+    let fast = check_random_histories(Counter, request, |total, op| match op {
         CounterOp::Add(amount) => {
             *total += amount;
             None
         }
         CounterOp::Read => Some(*total),
     });
+    assert!(fast > 100, "{fast}");
+
+    // Adds that return the total are left to the search.
     check_random_histories(Counter, request, |total, op| {
-        *total += u64::from(*op != CounterOp::Read);
+        if let CounterOp::Add(amount) = op {
+            *total += amount;
+        }
         Some(*total)
     });
+}
+
+#[test]
+fn set_detects_corrupted_histories() {
     let request: RequestFn<Set> = |value, _| value.map_or(SetOp::Read, SetOp::Add);
-    let set = check_random_histories(Set, request, |set, op| match op {
+
+    let fast = check_random_histories(Set, request, |set, op| match op {
         SetOp::Add(element) => {
             set.insert(*element);
             SetResponse::Added
         }
         SetOp::Read => SetResponse::Elements(set.iter().rev().copied().collect()),
     });
+    assert!(fast > 100, "{fast}");
+}
+
+#[test]
+fn queue_detects_corrupted_histories() {
     let request: RequestFn<Queue> = |value, _| value.map_or(QueueOp::Dequeue, QueueOp::Enqueue);
-    let queue = check_random_histories(Queue, request, |queue, op| match op {
+
+    let fast = check_random_histories(Queue, request, |queue, op| match op {
         QueueOp::Enqueue(item) => {
             queue.push_back(*item);
             QueueResponse::Enqueued
         }
         QueueOp::Dequeue => queue.pop_front().map_or(QueueResponse::Empty, QueueResponse::Item),
     });
-    let log_with_indices = check_random_histories(Log, log_request, log);
-    let log = check_random_histories(Log, log_request, |records, op| match log(records, op) {
+    assert!(fast > 100, "{fast}");
+}
+
+#[test]
+fn log_detects_corrupted_histories() {
+    let fast_with_indices = check_random_histories(Log, log_request, log);
+    assert!(fast_with_indices > 100, "{fast_with_indices}");
+
+    let fast_without_indices = check_random_histories(Log, log_request, |records, op| match log(records, op) {
         LogResponse::Appended(_) => LogResponse::Appended(None),
         result => result,
     });
-    let fast = [register, counter, set, queue, log_with_indices, log];
-    assert!(fast.iter().all(|count| *count > 100), "{fast:?}");
+    assert!(fast_without_indices > 100, "{fast_without_indices}");
 }
 
 #[test]
@@ -170,6 +239,8 @@ fn lock_is_checked_by_search() {
         Some(LockResponse::Granted { token }) => LockOp::Release { token: *token },
         _ => LockOp::Acquire,
     };
+
+    // The implementation gives the first response that the model allows.
     check_random_histories(Lock::default(), request, |state, op| {
         let token = 1 + state.max_token.unwrap_or(3);
         let responses = [
@@ -201,65 +272,70 @@ fn lock_lease_is_honoured_and_expires() {
         )
     };
     let is_valid = |second| check(&lock, &[granted(1, 0), second], SearchBudget::default()) == ModelVerdict::Valid;
+
     assert!(
         is_valid(granted(2, 95)),
         "the lease may have expired before the second response"
     );
     assert!(!is_valid(granted(2, 80)), "two clients held the lock at the same time");
     assert!(!is_valid(granted(1, 200)), "a token must not be reused");
+
     let late = |response, start_ns| Invocation {
         op: LockOp::Release { token: 1 },
         ret: Some(response),
         ..granted(0, start_ns)
     };
-    assert!(is_valid(late(LockResponse::NotHeld, 200)) && !is_valid(late(LockResponse::NotHeld, 20)));
+    assert!(is_valid(late(LockResponse::NotHeld, 200)));
+    assert!(!is_valid(late(LockResponse::NotHeld, 20)));
 }
 
 #[test]
 fn log_violation_names_the_conflicting_operations() {
-    let mut history = random_history(&Log, log_request, log, 3_000, false, &mut rng::stream(1, "models"));
+    let mut random = rng::stream(1, "models");
+    let mut history = random_history(&Log, log_request, log, 3_000, Responses::Correct, &mut random);
     let no_search = SearchBudget {
         steps: 0,
         memory_bytes: 0,
     };
     assert_eq!(check(&Log, &history, no_search), ModelVerdict::Valid);
+
     let long = history.iter_mut().rev().find_map(|call| match &mut call.ret {
         Some(LogResponse::Records(records)) if records.len() > 1_000 => Some(records),
         _ => None,
     });
     let records = long.unwrap();
     records.truncate(records.len() - 9);
+
     let ModelVerdict::Invalid(evidence) = check(&Log, &history, no_search) else {
         panic!("losing nine records should be a violation")
     };
     assert!(
-        evidence[0].message.contains(" had appended it at index ") && evidence[0].operations.len() == 2,
+        evidence[0].message.contains(" had appended it at index "),
         "{evidence:?}"
     );
+    assert_eq!(evidence[0].operations.len(), 2, "{evidence:?}");
 }
 
 #[test]
 fn search_evidence_uses_original_indices() {
     let add = |client, time_ns, key, total| Invocation::ok(client, time_ns, (key, CounterOp::Add(1)), Some(total));
     let history = [add(1, 20..30, 7, 1), add(2, 0..10, 3, 1), add(0, 0..10, 7, 1)];
+
     let ModelVerdict::Invalid(evidence) = check(&PerKey(Counter), &history, SearchBudget::default()) else {
         panic!("a lost add should be a violation")
     };
+    assert_eq!(evidence.len(), 1, "{evidence:?}");
+    let message = &evidence[0].message;
     assert!(
-        evidence.len() == 1
-            && evidence[0]
-                .message
-                .starts_with("client 1's (7, Add(1)) returned Some(1)"),
-        "{evidence:?}"
+        message.starts_with("client 1's (7, Add(1)) returned Some(1)"),
+        "{message}"
     );
     assert_eq!(evidence[0].operations.last(), Some(&0));
-    let exhausted = check(
-        &PerKey(Counter),
-        &history,
-        SearchBudget {
-            steps: 0,
-            ..SearchBudget::default()
-        },
-    );
+
+    let no_steps = SearchBudget {
+        steps: 0,
+        ..SearchBudget::default()
+    };
+    let exhausted = check(&PerKey(Counter), &history, no_steps);
     assert!(matches!(exhausted, ModelVerdict::Inconclusive(_)), "{exhausted:?}");
 }
