@@ -51,8 +51,8 @@ impl CheckName {
 
     /// Returns the rule that a violation of this check has broken, with its source if it has one.
     ///
-    /// The Raft paper is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)",
-    /// and the dissertation is Ongaro, "Consensus: Bridging Theory and Practice", both of 2014.
+    /// The Raft paper is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended
+    /// Version)", and the dissertation is Ongaro, "Consensus: Bridging Theory and Practice", both of 2014.
     pub fn rule(self) -> &'static str {
         match self {
             Linearizability => {

@@ -209,7 +209,8 @@ impl<'a> ApplyLog<'a> {
         log
     }
 
-    /// Returns the recorded acknowledgements of `operation` or, if nodes record none, the one that its response implies.
+    /// Returns the recorded acknowledgements of `operation` or, if nodes record none, the one that its response
+    /// implies.
     fn acks_of(&self, operation: &Operation, trace: &Trace) -> Vec<AckEvent> {
         if self.acknowledged.is_empty() {
             return implied_ack(operation, trace).into_iter().collect();

@@ -55,8 +55,8 @@ pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violatio
         mut is_minimal,
     } = shortest_prefix(&indexed, &mut is_violation);
 
-    // Values can be removed only if each operation depends on the writes of a single value. A read after appends depends
-    // on several, and a response that only reveals which value the key did not hold depends on all of them.
+    // Values can be removed only if each operation depends on the writes of a single value. A read after appends
+    // depends on several, and a response that only reveals which value the key did not hold depends on all of them.
     let has_negations = all.iter().any(|operation| operation.effect.is_negated());
     let by_value = !has_negations && !all.iter().any(PackedOp::is_append);
     if by_value {

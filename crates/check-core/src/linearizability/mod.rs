@@ -7,8 +7,8 @@
 //!
 //! * `zone_algorithm` takes O(n log n) time and requires unique written values. It supports put, get, cas, blind
 //!   deletes and indeterminate operations.
-//! * `key_existence_check` also takes O(n log n) time. It extends the zone algorithm to keys that have both a delete and a
-//!   cas that expects the key to be absent.
+//! * `key_existence_check` also takes O(n log n) time. It extends the zone algorithm to keys that have both a delete
+//!   and a cas that expects the key to be absent.
 //! * `append_resolution` rewrites appends as the operations above, as far as the reads reveal their order.
 //! * `exhaustive_search` runs within a budget and handles everything else.
 //!

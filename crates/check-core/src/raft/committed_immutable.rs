@@ -16,8 +16,9 @@
 //!   quorum.
 //! * A node may truncate entries that it does not yet know to be committed, provided that its next event installs a
 //!   snapshot that covers them. This is needed for openraft, which clears everything above its commit index before it
-//!   installs a snapshot over a conflicting suffix. If that suffix conflicts with a committed entry, a quorum without this
-//!   node has all earlier entries. The installation may then take time or end in a crash, but no append may precede it.
+//!   installs a snapshot over a conflicting suffix. If that suffix conflicts with a committed entry, a quorum without
+//!   this node has all earlier entries. The installation may then take time or end in a crash, but no append may
+//!   precede it.
 
 use super::replicas::CommittedEntry;
 use super::{ClusterState, LeaderId, Property, violation};

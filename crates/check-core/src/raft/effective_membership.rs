@@ -1,8 +1,8 @@
 //! Effective membership: a node uses the latest configuration in its log, whether or not that entry is committed (Raft
 //! dissertation, section 4.1).
 //!
-//! A node keeps its configuration in memory, and must update it when it appends or deletes entries, installs a snapshot,
-//! or restarts. A mistake would otherwise show only if that node led during a suitable partition.
+//! A node keeps its configuration in memory, and must update it when it appends or deletes entries, installs a
+//! snapshot, or restarts. A mistake would otherwise show only if that node led during a suitable partition.
 //!
 //! A node's memory may be ahead of its storage, so the two are not compared. By log matching, the last entry of a log
 //! determines all earlier ones, and thus the configuration.

@@ -110,7 +110,8 @@ impl ElectionSafety {
     }
 }
 
-/// Checks that a node that starts to act as the leader of `term` has not accepted another leader of this or a later term.
+/// Checks that a node that starts to act as the leader of `term` has not accepted another leader of this or a later
+/// term.
 fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<Violation> {
     let node = before.node(event.host);
     let accepted = node.elected_leader()?;

@@ -30,8 +30,8 @@ pub(crate) struct ReadIndex {
     effects: BTreeMap<RequestId, u64>,
     /// The acknowledged write with the highest log index.
     highest: Option<AcknowledgedWrite>,
-    /// The previous value of `highest`. It is needed when the highest write has the same timestamp as a request, because
-    /// the two then count as concurrent.
+    /// The previous value of `highest`. It is needed when the highest write has the same timestamp as a request,
+    /// because the two then count as concurrent.
     previous_highest: Option<AcknowledgedWrite>,
     /// For each request, the write with the highest log index that was acknowledged before the request was first
     /// invoked. The second element is the request's operation ID, if it has one.

@@ -237,8 +237,8 @@ impl ClusterState {
 
     /// Returns the entries that `host` reports as committed for the first time when it commits up to `upto`.
     ///
-    /// Each item is a position with its payload hash, in ascending order of index. Entries that the node no longer holds
-    /// are omitted. The entry at `upto` is an exception, because `upto` identifies its leader.
+    /// Each item is a position with its payload hash, in ascending order of index. Entries that the node no longer
+    /// holds are omitted. The entry at `upto` is an exception, because `upto` identifies its leader.
     pub(crate) fn newly_committed(
         &self,
         host: HostId,

@@ -85,8 +85,8 @@ impl StateMachineSafety {
 
     /// Checks that the node may start with a state machine at `upto`.
     fn check_restored(&mut self, event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
-        // A leader can send a snapshot that it never finishes writing, and that the trace therefore lacks. A node installs
-        // it only if it has not committed that position itself.
+        // A leader can send a snapshot that it never finishes writing, and that the trace therefore lacks. A node
+        // installs it only if it has not committed that position itself.
         let may_be_unrecorded = self.applied.contains_key(&upto.index) && before.node(event.host).reported < upto.index;
 
         let machine = self.machines.entry(event.host).or_default();

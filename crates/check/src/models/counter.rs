@@ -447,7 +447,8 @@ impl<'a> CounterHistory<'a> {
         Some(ViolationEvidence::new(message, &[at]))
     }
 
-    /// Returns the sum of the acknowledged adds, and every total that results if some of the other adds take effect too.
+    /// Returns the sum of the acknowledged adds, and every total that results if some of the other adds take effect
+    /// too.
     fn final_totals(&self) -> (i64, BTreeSet<i64>) {
         let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
             self.adds.iter().partition(|add| self.timeline.is_ok(add.at));
@@ -740,7 +741,8 @@ impl<'a> Windows<'a> {
         self.first_completed[position].map_or(u64::MAX, |at| self.timeline.end(at))
     }
 
-    /// Returns the positions whose windows overlap the add `at`. `max + 1` represents all positions after the last read.
+    /// Returns the positions whose windows overlap the add `at`. `max + 1` represents all positions after the last
+    /// read.
     fn positions_of(&self, at: usize) -> Positions {
         Positions {
             first: partition_point(self.max + 1, |position| self.end(position) < self.timeline.start(at)),

@@ -8,8 +8,8 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 /// The work limit, in search states examined times operations.
 const MAX_WORK: usize = 2_000_000;
 
-/// Confirms that the operations on the key of `evidence` have no linearization, by trying every order that respects real
-/// time. A violation that exceeds the verifier's budget is accepted.
+/// Confirms that the operations on the key of `evidence` have no linearization, by trying every order that respects
+/// real time. A violation that exceeds the verifier's budget is accepted.
 ///
 /// # Errors
 /// Returns [`CertificateError::OrderExists`] if there is a linearization.

@@ -8,8 +8,8 @@ use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::{Event, HostSet, LogPosition};
 
 impl CommitQuorum {
-    /// Checks that a majority of each configuration has saved a vote for `winner`, or a later vote (Raft paper, sections
-    /// 5.2 and 6).
+    /// Checks that a majority of each configuration has saved a vote for `winner`, or a later vote (Raft paper,
+    /// sections 5.2 and 6).
     pub(super) fn check_election(&self, event: &Event, winner: LeaderId, before: &ClusterState) -> Option<Violation> {
         let (index, active) = self.active_configuration(winner.node, before)?;
         let mut voted = self.nodes_where(before, |replica| replica.vote.is_some_and(|vote| vote.leader >= winner));

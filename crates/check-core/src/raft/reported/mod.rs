@@ -83,8 +83,8 @@ fn invariants() -> [Invariant; 3] {
 
 /// Returns the first violation of a rule in a sorted trace. Later ones are usually its consequences.
 ///
-/// `history` is given if the service is a key-value store, whose writes must go through the log. If `is_required` is set,
-/// every node must report its state, and such a store must also follow the rules for reads, which exclude leases.
+/// `history` is given if the service is a key-value store, whose writes must go through the log. If `is_required` is
+/// set, every node must report its state, and such a store must also follow the rules for reads, which exclude leases.
 pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: bool) -> Option<Violation> {
     // The time at which each request was invoked.
     let mut writes = BTreeMap::new();
