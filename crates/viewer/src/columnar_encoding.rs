@@ -33,6 +33,17 @@ enum Cell {
     Text(String),
 }
 
+impl Cell {
+    fn to_text(&self) -> Option<String> {
+        match self {
+            Cell::Absent => None,
+            Cell::Small(small) => Some(small.to_string()),
+            Cell::Large(large) => Some(large.to_string()),
+            Cell::Text(text) => Some(text.clone()),
+        }
+    }
+}
+
 /// A table of rows of one kind, stored by column.
 #[derive(Debug, Default)]
 pub struct ColumnTable {
@@ -50,6 +61,7 @@ impl ColumnTable {
         }
     }
 
+    /// Adds `value` to the current row, in the column `path`. Each field of an object gets a column of its own.
     fn flatten(&mut self, path: &str, value: &Value) {
         let cell = match value {
             Value::Null => return,
@@ -73,6 +85,7 @@ impl ColumnTable {
             },
             Value::Array(_) => Cell::Text(value.to_string()),
         };
+
         let column = self.columns.entry(path.to_owned()).or_default();
         column.resize(self.rows, Cell::Absent);
         column.push(cell);
@@ -91,49 +104,59 @@ impl ColumnTable {
 
 fn encode_column(name: &str, cells: &[Cell], hashes: &mut HashInterner) -> Value {
     let is_hash = HASH_FIELDS.contains(&name);
+
     // If any number is too large for JavaScript, encode the whole column as strings.
     let is_text = |cell: &Cell| matches!(cell, Cell::Text(_)) || (!is_hash && matches!(cell, Cell::Large(_)));
     if cells.iter().any(is_text) {
         return encode_strings(cells);
     }
-    let numbers = cells.iter().map(|cell| match cell {
-        Cell::Small(small) if is_hash => Some(hashes.intern(*small as u64)),
-        Cell::Small(small) => Some(*small),
-        Cell::Large(large) => Some(hashes.intern(*large)),
-        Cell::Absent | Cell::Text(_) => None,
-    });
-    json!({ (if is_hash { "hashes" } else { "numbers" }): delta_encode(numbers) })
+
+    let mut numbers = Vec::with_capacity(cells.len());
+    for cell in cells {
+        let number = match cell {
+            Cell::Small(small) if is_hash => Some(hashes.intern(*small as u64)),
+            Cell::Small(small) => Some(*small),
+            Cell::Large(large) => Some(hashes.intern(*large)),
+            Cell::Absent | Cell::Text(_) => None,
+        };
+        numbers.push(number);
+    }
+
+    let encoding = if is_hash { "hashes" } else { "numbers" };
+    json!({ encoding: delta_encode(numbers) })
 }
 
 fn encode_strings(cells: &[Cell]) -> Value {
-    let mut known: BTreeMap<String, usize> = BTreeMap::new();
+    let mut indices_by_text: BTreeMap<String, usize> = BTreeMap::new();
     let mut dictionary = Vec::new();
-    let number = |cell: &Cell| {
-        let text = match cell {
-            Cell::Absent => return None,
-            Cell::Small(small) => small.to_string(),
-            Cell::Large(large) => large.to_string(),
-            Cell::Text(text) => text.clone(),
+    let mut indices = Vec::with_capacity(cells.len());
+
+    for cell in cells {
+        let Some(text) = cell.to_text() else {
+            indices.push(None);
+            continue;
         };
-        Some(*known.entry(text.clone()).or_insert_with(|| {
+
+        let next_index = dictionary.len();
+        let index = *indices_by_text.entry(text.clone()).or_insert(next_index);
+        if index == next_index {
             dictionary.push(text);
-            dictionary.len() - 1
-        }))
-    };
-    let cells: Vec<_> = cells.iter().map(number).collect();
-    json!({ "texts": cells, "dictionary": dictionary })
+        }
+        indices.push(Some(index));
+    }
+
+    json!({ "texts": indices, "dictionary": dictionary })
 }
 
 /// Delta-encodes `numbers`. Absent values are preserved and do not affect the next delta.
 pub fn delta_encode(numbers: impl IntoIterator<Item = Option<i64>>) -> Vec<Option<i64>> {
     let mut last = 0;
-    let delta = |number: i64| {
-        let delta = number - last;
-        last = number;
-        delta
-    };
-    let mut delta = delta;
-    numbers.into_iter().map(|number| number.map(&mut delta)).collect()
+    let mut deltas = Vec::new();
+    for number in numbers {
+        deltas.push(number.map(|number| number - last));
+        last = number.unwrap_or(last);
+    }
+    deltas
 }
 
 /// Splits an enum value into its variant name and its fields. A variant with fields must serialize as `{"send": {..}}`,
@@ -158,7 +181,9 @@ mod tests {
 
     fn encoded(rows: &[Value]) -> Value {
         let mut table = ColumnTable::default();
-        rows.iter().for_each(|row| table.push(row));
+        for row in rows {
+            table.push(row);
+        }
         table.encode(&mut HashInterner::default())
     }
 
@@ -199,6 +224,7 @@ mod tests {
     #[test]
     fn events_split_into_variant_name_and_fields() {
         assert_eq!(split_variant(&EventKind::Crash), ("crash".into(), Value::Null));
+
         let at = LogPosition {
             term: 2,
             leader: HostId(1),
@@ -209,6 +235,7 @@ mod tests {
             payload: 1,
             command: None,
         });
-        assert_eq!((name.as_str(), &fields["at"]["index"]), ("append", &json!(9)));
+        assert_eq!(name, "append");
+        assert_eq!(fields["at"]["index"], 9);
     }
 }

@@ -10,9 +10,10 @@ use serde_json::Value;
 
 /// Formats an event as time, host and description: `4.210123 s n2 sends append_entries m2.17 to n3`.
 pub fn format_event(trace: &Trace, event: &Event) -> String {
-    let (s, us) = (event.t_ns / 1_000_000_000, event.t_ns / 1000 % 1_000_000);
+    let seconds = event.t_ns / 1_000_000_000;
+    let micros = event.t_ns / 1000 % 1_000_000;
     format!(
-        "{s}.{us:06} s {} {}",
+        "{seconds}.{micros:06} s {} {}",
         trace.name(event.host),
         describe_event(trace, event)
     )
@@ -38,55 +39,64 @@ pub fn describe_event_with(trace: &Trace, event: &Event, name_request: &NameRequ
         .collect()
 }
 
-/// Formats one segment of an event template.
+/// Formats one segment of an event template. A field that is missing or has an unknown format becomes `?path`.
 fn format_segment(segment: TemplateSegment, fields: &Value, trace: &Trace, name_request: &NameRequest) -> String {
     let (path, format) = match segment {
         TemplateSegment::Text(text) => return text.to_owned(),
         TemplateSegment::Field { path, format } => (path, format),
     };
+
     let field = |path: &str| path.split('.').try_fold(fields, |value, name| value.get(name));
-    let number = |path: &str| field(path).and_then(Value::as_u64);
-    let text = match format {
-        None => field(path).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned)),
-        Some("host") => number(path).map(|host| trace.name(HostId(host as u16)).to_owned()),
-        Some("nodes") => field(path)
-            .and_then(|set| HostSet::deserialize(set).ok())
-            .map(|set| set.to_string()),
-        Some("seconds") => number(path).map(format_seconds),
-        Some("hash") => number(path).map(|hash| format!("{hash:016x}")),
-        Some("operation") => number(path).map(|operation| format!("#{operation}")),
-        Some("fault") => number(path).map(|fault| format!("fault {fault}")),
-        Some("command") => {
-            let request_id = field(path).and_then(|request_id| RequestId::deserialize(request_id).ok());
+    let text = match (field(path), format) {
+        (None, _) => None,
+        (Some(Value::String(text)), None) => Some(text.clone()),
+        (Some(value), None) => Some(value.to_string()),
+        (Some(value), Some("nodes")) => HostSet::deserialize(value).ok().map(|set| set.to_string()),
+        (Some(value), Some("command")) => {
+            let request_id = RequestId::deserialize(value).ok();
             let key = field("key").and_then(|key| Key::deserialize(key).ok());
             request_id.map(|request_id| name_request(request_id, key))
         }
-        Some(_) => None,
+        (Some(value), Some(format)) => value.as_u64().and_then(|number| format_number(number, format, trace)),
     };
+
     text.unwrap_or_else(|| format!("?{path}"))
+}
+
+/// Formats a numeric field, or returns `None` if `format` is unknown.
+fn format_number(number: u64, format: &str, trace: &Trace) -> Option<String> {
+    match format {
+        "host" => Some(trace.name(HostId(number as u16)).to_owned()),
+        "seconds" => Some(format_seconds(number)),
+        "hash" => Some(format!("{number:016x}")),
+        "operation" => Some(format!("#{number}")),
+        "fault" => Some(format!("fault {number}")),
+        _ => None,
+    }
 }
 
 /// Returns the index of the first event at which two traces differ, or `None` if they are equal.
 pub fn first_difference(left: &Trace, right: &Trace) -> Option<usize> {
-    let common = left.events.iter().zip(&right.events).position(|(a, b)| a != b);
-    common.or_else(|| (left.events.len() != right.events.len()).then(|| left.events.len().min(right.events.len())))
+    let longest = left.events.len().max(right.events.len());
+    (0..longest).find(|&index| left.events.get(index) != right.events.get(index))
 }
 
 /// Describes the first event at which two traces differ. Returns `None` if they are equal.
 pub fn describe_divergence(recorded: &Trace, current: &Trace) -> Option<String> {
     let index = first_difference(recorded, current)?;
-    let text = |trace: &Trace| {
-        trace
-            .events
-            .get(index)
-            .map_or("end of trace".into(), |found| format_event(trace, found))
+    let text = |trace: &Trace| match trace.events.get(index) {
+        Some(event) => format_event(trace, event),
+        None => "end of trace".to_owned(),
     };
-    Some(match (text(recorded), text(current)) {
-        (expected, found) if expected == found => {
-            format!("event {index} differs in a detail, such as the contents of a message: `{found}`")
-        }
-        (expected, found) => format!("event {index} differs: expected `{expected}`, found `{found}`"),
-    })
+    let expected = text(recorded);
+    let found = text(current);
+
+    let description = if expected == found {
+        format!("event {index} differs in a detail, such as the contents of a message: `{found}`")
+    } else {
+        format!("event {index} differs: expected `{expected}`, found `{found}`")
+    };
+    Some(description)
 }
 
 /// Describes how two runs with different digests differ. Like [`describe_divergence`], but also handles the case in

@@ -13,7 +13,7 @@
 //! | `operation` | `#341` | `#341 put k0=341` |
 //! | `fault` | `fault 0` | the fault's number and name |
 
-use schism_trace::{EventKind, HostId, KeyScope, StorageItem};
+use schism_trace::{EventKind, HostId, HostSet, KeyScope, StorageItem};
 
 macro_rules! entry {
     ($field:literal) => {
@@ -128,12 +128,15 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Lock { .. } => "client {client} relies on the lock for another {remaining_ns:seconds}",
         EventKind::Version { counter, returned, .. } => version_template(*counter, *returned),
         EventKind::Misread { item, found, .. } => misread_template(*item, found.is_some()),
-        EventKind::Members { joint, learners, .. } => members_template(!joint.is_empty(), !learners.is_empty()),
+        EventKind::Members { joint, learners, .. } => members_template(*joint, *learners),
     }
 }
 
 /// Returns the template for a membership change.
-fn members_template(is_joint: bool, has_learners: bool) -> &'static str {
+fn members_template(joint: HostSet, learners: HostSet) -> &'static str {
+    let is_joint = !joint.is_empty();
+    let has_learners = !learners.is_empty();
+
     match (is_joint, has_learners) {
         (false, false) => concat!("has voters {voters:nodes} as of ", entry!("at")),
         (false, true) => concat!(
@@ -215,12 +218,13 @@ pub(crate) enum TemplateSegment<'a> {
 
 /// Splits a template into segments.
 pub(crate) fn parse_template(template: &str) -> impl Iterator<Item = TemplateSegment<'_>> {
-    template
-        .split(['{', '}'])
-        .enumerate()
-        .map(|(index, segment)| match segment.split_once(':') {
-            // Literal text and placeholders alternate.
-            _ if index % 2 == 0 => TemplateSegment::Text(segment),
+    template.split(['{', '}']).enumerate().map(|(index, segment)| {
+        // Literal text and placeholders alternate.
+        if index % 2 == 0 {
+            return TemplateSegment::Text(segment);
+        }
+
+        match segment.split_once(':') {
             Some((path, format)) => TemplateSegment::Field {
                 path,
                 format: Some(format),
@@ -229,5 +233,6 @@ pub(crate) fn parse_template(template: &str) -> impl Iterator<Item = TemplateSeg
                 path: segment,
                 format: None,
             },
-        })
+        }
+    })
 }

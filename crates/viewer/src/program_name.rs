@@ -7,12 +7,13 @@ use std::sync::LazyLock;
 /// otherwise.
 pub fn command_name() -> &'static str {
     static IS_IN_CHECKOUT: LazyLock<bool> = LazyLock::new(|| {
-        let is_checkout = |directory: &Path| {
-            let manifest = std::fs::read_to_string(directory.join("crates/commands/Cargo.toml"));
-            manifest.is_ok_and(|manifest| manifest.contains(r#"name = "schism-commands""#))
-        };
-        std::env::var_os("CARGO").is_some()
-            && std::env::current_dir().is_ok_and(|here| here.ancestors().any(is_checkout))
+        let is_started_by_cargo = std::env::var_os("CARGO").is_some();
+        is_started_by_cargo && std::env::current_dir().is_ok_and(|here| here.ancestors().any(is_checkout))
     });
     if *IS_IN_CHECKOUT { "cargo run --" } else { "schism" }
+}
+
+fn is_checkout(directory: &Path) -> bool {
+    let manifest = std::fs::read_to_string(directory.join("crates/commands/Cargo.toml"));
+    manifest.is_ok_and(|manifest| manifest.contains(r#"name = "schism-commands""#))
 }

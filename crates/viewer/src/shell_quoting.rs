@@ -11,6 +11,7 @@ pub fn shell_quote(word: &str) -> String {
             format!("\"{word}\"")
         };
     }
+
     // Only a NUL cannot be quoted, and no argument can contain one.
     shlex::try_quote(&word.replace('\0', ""))
         .unwrap_or_default()
@@ -22,20 +23,31 @@ pub fn shell_quote(word: &str) -> String {
 /// Outside quotes, a backslash escapes only a space or a quote, and is otherwise this platform's path separator. A command
 /// that was written on Windows therefore works on every platform.
 pub fn split_command(command: &str) -> Option<Vec<String>> {
-    let (mut posix, mut open_quote) = (String::new(), None);
+    let mut posix = String::new();
+    let mut open_quote = None;
     let mut characters = command.chars().peekable();
+
     while let Some(character) = characters.next() {
-        if character == '\\' && open_quote.is_none() && !matches!(characters.peek(), Some(' ' | '"' | '\'')) {
+        let next_needs_escape = matches!(characters.peek(), Some(' ' | '"' | '\''));
+        let is_path_separator = character == '\\' && open_quote.is_none() && !next_needs_escape;
+        if is_path_separator {
             posix.extend(['\\', std::path::MAIN_SEPARATOR]);
             continue;
         }
+
         posix.push(character);
         match (character, open_quote) {
-            ('\\', None | Some('"')) => posix.extend(characters.next()),
+            ('\\', None | Some('"')) => {
+                if let Some(escaped) = characters.next() {
+                    posix.push(escaped);
+                }
+            }
             ('"' | '\'', None) => open_quote = Some(character),
-            _ => open_quote = open_quote.filter(|quote| *quote != character),
+            (_, Some(quote)) if character == quote => open_quote = None,
+            _ => {}
         }
     }
+
     shlex::split(&posix)
 }
 
@@ -54,10 +66,10 @@ mod tests {
     fn quotes_only_when_necessary() {
         assert_eq!(shell_quote("sims/a-b.toml"), "sims/a-b.toml");
         if !cfg!(windows) {
-            assert_eq!(
-                ["my file", "my file's", "", r"a\b"].map(shell_quote),
-                ["'my file'", r#""my file's""#, "''", r#""a\\b""#]
-            );
+            assert_eq!(shell_quote("my file"), "'my file'");
+            assert_eq!(shell_quote("my file's"), r#""my file's""#);
+            assert_eq!(shell_quote(""), "''");
+            assert_eq!(shell_quote(r"a\b"), r#""a\\b""#);
         }
     }
 }

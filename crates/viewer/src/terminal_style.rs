@@ -35,11 +35,24 @@ impl Highlight {
     /// The SGR code that resets all attributes.
     const RESET: &str = "0";
     /// All SGR codes that [`TerminalStyle::paint`] emits.
-    const CODES: [&str; 6] = [Highlight::RESET, "1", "32", "31", "33", "2"];
+    const CODES: [&str; 6] = [
+        Highlight::RESET,
+        Highlight::Strong.code(),
+        Highlight::Good.code(),
+        Highlight::Bad.code(),
+        Highlight::Warn.code(),
+        Highlight::Dim.code(),
+    ];
 
     /// Returns the SGR code (ECMA-48).
-    fn code(self) -> &'static str {
-        Highlight::CODES[self as usize + 1]
+    const fn code(self) -> &'static str {
+        match self {
+            Highlight::Strong => "1",
+            Highlight::Good => "32",
+            Highlight::Bad => "31",
+            Highlight::Warn => "33",
+            Highlight::Dim => "2",
+        }
     }
 }
 
@@ -64,19 +77,26 @@ impl TerminalStyle {
         if !self.colour {
             return escape_control_chars(text);
         }
+
         let mut output = String::with_capacity(text.len());
         let mut rest = text;
         while let Some(index) = rest.find('\x1b') {
             let (before, escape) = rest.split_at(index);
+            output += &escape_control_chars(before);
+
             let own_code = Highlight::CODES
                 .iter()
                 .map(|code| format!("\x1b[{code}m"))
                 .find(|own_code| escape.starts_with(own_code));
-            let taken = own_code.as_ref().map_or(1, String::len);
-            output += &escape_control_chars(before);
-            output += &own_code.unwrap_or_else(|| escape_control_chars(&escape[..1]).into_owned());
-            rest = &escape[taken..];
+            if let Some(own_code) = own_code {
+                output += &own_code;
+                rest = &escape[own_code.len()..];
+            } else {
+                output += &escape_control_chars(&escape[..1]);
+                rest = &escape[1..];
+            }
         }
+
         Cow::Owned(output + &escape_control_chars(rest))
     }
 
@@ -109,6 +129,7 @@ fn fill(prefix: &str, text: &str, width: usize, indent: usize) -> String {
     if normalized.is_empty() {
         return prefix.into();
     }
+
     let indent = " ".repeat(indent);
     let options = options(width).word_splitter(WordSplitter::NoHyphenation);
     textwrap::fill(&normalized, options.initial_indent(prefix).subsequent_indent(&indent))
@@ -125,8 +146,8 @@ pub fn wrap_name(name: &str, width: usize) -> Vec<String> {
 /// Returns the options for wrapping text. The algorithms are set explicitly, because their defaults depend on cargo
 /// features that another crate may enable.
 fn options<'a>(width: usize) -> Options<'a> {
-    let options = Options::new(width).break_words(false);
-    options
+    Options::new(width)
+        .break_words(false)
         .word_separator(WordSeparator::AsciiSpace)
         .wrap_algorithm(WrapAlgorithm::FirstFit)
 }
@@ -159,6 +180,7 @@ mod tests {
         let painted = colour.paint(Highlight::Bad, "k\x1b[2J");
         assert_eq!(colour.sanitize(&painted), "\x1b[31mk\\u001b[2J\x1b[0m");
         assert_eq!(TerminalStyle::PLAIN.sanitize("k\x1b[31m"), "k\\u001b[31m");
+
         for highlight in [
             Highlight::Strong,
             Highlight::Good,
@@ -182,8 +204,10 @@ mod tests {
     fn wrapped_lines_fit_and_preserve_all_words() {
         let text = "a certificate names both operations and the nodes that acknowledged them ".repeat(4);
         let wrapped = wrap_text(&text, 40, 4);
+
         assert!(wrapped.lines().all(|line| line.chars().count() <= 40), "{wrapped}");
         assert!(wrapped.lines().skip(1).all(|line| line.starts_with("    ")));
+
         let words = |text: &str| text.split_whitespace().map(String::from).collect::<Vec<_>>();
         assert_eq!(words(&wrapped), words(&text));
     }
@@ -194,6 +218,7 @@ mod tests {
         let wrapped = wrap_with_prefix(&format!("{:30}", "name"), &text, 30);
         let lines: Vec<_> = wrapped.lines().collect();
         let (last, full) = lines.split_last().unwrap();
+
         // The longest word has five letters. A line that is more than five columns short of the limit was therefore
         // wrapped too early.
         assert!(
@@ -201,10 +226,12 @@ mod tests {
                 .all(|line| (LINE_WIDTH - 5..=LINE_WIDTH).contains(&line.len())),
             "{wrapped}"
         );
+        assert!(last.len() <= LINE_WIDTH, "{wrapped}");
         assert!(
-            last.len() <= LINE_WIDTH && lines[1..].iter().all(|line| line.starts_with(&" ".repeat(30))),
+            lines[1..].iter().all(|line| line.starts_with(&" ".repeat(30))),
             "{wrapped}"
         );
+
         let joined = wrapped.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
         assert_eq!(joined, text.trim());
     }
@@ -212,6 +239,7 @@ mod tests {
     #[test]
     fn prefix_is_kept_for_empty_text_and_long_words() {
         assert_eq!(wrap_with_prefix("name  ", " ", 6), "name  ");
+
         let word = "x-".repeat(LINE_WIDTH);
         assert_eq!(
             wrap_with_prefix("name  ", &format!("{word}\n  end"), 6),
@@ -221,20 +249,18 @@ mod tests {
 
     #[test]
     fn pluralize_uses_singular_only_for_one() {
-        assert_eq!(
-            [0, 1, 2].map(|number| pluralize(number, "run")),
-            ["0 runs", "1 run", "2 runs"]
-        );
-        assert_eq!(
-            [pluralize(2, "crash"), pluralize(2, "power loss")],
-            ["2 crashes", "2 power losses"]
-        );
+        assert_eq!(pluralize(0, "run"), "0 runs");
+        assert_eq!(pluralize(1, "run"), "1 run");
+        assert_eq!(pluralize(2, "run"), "2 runs");
+        assert_eq!(pluralize(2, "crash"), "2 crashes");
+        assert_eq!(pluralize(2, "power loss"), "2 power losses");
     }
 
     #[test]
     fn plain_style_is_ascii_without_escapes() {
         assert_eq!(TerminalStyle::PLAIN.paint(Highlight::Bad, "x"), "x");
         assert_eq!(TerminalStyle::PLAIN.replace_unsupported_chars("Zürich"), "Z?rich");
+
         let coloured = TerminalStyle {
             colour: true,
             unicode: true,

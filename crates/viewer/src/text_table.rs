@@ -47,34 +47,54 @@ pub fn format_rows(
         .into_iter()
         .map(|row| row.into_iter().map(Into::into).collect())
         .collect();
-    let width = |index: usize| {
-        let lines = rows
-            .iter()
-            .filter_map(|row| row.get(index))
-            .flat_map(|cell| &cell.lines);
-        lines.map(|line| line.chars().count()).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..rows.iter().map(Vec::len).max().unwrap_or(0)).map(width).collect();
+    let column_count = rows.iter().map(Vec::len).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..column_count).map(|index| content_width(&rows, index)).collect();
+
     let mut lines = Vec::new();
     for row in &rows {
-        for line_index in 0..row.iter().map(|cell| cell.lines.len()).max().unwrap_or(0) {
+        let height = row.iter().map(|cell| cell.lines.len()).max().unwrap_or(0);
+        for line_index in 0..height {
             let mut line = String::new();
             for (index, cell) in row.iter().enumerate() {
-                let text = cell.lines.get(line_index).map_or("", String::as_str);
-                let length = text.chars().count();
-                let (before, after) = match columns[index.min(columns.len() - 1)] {
-                    Column::Left => (0, widths[index] - length + GAP),
-                    Column::Right => (widths[index] - length, GAP),
-                    Column::Fixed(width) => (0, width.saturating_sub(length).max(1)),
-                };
-                let highlight = cell.highlight.filter(|_| !text.is_empty());
-                let text = highlight.map_or(text.to_owned(), |highlight| style.paint(highlight, text));
-                line += &format!("{:before$}{text}{:after$}", "", "");
+                let column = columns[index.min(columns.len() - 1)];
+                line += &format_cell_line(cell, line_index, column, widths[index], style);
             }
             lines.push(line.trim_end().to_owned());
         }
     }
     lines
+}
+
+/// Returns the length of the longest line in the column at `index`, in characters.
+fn content_width(rows: &[Vec<TextCell>], index: usize) -> usize {
+    let lines = rows
+        .iter()
+        .filter_map(|row| row.get(index))
+        .flat_map(|cell| &cell.lines);
+    lines.map(|line| line.chars().count()).max().unwrap_or(0)
+}
+
+/// Returns one line of a cell, highlighted and padded up to the next column.
+fn format_cell_line(
+    cell: &TextCell,
+    line_index: usize,
+    column: Column,
+    content_width: usize,
+    style: TerminalStyle,
+) -> String {
+    let text = cell.lines.get(line_index).map_or("", String::as_str);
+    let length = text.chars().count();
+    let (before, after) = match column {
+        Column::Left => (0, content_width - length + GAP),
+        Column::Right => (content_width - length, GAP),
+        Column::Fixed(width) => (0, width.saturating_sub(length).max(1)),
+    };
+
+    let painted = match cell.highlight {
+        Some(highlight) if !text.is_empty() => style.paint(highlight, text),
+        _ => text.to_owned(),
+    };
+    format!("{:before$}{painted}{:after$}", "", "")
 }
 
 #[cfg(test)]
@@ -99,6 +119,7 @@ mod tests {
             cell(&["a", "too long"], None),
             cell(&["b", "c"], None),
         ];
+
         let lines = format_rows(
             &[Column::Fixed(4)],
             [row],
@@ -107,6 +128,7 @@ mod tests {
                 unicode: true,
             },
         );
+
         assert_eq!(lines, ["\x1b[31mno\x1b[0m  a   b", "    too long c"]);
     }
 }
