@@ -1,8 +1,8 @@
 // The captions of the ring diagrams. A caption is a list of claims. A claim is plain data, `{ kind, ...details }`, which
 // is derived from the trace and the checkers' results and rendered as one sentence. `crates/cli/tests/page/captions.test.mjs`
 // checks every kind of claim against the trace.
-import { missingQuorum } from "./run_model.mjs";
-import { capitalizeSentence, formatCheckName, formatCount, formatList, formatReceipt, formatSeconds } from "./format.mjs";
+import { missingQuorum } from "#viewer/run_model.mjs";
+import { capitalizeSentence, formatCheckName, formatCount, formatList, formatReceipt, formatSeconds } from "#viewer/format.mjs";
 
 /** Maximum number of claims in a caption. The first claims are the most important ones. */
 const MAX_CLAIMS = 3;

@@ -1,7 +1,7 @@
 // The first section of the report of a failing run: the certificate of a violation, its explanation, and the history of its key.
-import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "./format.mjs";
-import { buildElement } from "./inspector.mjs";
-import { certificateTime } from "./run_model.mjs";
+import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { certificateTime } from "#viewer/run_model.mjs";
 
 /** The number of operations that are shown on each side of a cited one, and that one click on a gap adds. */
 const [HISTORY_CONTEXT, HISTORY_EXPANSION] = [3, 200];

@@ -1,6 +1,6 @@
 // Per-site charts of availability and latency.
-import { truncateToWidth } from "./timeline_layout.mjs";
-import { formatOperation } from "./format.mjs";
+import { truncateToWidth } from "#viewer/timeline_layout.mjs";
+import { formatOperation } from "#viewer/format.mjs";
 
 /** Returns the operations of each site, sorted by planned start time. */
 export function operationsBySite(run) {

@@ -1,8 +1,8 @@
 // The viewer's controls: search, filters, playback, keyboard shortcuts and theme.
-import { lowerBound } from "./decode.mjs";
-import { Player } from "./playback.mjs";
-import { buildElement, isEventVisible } from "./inspector.mjs";
-import { formatCount, formatEvent, formatOperation, formatResult, formatSeconds } from "./format.mjs";
+import { lowerBound } from "#viewer/decode.mjs";
+import { Player } from "#viewer/playback.mjs";
+import { buildElement, isEventVisible } from "#viewer/inspector.mjs";
+import { formatCount, formatEvent, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
 
 /** Maximum number of search results listed. The rest are only counted. */
 const MAX_SEARCH_RESULTS = 40;

@@ -1,5 +1,5 @@
 // Formats events, operations and times as text. Event templates come from Rust and are embedded in the page.
-import { decodeNodeSet, requestIdOf } from "./decode.mjs";
+import { decodeNodeSet, requestIdOf } from "#viewer/decode.mjs";
 
 /** Formats milliseconds as seconds, for example `4.210 s`. */
 export const formatSeconds = (t) => `${(t / 1000).toFixed(3)} s`;

@@ -1,6 +1,6 @@
 // The state inspector: tables below a timeline that show the nodes' state at the current time.
-import { lowerBound } from "./decode.mjs";
-import { formatEvent, formatOperation, formatSeconds } from "./format.mjs";
+import { lowerBound } from "#viewer/decode.mjs";
+import { formatEvent, formatOperation, formatSeconds } from "#viewer/format.mjs";
 
 /** Width of an entry in the log table, in pixels. */
 const ENTRY_WIDTH = 74;

@@ -1,6 +1,6 @@
 // The log of a single run: faults, the output of programs, attempts and violations. It follows the view's time and node.
-import { formatCount, formatSeconds } from "./format.mjs";
-import { buildElement } from "./inspector.mjs";
+import { formatCount, formatSeconds } from "#viewer/format.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
 
 /** The number of entries that are shown on each side of the current one, and that "Earlier" and "Later" move by. */
 const LOG_CONTEXT = 200;

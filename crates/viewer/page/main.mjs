@@ -1,24 +1,24 @@
 // Entry point of the HTML viewer: decodes the runs, creates a pane for each, and keeps the page in sync with the view.
-import { setUpCertificate } from "./certificate.mjs";
-import { operationsBySite, SITE_CHARTS } from "./charts.mjs";
-import { formatMessage, setUpCopyButton, setUpFilters, setUpKeys, setUpPlayback, setUpSearch, setUpTheme } from "./controls.mjs";
-import { inflate } from "./decode.mjs";
-import { drawTimeline, hitTestTimeline, readTimelineTheme } from "./timeline.mjs";
-import { isMotionAllowed } from "./playback.mjs";
-import { buildElement, renderInspector } from "./inspector.mjs";
-import { createTimeScale, layoutTimeline } from "./timeline_layout.mjs";
-import { setUpLog } from "./log_view.mjs";
-import { indexMessages } from "./messages.mjs";
-import { buildRun, certificateTime } from "./run_model.mjs";
-import { createOverview, withRingIndexes } from "./overview.mjs";
-import { playbackStartTime, stillFrameTime } from "./playback_speed.mjs";
-import { RaftView } from "./raft_view.mjs";
-import { StateReplay } from "./node_state.mjs";
-import { renderMinorityOutageNotes, renderTables } from "./tables.mjs";
-import { buildTour } from "./tour.mjs";
-import { fromHash, fromRaftLink, toHash, toRaftLink, View } from "./view.mjs";
-import { decodeRequests, renderWaterfall } from "./waterfall.mjs";
-import { formatCount, formatOperation, formatResult, formatSeconds } from "./format.mjs";
+import { setUpCertificate } from "#viewer/certificate.mjs";
+import { operationsBySite, SITE_CHARTS } from "#viewer/charts.mjs";
+import { formatMessage, setUpCopyButton, setUpFilters, setUpKeys, setUpPlayback, setUpSearch, setUpTheme } from "#viewer/controls.mjs";
+import { inflate } from "#viewer/decode.mjs";
+import { drawTimeline, hitTestTimeline, readTimelineTheme } from "#viewer/timeline.mjs";
+import { isMotionAllowed } from "#viewer/playback.mjs";
+import { buildElement, renderInspector } from "#viewer/inspector.mjs";
+import { createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
+import { setUpLog } from "#viewer/log_view.mjs";
+import { indexMessages } from "#viewer/messages.mjs";
+import { buildRun, certificateTime } from "#viewer/run_model.mjs";
+import { createOverview, withRingIndexes } from "#viewer/overview.mjs";
+import { playbackStartTime, stillFrameTime } from "#viewer/playback_speed.mjs";
+import { RaftView } from "#viewer/raft_view.mjs";
+import { StateReplay } from "#viewer/node_state.mjs";
+import { renderMinorityOutageNotes, renderTables } from "#viewer/tables.mjs";
+import { buildTour } from "#viewer/tour.mjs";
+import { fromHash, fromRaftLink, toHash, toRaftLink, View } from "#viewer/view.mjs";
+import { decodeRequests, renderWaterfall } from "#viewer/waterfall.mjs";
+import { formatCount, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
 
 /** Builds a run together with all the indexes that the viewer needs. */
 export function prepareRun(page, raw, index) {

@@ -1,6 +1,6 @@
 // Draws messages as arrows between host rows, and as a histogram over time.
-import { itemsInRange } from "./timeline_layout.mjs";
-import { isMessageVisible } from "./view.mjs";
+import { itemsInRange } from "#viewer/timeline_layout.mjs";
+import { isMessageVisible } from "#viewer/view.mjs";
 
 /** Maximum number of arrows in a pane. More would be unreadable, so only the histogram is drawn. */
 export const MAX_ARROWS = 1200;

@@ -1,5 +1,5 @@
 // Reconstructs the state of every node at a given time by replaying the events of a run.
-import { requestIdOf } from "./decode.mjs";
+import { requestIdOf } from "#viewer/decode.mjs";
 
 /**
  * Returns the commands of a run's log in the order in which they were applied, with the effect of each on the store.

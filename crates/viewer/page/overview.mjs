@@ -1,12 +1,12 @@
 // The overview at the top of a page: a headline, and a captioned ring diagram for each run. The diagrams show the state
 // at the view's current time.
-import { buildElement } from "./inspector.mjs";
-import { indexMessages } from "./messages.mjs";
-import { animationTimingAt, findHighlights, playbackSpeedAt } from "./playback_speed.mjs";
-import { paintRing, readRingTheme } from "./ring_painter.mjs";
-import { hitTestRing, layoutRing, nodePairs } from "./ring_layout.mjs";
-import { assignFeaturedSale } from "./seat_sale.mjs";
-import { describeSaleRule, indexScene, sceneAt, summarizeRuns, systemTitle } from "./ring_scene.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { indexMessages } from "#viewer/messages.mjs";
+import { animationTimingAt, findHighlights, playbackSpeedAt } from "#viewer/playback_speed.mjs";
+import { paintRing, readRingTheme } from "#viewer/ring_painter.mjs";
+import { hitTestRing, layoutRing, nodePairs } from "#viewer/ring_layout.mjs";
+import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
+import { describeSaleRule, indexScene, sceneAt, summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
 
 /** Builds the lookup tables that the ring diagram needs and attaches them to `run`. Returns `run`. */
 export function withRingIndexes(run) {

@@ -1,5 +1,5 @@
 // Playback: advances the time of a view on every animation frame, at a fixed or an automatic speed.
-import { playbackSpeedAt, playbackStartTime } from "./playback_speed.mjs";
+import { playbackSpeedAt, playbackStartTime } from "#viewer/playback_speed.mjs";
 
 /** Upper limit on the wall-clock time that one frame accounts for, in ms. It keeps a late frame from causing a jump. */
 const MAX_FRAME_MS = 50;

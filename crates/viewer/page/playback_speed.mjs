@@ -1,6 +1,6 @@
 // Automatic playback speed: fast in general, and slow around highlights such as faults and leader changes.
-import { lowerBound } from "./decode.mjs";
-import { isShownOnRing } from "./ring_scene.mjs";
+import { lowerBound } from "#viewer/decode.mjs";
+import { isShownOnRing } from "#viewer/ring_scene.mjs";
 
 /** Playback speed, in simulated time per unit of real time, during a highlight. */
 const HIGHLIGHT_SPEED = 1 / 20;

@@ -1,11 +1,11 @@
 // The cluster diagram of the Raft view: a card for each node, the links between them, and the messages in flight.
 // Lengths are in em, so the diagram scales with the view.
-import { createSvgElement } from "./elements.mjs";
-import { buildElement } from "./inspector.mjs";
-import { raftTermColour } from "./raft_log_grid.mjs";
-import { raftRoleOf, rpcLabel } from "./raft_messages.mjs";
-import { currentVoteOf } from "./raft_sentences.mjs";
-import { isBlockingAt } from "./run_model.mjs";
+import { createSvgElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { raftTermColour } from "#viewer/raft_log_grid.mjs";
+import { raftRoleOf, rpcLabel } from "#viewer/raft_messages.mjs";
+import { currentVoteOf } from "#viewer/raft_sentences.mjs";
+import { isBlockingAt } from "#viewer/run_model.mjs";
 
 /** The size of the diagram and of a node's card, as in raft.css. */
 const CLUSTER_SIZE = { width: 35, height: 30 };

@@ -1,9 +1,9 @@
 // The log grid of the Raft view: one row per node and one column per index, as in figures 6 to 8 of the Raft paper.
-import { formatOperation } from "./format.mjs";
-import { buildElement } from "./inspector.mjs";
-import { isSameEntry } from "./node_state.mjs";
-import { lastLogPosition, raftRoleOf } from "./raft_messages.mjs";
-import { newestLeader } from "./raft_steps.mjs";
+import { formatOperation } from "#viewer/format.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { isSameEntry } from "#viewer/node_state.mjs";
+import { lastLogPosition, raftRoleOf } from "#viewer/raft_messages.mjs";
+import { newestLeader } from "#viewer/raft_steps.mjs";
 
 /** The number of columns that fit without scrolling. */
 const LOG_GRID_COLUMNS = 13;

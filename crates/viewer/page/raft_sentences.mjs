@@ -3,10 +3,10 @@
 // A reason is given only if the state supports it. If a node acts against a rule, the sentence states the facts after
 // "although" and is marked as a warning. Sections are those of Ongaro and Ousterhout, "In Search of an Understandable
 // Consensus Algorithm" (extended version, 2014).
-import { decodeNodeSet } from "./decode.mjs";
-import { formatCount, formatList, formatOperation } from "./format.mjs";
-import { isSameEntry } from "./node_state.mjs";
-import { DROP_REASONS, interpretRpcs, lastLogPosition, raftRoleOf, rpcField, rpcLabel } from "./raft_messages.mjs";
+import { decodeNodeSet } from "#viewer/decode.mjs";
+import { formatCount, formatList, formatOperation } from "#viewer/format.mjs";
+import { isSameEntry } from "#viewer/node_state.mjs";
+import { DROP_REASONS, interpretRpcs, lastLogPosition, raftRoleOf, rpcField, rpcLabel } from "#viewer/raft_messages.mjs";
 
 const effectClause = (text) => ({ text, hasEffect: true });
 const routineClause = (text) => ({ text, hasEffect: false });

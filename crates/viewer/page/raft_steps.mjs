@@ -4,10 +4,10 @@
 // The consequences of a delivery wait for the disk, so the events of different steps interleave in the trace. Steps are
 // ordered by their causes, and the state at a step is the result of all events of the steps up to it. This preserves the
 // order of each node's events, and a message is never received before it is sent.
-import { lowerBound } from "./decode.mjs";
-import { StateReplay } from "./node_state.mjs";
-import { collectRpcs, raftRoleOf } from "./raft_messages.mjs";
-import { RaftNarrator } from "./raft_sentences.mjs";
+import { lowerBound } from "#viewer/decode.mjs";
+import { StateReplay } from "#viewer/node_state.mjs";
+import { collectRpcs, raftRoleOf } from "#viewer/raft_messages.mjs";
+import { RaftNarrator } from "#viewer/raft_sentences.mjs";
 
 const RAFT_STATE_EVENTS = new Set([
   "role", "vote", "append", "truncate", "commit", "purge", "snapshot_installed", "found_log", "progress", "election_timer",

@@ -1,12 +1,12 @@
 // The Raft view: the nodes, logs and messages of a run, one step at a time. The viewer and the playground both use it.
-import { formatCheckName, formatSeconds } from "./format.mjs";
-import { buildElement } from "./inspector.mjs";
-import { isMotionAllowed } from "./playback.mjs";
-import { buildClusterDiagram, buildRpcKeys, groupRpcsByLink, isDroppedAt } from "./raft_cluster.mjs";
-import { buildLogGrid, buildLogKeys, layoutLogColumns, raftTermColour } from "./raft_log_grid.mjs";
-import { DROP_REASONS, rpcLabel, toCamelCase } from "./raft_messages.mjs";
-import { formatFault } from "./raft_sentences.mjs";
-import { hasRaftState, newestLeader, RaftSteps } from "./raft_steps.mjs";
+import { formatCheckName, formatSeconds } from "#viewer/format.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { isMotionAllowed } from "#viewer/playback.mjs";
+import { buildClusterDiagram, buildRpcKeys, groupRpcsByLink, isDroppedAt } from "#viewer/raft_cluster.mjs";
+import { buildLogGrid, buildLogKeys, layoutLogColumns, raftTermColour } from "#viewer/raft_log_grid.mjs";
+import { DROP_REASONS, rpcLabel, toCamelCase } from "#viewer/raft_messages.mjs";
+import { formatFault } from "#viewer/raft_sentences.mjs";
+import { hasRaftState, newestLeader, RaftSteps } from "#viewer/raft_steps.mjs";
 
 /** How long playback shows each step, in wall-clock ms. */
 const PLAYBACK_STEP_MS = 1200;

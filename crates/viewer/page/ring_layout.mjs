@@ -1,5 +1,5 @@
 // Geometry of the ring diagram: the positions of nodes, clients and sites on a canvas. Independent of time.
-import { visibleClients } from "./seat_sale.mjs";
+import { visibleClients } from "#viewer/seat_sale.mjs";
 
 /** Node radius as a fraction of the canvas size, and its limits in pixels. */
 const NODE_RADIUS = { fraction: 0.073, min: 17, max: 42 };

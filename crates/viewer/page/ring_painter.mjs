@@ -1,11 +1,11 @@
 // Paints a scene of the ring diagram. Blue marks a leader, green a receipt, red a fault or violation, and grey
 // unavailability. No state is kept between frames.
-import { itemsInRange } from "./timeline_layout.mjs";
-import { strokeCross } from "./messages.mjs";
-import { formatReceipt } from "./format.mjs";
-import { nodePairs, partitionSegments } from "./ring_layout.mjs";
-import { carriesReceipt } from "./seat_sale.mjs";
-import { isShownOnRing } from "./ring_scene.mjs";
+import { itemsInRange } from "#viewer/timeline_layout.mjs";
+import { strokeCross } from "#viewer/messages.mjs";
+import { formatReceipt } from "#viewer/format.mjs";
+import { nodePairs, partitionSegments } from "#viewer/ring_layout.mjs";
+import { carriesReceipt } from "#viewer/seat_sale.mjs";
+import { isShownOnRing } from "#viewer/ring_scene.mjs";
 
 const RING_COLOURS = ["ink", "faint", "line", "well", "paper", "bad", "good", "accent"];
 

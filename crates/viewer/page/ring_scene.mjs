@@ -1,9 +1,9 @@
 // Computes the contents of the ring diagram at a given time, as a pure function of the recorded run.
-import { claimsOf, renderClaim } from "./captions.mjs";
-import { lowerBound } from "./decode.mjs";
-import { isBlockingAt, missingQuorum, partitionSides } from "./run_model.mjs";
-import { indexSale, isSaleMessage, isSold, saleSceneAt } from "./seat_sale.mjs";
-import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "./format.mjs";
+import { claimsOf, renderClaim } from "#viewer/captions.mjs";
+import { lowerBound } from "#viewer/decode.mjs";
+import { isBlockingAt, missingQuorum, partitionSides } from "#viewer/run_model.mjs";
+import { indexSale, isSaleMessage, isSold, saleSceneAt } from "#viewer/seat_sale.mjs";
+import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "#viewer/format.mjs";
 
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;

@@ -1,5 +1,5 @@
 // Derives the viewer's model of a run from its events: messages, roles, known leaders, commits and operations.
-import { decodeEvents, decodeNodeSet, decodeOperations } from "./decode.mjs";
+import { decodeEvents, decodeNodeSet, decodeOperations } from "#viewer/decode.mjs";
 
 const REPLY_SUFFIX = "_reply";
 /** Message kinds that are hidden by default when they have no effect. */

@@ -1,7 +1,7 @@
 // Derives the seat-sale narrative from the recorded events: which customer requests which seat, the messages involved,
 // the responses, and the owner that each server has stored.
-import { missingQuorumAt } from "./captions.mjs";
-import { requestIdOf } from "./decode.mjs";
+import { missingQuorumAt } from "#viewer/captions.mjs";
+import { requestIdOf } from "#viewer/decode.mjs";
 
 /** Simulated time in ms after which a customer is shown as waiting. */
 const SALE_WAIT_THRESHOLD_MS = 300;

@@ -1,7 +1,7 @@
 // The contents of the timelines as tables, for screen readers, printing and exact values.
-import { explainMinorityOutage } from "./tour.mjs";
-import { buildElement } from "./inspector.mjs";
-import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "./format.mjs";
+import { explainMinorityOutage } from "#viewer/tour.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
 
 /** Renders the tables of all runs into `container`. `onSelect` is called with the operation that the user clicks. */
 export function renderTables(container, runs, onSelect) {

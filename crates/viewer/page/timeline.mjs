@@ -1,9 +1,9 @@
 // Draws the timeline of one run on a canvas: axis, faults, node roles, client operations and markers.
-import { drawCharts, operationAt, operationBarLabel } from "./charts.mjs";
-import { axisLabels, createTimeScale, truncateToWidth } from "./timeline_layout.mjs";
-import { drawArrows, drawCross, drawDensity, messageAt, messagesInView } from "./messages.mjs";
-import { isOperationVisible } from "./view.mjs";
-import { formatOperation } from "./format.mjs";
+import { drawCharts, operationAt, operationBarLabel } from "#viewer/charts.mjs";
+import { axisLabels, createTimeScale, truncateToWidth } from "#viewer/timeline_layout.mjs";
+import { drawArrows, drawCross, drawDensity, messageAt, messagesInView } from "#viewer/messages.mjs";
+import { isOperationVisible } from "#viewer/view.mjs";
+import { formatOperation } from "#viewer/format.mjs";
 
 const COLOURS = [
   "ink", "faint", "line", "grid", "well", "paper", "bad", "warn", "ok", "late", "fail", "dot", "density", "accent", "cut",

@@ -1,5 +1,5 @@
 // Layout of a timeline pane: row positions and the time scale. All panes of a page share one layout.
-import { lowerBound } from "./decode.mjs";
+import { lowerBound } from "#viewer/decode.mjs";
 
 /**
  * Computes the rows of a pane. `y` is the centre of a host row and the top of any other row. `shards` is the largest

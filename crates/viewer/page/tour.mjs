@@ -1,6 +1,6 @@
 // The guided tour: a short sequence of stops that explains what happened in the runs.
-import { certificateTime } from "./run_model.mjs";
-import { capitalizeSentence, formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "./format.mjs";
+import { certificateTime } from "#viewer/run_model.mjs";
+import { capitalizeSentence, formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
 
 /**
  * Returns the stops of the tour as `{ title, text, system, t, from, until, operations, nodes }`. `system` is the index

@@ -1,5 +1,5 @@
 // Draws the spans of one request as a waterfall chart. The spans are computed in Rust.
-import { createElement, createSvgElement } from "./elements.mjs";
+import { createElement, createSvgElement } from "#viewer/elements.mjs";
 
 /** Labels of the span categories. Each key is also the CSS class that sets the category's colour. */
 export const SPAN_CATEGORIES = {

@@ -1,9 +1,8 @@
 //! The HTML viewer: a self-contained file that needs no server or network access.
 //!
-//! The sources are in `page/`. Tests import the JavaScript modules directly, but this module concatenates them into one
-//! script, because a file opened from disk cannot import modules. [`SCRIPT_MODULES`] lists them in dependency order:
-//! data decoding and the run model first, then the timeline, inspector and request waterfall, the animated ring view,
-//! the Raft view, and finally the controls. Those two views have their own stylesheets because the playground uses them.
+//! The sources are in `page/`. A file opened from disk cannot import other files, so [`embed_modules`] puts the
+//! JavaScript modules into an import map. The ring view and the Raft view have their own stylesheets because the
+//! playground uses them.
 //!
 //! The output depends only on the runs. It contains no date, path or build information.
 
@@ -11,6 +10,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use schism_check_core::history::text_escaping::escape_control_chars;
 use sha2::{Digest, Sha256};
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 /// The HTML template, with `{{name}}` placeholders.
 pub const HTML_TEMPLATE: &str = include_str!("../page/page.html");
@@ -27,50 +28,58 @@ pub const WATERFALL_CSS: &str = include_str!("../page/waterfall.css");
 /// The stylesheet of the Raft view, which the playground also uses.
 pub const RAFT_CSS: &str = include_str!("../page/raft.css");
 
-/// The viewer's JavaScript modules as (file name, source) pairs, in dependency order. Other pages reuse some of them.
+/// The viewer's JavaScript modules as (file name, source) pairs. Other pages reuse some of them.
 pub const SCRIPT_MODULES: [(&str, &str); 32] = [
+    ("captions.mjs", include_str!("../page/captions.mjs")),
+    ("certificate.mjs", include_str!("../page/certificate.mjs")),
+    ("charts.mjs", include_str!("../page/charts.mjs")),
+    ("controls.mjs", include_str!("../page/controls.mjs")),
     ("decode.mjs", include_str!("../page/decode.mjs")),
     ("elements.mjs", include_str!("../page/elements.mjs")),
-    ("waterfall.mjs", include_str!("../page/waterfall.mjs")),
-    ("run_model.mjs", include_str!("../page/run_model.mjs")),
-    ("node_state.mjs", include_str!("../page/node_state.mjs")),
     ("format.mjs", include_str!("../page/format.mjs")),
-    ("tour.mjs", include_str!("../page/tour.mjs")),
-    ("view.mjs", include_str!("../page/view.mjs")),
-    ("timeline_layout.mjs", include_str!("../page/timeline_layout.mjs")),
-    ("messages.mjs", include_str!("../page/messages.mjs")),
-    ("charts.mjs", include_str!("../page/charts.mjs")),
-    ("timeline.mjs", include_str!("../page/timeline.mjs")),
     ("inspector.mjs", include_str!("../page/inspector.mjs")),
-    ("captions.mjs", include_str!("../page/captions.mjs")),
-    ("seat_sale.mjs", include_str!("../page/seat_sale.mjs")),
-    ("ring_layout.mjs", include_str!("../page/ring_layout.mjs")),
-    ("ring_scene.mjs", include_str!("../page/ring_scene.mjs")),
-    ("ring_painter.mjs", include_str!("../page/ring_painter.mjs")),
-    ("playback_speed.mjs", include_str!("../page/playback_speed.mjs")),
-    ("playback.mjs", include_str!("../page/playback.mjs")),
+    ("log_view.mjs", include_str!("../page/log_view.mjs")),
+    ("main.mjs", include_str!("../page/main.mjs")),
+    ("messages.mjs", include_str!("../page/messages.mjs")),
+    ("node_state.mjs", include_str!("../page/node_state.mjs")),
     ("overview.mjs", include_str!("../page/overview.mjs")),
+    ("playback.mjs", include_str!("../page/playback.mjs")),
+    ("playback_speed.mjs", include_str!("../page/playback_speed.mjs")),
+    ("raft_cluster.mjs", include_str!("../page/raft_cluster.mjs")),
+    ("raft_log_grid.mjs", include_str!("../page/raft_log_grid.mjs")),
     ("raft_messages.mjs", include_str!("../page/raft_messages.mjs")),
     ("raft_sentences.mjs", include_str!("../page/raft_sentences.mjs")),
     ("raft_steps.mjs", include_str!("../page/raft_steps.mjs")),
-    ("raft_log_grid.mjs", include_str!("../page/raft_log_grid.mjs")),
-    ("raft_cluster.mjs", include_str!("../page/raft_cluster.mjs")),
     ("raft_view.mjs", include_str!("../page/raft_view.mjs")),
+    ("ring_layout.mjs", include_str!("../page/ring_layout.mjs")),
+    ("ring_painter.mjs", include_str!("../page/ring_painter.mjs")),
+    ("ring_scene.mjs", include_str!("../page/ring_scene.mjs")),
+    ("run_model.mjs", include_str!("../page/run_model.mjs")),
+    ("seat_sale.mjs", include_str!("../page/seat_sale.mjs")),
     ("tables.mjs", include_str!("../page/tables.mjs")),
-    ("certificate.mjs", include_str!("../page/certificate.mjs")),
-    ("log_view.mjs", include_str!("../page/log_view.mjs")),
-    ("controls.mjs", include_str!("../page/controls.mjs")),
-    ("main.mjs", include_str!("../page/main.mjs")),
+    ("timeline.mjs", include_str!("../page/timeline.mjs")),
+    ("timeline_layout.mjs", include_str!("../page/timeline_layout.mjs")),
+    ("tour.mjs", include_str!("../page/tour.mjs")),
+    ("view.mjs", include_str!("../page/view.mjs")),
+    ("waterfall.mjs", include_str!("../page/waterfall.mjs")),
 ];
+
+/// The viewer's script elements.
+static SCRIPTS: LazyLock<String> = LazyLock::new(|| {
+    let modules = SCRIPT_MODULES.map(|(name, source)| (format!("#viewer/{name}"), source));
+    embed_modules(modules, "#viewer/main.mjs")
+});
+
+static POLICY: LazyLock<String> = LazyLock::new(|| content_security_policy(&SCRIPTS, CSS));
 
 /// Renders the viewer. `title` is plain text, `data` holds the encoded runs, and `summary` is HTML shown above the
 /// viewer.
 pub fn render_viewer(title: &str, data: &str, summary: &str) -> String {
     // Insert scenario text last so that it is not searched for placeholders.
     HTML_TEMPLATE
-        .replacen("{{policy}}", &policy(), 1)
+        .replacen("{{policy}}", &POLICY, 1)
         .replacen("{{style}}", CSS, 1)
-        .replacen("{{script}}", &script(), 1)
+        .replacen("{{scripts}}", &SCRIPTS, 1)
         .replacen("{{title}}", &escape_html(title), 1)
         .replacen("{{data}}", data, 1)
         .replacen("{{strip}}", summary, 1)
@@ -86,24 +95,64 @@ pub fn render_partitions(title: &str, rows: &str) -> String {
         .replacen("{{rows}}", rows, 1)
 }
 
-/// Returns the viewer's Content Security Policy, which allows only the viewer's own script and stylesheet. Even if text
-/// from a scenario or trace is not escaped, that text cannot run scripts or send requests.
-fn policy() -> String {
-    content_security_policy(&script(), CSS)
+/// Returns the script elements that embed `modules`, given as (specifier, source) pairs, and run the module `entry`.
+///
+/// Each module becomes a `data:` URL in an import map. No path is relative to such a URL, so the modules import each
+/// other by specifiers such as `#viewer/decode.mjs`. Node and TypeScript find these through `package.json`.
+pub fn embed_modules<'a>(modules: impl IntoIterator<Item = (String, &'a str)>, entry: &str) -> String {
+    let mut imports = BTreeMap::new();
+    for (specifier, source) in modules {
+        // Without a name, each line of a stack trace would contain the whole URL.
+        let named = format!("{source}//# sourceURL={}", specifier.trim_start_matches('#'));
+        let url = format!("data:text/javascript;base64,{}", STANDARD.encode(named));
+        imports.insert(specifier, url);
+    }
+    let import_map = serde_json::json!({ "imports": imports });
+
+    let loader = loader_script(entry);
+    format!("<script type=\"importmap\">{import_map}</script>\n<script>{loader}</script>")
 }
 
-/// Returns a Content Security Policy that allows only the given inline script and stylesheet.
-pub fn content_security_policy(script: &str, style: &str) -> String {
+/// Returns a script that runs the module `entry`. Under `'strict-dynamic'`, an element may import modules only if an
+/// allowed script has created it. Allowing all `data:` URLs instead would also allow injected scripts.
+fn loader_script(entry: &str) -> String {
+    let properties = format!(r#"{{ type: "module", text: 'import "{entry}";' }}"#);
+    format!(r#"document.head.append(Object.assign(document.createElement("script"), {properties}));"#)
+}
+
+/// Returns a Content Security Policy that allows only the script elements in `scripts`, the modules that they import,
+/// and the inline stylesheet `style`. Even if text from a scenario or trace is not escaped, that text cannot run scripts
+/// or send requests.
+pub fn content_security_policy(scripts: &str, style: &str) -> String {
+    let script_sources = if scripts.is_empty() {
+        "'none'".to_owned()
+    } else {
+        format!("'strict-dynamic' {}", csp_inline_script_sources(scripts))
+    };
     format!(
-        "default-src 'none'; script-src {}; style-src {}; img-src data:; base-uri 'none'; form-action 'none'",
-        csp_hash_source(script),
+        "default-src 'none'; script-src {script_sources}; style-src {}; img-src data:; base-uri 'none'; \
+         form-action 'none'",
         csp_hash_source(style)
     )
 }
 
-/// Returns the `script-src` expression that a page must allow in order to embed the viewer.
+/// Returns the `script-src` expressions that allow the inline scripts and import maps of `template`, which must not
+/// contain untrusted text.
+pub fn csp_inline_script_sources(template: &str) -> String {
+    let mut sources = Vec::new();
+    for start_tag in ["<script type=\"importmap\">", "<script>"] {
+        for after_tag in template.split(start_tag).skip(1) {
+            if let Some((script, _)) = after_tag.split_once("</script>") {
+                sources.push(csp_hash_source(script));
+            }
+        }
+    }
+    sources.join(" ")
+}
+
+/// Returns the `script-src` expressions that a page must allow, with `'strict-dynamic'`, in order to embed the viewer.
 pub fn csp_script_source() -> String {
-    csp_hash_source(&script())
+    csp_inline_script_sources(&SCRIPTS)
 }
 
 /// Returns the `style-src` expression that a page must allow in order to embed the viewer.
@@ -119,24 +168,6 @@ pub fn csp_hash_source(text: &str) -> String {
         "'sha256-{}'",
         STANDARD.encode(Sha256::digest(text.replace("\r\n", "\n")))
     )
-}
-
-/// Concatenates all modules into one classic script.
-fn script() -> String {
-    let modules: String = SCRIPT_MODULES
-        .iter()
-        .map(|(_, module)| to_classic_script(module))
-        .collect();
-    format!("\"use strict\";\n{modules}")
-}
-
-/// Converts a JavaScript module to a classic script by removing its `import` lines and `export` keywords. The result
-/// must be appended after the module's dependencies.
-pub fn to_classic_script(module: &str) -> String {
-    let lines = module.lines().filter(|line| !line.starts_with("import "));
-    lines
-        .map(|line| format!("{}\n", line.strip_prefix("export ").unwrap_or(line)))
-        .collect()
 }
 
 /// Escapes text for use in HTML content or a double-quoted attribute.
@@ -166,28 +197,19 @@ mod tests {
         assert_eq!(csp_hash_source("a {\r\n}\r\n"), csp_hash_source("a {\n}\n"));
     }
 
-    /// The concatenated modules share one scope, so a function would silently replace an earlier function of the same
-    /// name.
     #[test]
-    fn top_level_names_are_unique_across_modules() {
-        let mut names = std::collections::BTreeMap::new();
-        for (module, line) in SCRIPT_MODULES
-            .iter()
-            .flat_map(|(module, text)| text.lines().map(move |line| (module, line)))
-        {
-            let line = line.trim_start_matches("export ").trim_start_matches("async ");
-            let declaration = ["function ", "class ", "const ", "let "]
-                .iter()
-                .find_map(|word| line.strip_prefix(word));
-            let name = declaration.and_then(|declaration| {
-                declaration
-                    .split(|letter: char| !letter.is_alphanumeric() && letter != '_')
-                    .next()
-            });
-            if let Some(name) = name.filter(|name| !name.is_empty()) {
-                let other = names.insert(name, module);
-                assert!(other.is_none(), "{module} and {other:?} both define `{name}`");
-            }
-        }
+    fn policy_allows_the_import_map_and_the_loader() {
+        let scripts = embed_modules([("#a".to_owned(), "// </script>\n")], "#a");
+        let encoded = STANDARD.encode("// </script>\n//# sourceURL=a");
+        let import_map = format!(r##"{{"imports":{{"#a":"data:text/javascript;base64,{encoded}"}}}}"##);
+
+        let policy = content_security_policy(&scripts, "");
+
+        let expected = format!(
+            "script-src 'strict-dynamic' {} {};",
+            csp_hash_source(&import_map),
+            csp_hash_source(&loader_script("#a"))
+        );
+        assert!(policy.contains(&expected), "{policy}");
     }
 }

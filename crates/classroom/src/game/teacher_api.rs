@@ -16,12 +16,13 @@ use qrcode::render::svg;
 use schism_core::compare::compare_runs;
 use schism_core::report::html::render_html_report;
 use schism_viewer::command_name;
-use schism_viewer::html_page::escape_html;
+use schism_viewer::html_page::{csp_inline_script_sources, escape_html};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
+const PROJECTOR_HTML: &str = include_str!("page/projector.html");
 const MAX_REQUEST_BYTES: usize = 256;
 /// The delay used to batch updates when many players buy at the same time.
 const UPDATE_BATCH_DELAY: Duration = Duration::from_millis(30);
@@ -113,12 +114,11 @@ pub(crate) fn router(shared: Arc<SharedGame>, address: &str, site_url: &str) -> 
         .split_once("?>")
         .map_or(qr_svg.as_str(), |(_, svg)| svg)
         .to_owned();
-    let html =
-        include_str!("page/projector.html").replace("{{address}}", &escape_html(address.trim_start_matches("http://")));
+    let html = PROJECTOR_HTML.replace("{{address}}", &escape_html(address.trim_start_matches("http://")));
     let html = with_site_url(&html.replace("{{qr}}", &qr_svg), site_url);
     let static_file = |media_type, text: &'static str| get(move || async move { text_response(media_type, text) });
     Router::new()
-        .route("/class", get(move || async move { text_response("text/html", html) }))
+        .route("/class", get(move || async move { projector_response(html) }))
         .route(
             "/projector.mjs",
             static_file("text/javascript", include_str!("page/projector.mjs")),
@@ -132,6 +132,17 @@ pub(crate) fn router(shared: Arc<SharedGame>, address: &str, site_url: &str) -> 
         .route("/class/round.toml", get(serve_recording))
         .route("/class/runs", get(serve_html_report))
         .with_state(shared)
+}
+
+/// Returns the teacher's page, with a content security policy that allows its import map.
+fn projector_response(html: String) -> Response {
+    let policy = format!(
+        "default-src 'none'; script-src 'self' {}; style-src 'self'; connect-src 'self'; img-src data:; \
+         base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+        csp_inline_script_sources(PROJECTOR_HTML)
+    );
+    let headers = [(header::CONTENT_SECURITY_POLICY, policy)];
+    (headers, text_response("text/html", html)).into_response()
 }
 
 async fn poll_updates(State(shared): State<Arc<SharedGame>>, request: Request) -> Response {

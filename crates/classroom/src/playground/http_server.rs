@@ -245,6 +245,7 @@ async fn serve_connection(stream: TcpStream, peer: IpAddr, router: Router) -> hy
 
 fn router(queue: Arc<RequestQueue>, prefix: &str, site_url: &str, extra_routes: Router) -> Router {
     let index = INDEX.replacen("data-engine=\"wasm\"", "data-engine=\"native\"", 1);
+    let index = index.replacen("{{own-scripts}}", &html_page::csp_inline_script_sources(INDEX), 1);
     let index = index.replacen("{{page-script}}", &html_page::csp_script_source(), 1);
     let index = index.replacen("{{page-style}}", &html_page::csp_style_source(), 1);
     let policy = HeaderValue::from_str(&content_security_policy(&index)).expect("the policy is ASCII");
@@ -268,7 +269,10 @@ fn router(queue: Arc<RequestQueue>, prefix: &str, site_url: &str, extra_routes: 
         let policy = policy.clone();
         async move {
             let mut response = next.run(request).await;
-            response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);
+            response
+                .headers_mut()
+                .entry(header::CONTENT_SECURITY_POLICY)
+                .or_insert(policy);
             response
                 .headers_mut()
                 .insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

@@ -31,7 +31,8 @@ use schism_core::compare::UnmetExpectation;
 use schism_core::fault::effect::TargetResolver;
 use schism_core::fault::schedule::Fault;
 use schism_core::fault::topology::Topology;
-use schism_core::report::html::render_html_report;
+use schism_core::report::html::render_html_report_with_data;
+use schism_core::report::html::viewer_data::encode_runs;
 use schism_core::report::json_lines;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -180,6 +181,9 @@ struct RunResponse<'a> {
     /// The faults that the runs executed. Unlike the plan, these include the faults of patterns and the times at which
     /// triggers fired. A fork must start from them to reproduce the original run.
     faults: Vec<PlannedFault>,
+    /// The runs, as [`encode_runs`] encodes them. The page draws its diagrams from these.
+    viewer_data: String,
+    /// The standalone report, which the page shows in a frame.
     html: String,
 }
 
@@ -317,6 +321,7 @@ fn run_systems(
         names.join(",")
     );
     let executed = &comparison.runs[0].plan;
+    let viewer_data = encode_runs(&comparison.runs, Some(&comparison));
     let response = RunResponse {
         faults: executed
             .faults()
@@ -328,7 +333,8 @@ fn run_systems(
         as_expected: comparison.as_expected,
         unexpected: &comparison.unexpected,
         toml: format!("# {command}\n{}", scenario.to_toml()),
-        html: render_html_report(&comparison.runs, Some(&comparison), &command),
+        html: render_html_report_with_data(&comparison.runs, Some(&comparison), &command, &viewer_data),
+        viewer_data,
         file,
         command,
         divergences,

@@ -1,7 +1,7 @@
 // Charts for a lesson's evidence and claims: bars over time, bars in tables, and predictions against measurements. The
 // Rust side decides which columns are numeric and what their units are.
 
-import { createElement, createSvgElement } from "../page/elements.mjs";
+import { createElement, createSvgElement } from "#viewer/elements.mjs";
 
 /**
  * Formats a value with three significant digits, or a percentage with one decimal. Matches the Rust formatting of

@@ -8,9 +8,7 @@ use super::lesson_view::LessonRunsView;
 use super::terminal_text::{format_details, split_paragraphs};
 use crate::lessons::{LessonFile, VariantComparison};
 use schism_core::report::html::viewer_data::compress_to_base64;
-use schism_viewer::html_page::{
-    SCRIPT_MODULES, WATERFALL_CSS, content_security_policy, escape_html, to_classic_script,
-};
+use schism_viewer::html_page::{SCRIPT_MODULES, WATERFALL_CSS, content_security_policy, embed_modules, escape_html};
 
 const HTML: &str = include_str!("lesson_report.html");
 const CSS: [&str; 3] = [
@@ -20,11 +18,11 @@ const CSS: [&str; 3] = [
 ];
 /// The HTML viewer's modules that this page reuses.
 const VIEWER_MODULES: [&str; 3] = ["decode.mjs", "elements.mjs", "waterfall.mjs"];
-/// This page's own modules, in dependency order.
-const PAGE_MODULES: [&str; 3] = [
-    include_str!("evidence_charts.mjs"),
-    include_str!("request_chart.mjs"),
-    include_str!("lesson_report.mjs"),
+/// This page's own modules, as (file name, source) pairs.
+const PAGE_MODULES: [(&str, &str); 3] = [
+    ("evidence_charts.mjs", include_str!("evidence_charts.mjs")),
+    ("request_chart.mjs", include_str!("request_chart.mjs")),
+    ("lesson_report.mjs", include_str!("lesson_report.mjs")),
 ];
 
 /// Renders `comparison` as an HTML page. `command` is the command that reproduces it.
@@ -35,24 +33,26 @@ pub fn render_lesson_report(lesson_file: &LessonFile, comparison: &VariantCompar
     let data = compress_to_base64(
         &serde_json::to_string(&LessonRunsView::new(lesson_file, comparison)).expect("the runs serialize to JSON"),
     );
-    let shared = SCRIPT_MODULES
-        .iter()
-        .filter(|(name, _)| VIEWER_MODULES.contains(name))
-        .map(|(_, module)| *module);
-    let script = format!(
-        "\"use strict\";\n{}",
-        shared.chain(PAGE_MODULES).map(to_classic_script).collect::<String>()
-    );
+    let scripts = render_scripts();
     let style = CSS.concat();
     let title = format!("{}, seed {}: {}", lesson_file.name, comparison.seed, lesson_file.title);
     // Insert lesson text last, so that it is not searched for placeholders.
-    HTML.replacen("{{policy}}", &content_security_policy(&script, &style), 1)
+    HTML.replacen("{{policy}}", &content_security_policy(&scripts, &style), 1)
         .replacen("{{style}}", &style, 1)
-        .replacen("{{script}}", &script, 1)
+        .replacen("{{scripts}}", &scripts, 1)
         .replacen("{{data}}", &data, 1)
         .replacen("{{title}}", &escape_html(&title), 1)
         .replacen("{{text}}", &escaped_lines(&format_details(lesson_file, comparison)), 1)
         .replacen("{{strip}}", &render_header(lesson_file, comparison, command), 1)
+}
+
+fn render_scripts() -> String {
+    let shared = SCRIPT_MODULES
+        .into_iter()
+        .filter(|(name, _)| VIEWER_MODULES.contains(name))
+        .map(|(name, source)| (format!("#viewer/{name}"), source));
+    let own = PAGE_MODULES.map(|(name, source)| (format!("#report/{name}"), source));
+    embed_modules(shared.chain(own), "#report/lesson_report.mjs")
 }
 
 /// Escapes `text` line by line, because `escape_html` also escapes newlines.
@@ -110,11 +110,6 @@ mod tests {
                 "{external}"
             );
         }
-        assert!(
-            !page
-                .lines()
-                .any(|line| line.starts_with("import ") || line.starts_with("export "))
-        );
         assert_eq!(page, render("A stall"));
     }
 
@@ -122,7 +117,7 @@ mod tests {
     fn policy_allows_only_embedded_script_and_style() {
         let page = render("</script><b>&\"{{data}}");
         let between = |from: &str, to: &str| page.split_once(from).unwrap().1.split_once(to).unwrap().0;
-        let policy = content_security_policy(between("<script>", "</script>"), between("<style>", "</style>"));
+        let policy = content_security_policy(between("</main>", "</body>"), between("<style>", "</style>"));
         assert!(page.contains(&format!("content=\"{policy}\"")) && !policy.contains("unsafe"));
         assert!(page.contains("&lt;/script&gt;&lt;b&gt;&amp;&quot;{{data}}") && !page.contains("</script><b>"));
         assert!(!HTML.contains(" style=") && !HTML.contains(" onclick="));

@@ -1,6 +1,6 @@
 // Chart of a run's requests: latency and offered load over time, and the waterfall of the selected request.
-import { createElement, createSvgElement } from "../page/elements.mjs";
-import { decodeRequests, formatMicros, latencyOf, renderWaterfall } from "../page/waterfall.mjs";
+import { createElement, createSvgElement } from "#viewer/elements.mjs";
+import { decodeRequests, formatMicros, latencyOf, renderWaterfall } from "#viewer/waterfall.mjs";
 
 /** Splits `0..until` into `bins` equal intervals, and counts the served and unserved requests issued in each. */
 export function binRequests(requests, until, bins) {

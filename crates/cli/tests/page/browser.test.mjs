@@ -401,7 +401,7 @@ test("a log entry shows its own command", async () => {
 });
 
 test("the content security policy blocks injected scripts and network requests", async () => {
-  const name = '<img src=x onerror="globalThis.harmed = 1"><script>globalThis.harmed = 1</script>';
+  const name = ['<img src=x onerror="globalThis.harmed = 1">', '<script>globalThis.harmed = 1</script>', '<script src="data:text/javascript,globalThis.harmed = 1"></script>'].join("");
   const file = path.join(pagesDir, "hostile.html");
   // Simulate a missing escape by inserting the name as markup.
   const html = fs.readFileSync(pagePath("split-brain"), "utf8").replace(/<h1>[^<]*<\/h1>/, `<h1>${name}</h1>`);

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import path from "node:path";
 import { test } from "node:test";
-import { decodeEvents, decodeOperations } from "../../../viewer/page/decode.mjs";
-import { withRingIndexes } from "../../../viewer/page/overview.mjs";
-import { sceneAt } from "../../../viewer/page/ring_scene.mjs";
-import { buildRun } from "../../../viewer/page/run_model.mjs";
-import { assignFeaturedSale } from "../../../viewer/page/seat_sale.mjs";
+import { decodeEvents, decodeOperations } from "#viewer/decode.mjs";
+import { withRingIndexes } from "#viewer/overview.mjs";
+import { sceneAt } from "#viewer/ring_scene.mjs";
+import { buildRun } from "#viewer/run_model.mjs";
+import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 import { readPageData } from "./pages.mjs";
 
 const namesIn = (directory) => fs.readdirSync(path.resolve(import.meta.dirname, directory)).filter((name) => name.endsWith(".toml")).map((name) => name.replace(".toml", ""));

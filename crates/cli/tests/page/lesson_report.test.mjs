@@ -1,8 +1,8 @@
 // Tests of the lesson report and the class report: their data in Node, and both pages in a browser.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { decodeRequests, formatMicros, latencyOf, timeByCategory } from "../../../viewer/page/waterfall.mjs";
-import { binRequests, createRequestScale } from "../../../../target/playground/report/request_chart.js";
+import { decodeRequests, formatMicros, latencyOf, timeByCategory } from "#viewer/waterfall.mjs";
+import { binRequests, createRequestScale } from "#report/request_chart.mjs";
 import { accessibilityViolations, launchBrowser, openFile } from "./browser.mjs";
 import { pagePath, readJsonLines, readPageData } from "./pages.mjs";
 

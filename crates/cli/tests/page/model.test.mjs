@@ -3,19 +3,19 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import path from "node:path";
 import { test } from "node:test";
-import { decodeDeltas, decodeTable, lowerBound, requestIdOf } from "../../../viewer/page/decode.mjs";
-import { SITE_CHARTS } from "../../../viewer/page/charts.mjs";
-import { axisLabels, axisTicks, createTimeScale, layoutTimeline } from "../../../viewer/page/timeline_layout.mjs";
-import { chooseLogIndexes, nodesBehind } from "../../../viewer/page/inspector.mjs";
-import { prepareRun } from "../../../viewer/page/main.mjs";
-import { messagesInView } from "../../../viewer/page/messages.mjs";
-import { buildMessages, partitionSides } from "../../../viewer/page/run_model.mjs";
-import { StateReplay, writeEffectOf } from "../../../viewer/page/node_state.mjs";
-import { buildTour } from "../../../viewer/page/tour.mjs";
-import { fromHash, toHash, View } from "../../../viewer/page/view.mjs";
-import { formatEvent, formatList } from "../../../viewer/page/format.mjs";
-import { searchRuns } from "../../../viewer/page/controls.mjs";
-import { readJsonLines, readPageData, viewerSourceDir } from "./pages.mjs";
+import { decodeDeltas, decodeTable, lowerBound, requestIdOf } from "#viewer/decode.mjs";
+import { SITE_CHARTS } from "#viewer/charts.mjs";
+import { axisLabels, axisTicks, createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
+import { chooseLogIndexes, nodesBehind } from "#viewer/inspector.mjs";
+import { prepareRun } from "#viewer/main.mjs";
+import { messagesInView } from "#viewer/messages.mjs";
+import { buildMessages, partitionSides } from "#viewer/run_model.mjs";
+import { StateReplay, writeEffectOf } from "#viewer/node_state.mjs";
+import { buildTour } from "#viewer/tour.mjs";
+import { fromHash, toHash, View } from "#viewer/view.mjs";
+import { formatEvent, formatList } from "#viewer/format.mjs";
+import { searchRuns } from "#viewer/controls.mjs";
+import { readJsonLines, readPageData } from "./pages.mjs";
 
 const pages = Object.fromEntries(["split-brain", "chaos"].map((name) => [name, readPageData(name)]));
 const runsOf = (name) => pages[name].systems.map((raw, index) => prepareRun(pages[name], raw, index));
@@ -269,17 +269,4 @@ test("search finds operations, keys, nodes, messages and events", () => {
   assert.equal(found("vote").length, [raft, dual].reduce((sum, run) => sum + run.messages.filter(({ kind }) => kind.startsWith("vote")).length + (run.events.tables.vote?.rows ?? 0), 0));
   assert.ok(found("dropped").length > 1000);
   assert.deepEqual(found("  "), []);
-});
-
-test("the modules can be concatenated into one script, and each is under 600 lines", () => {
-  const names = [...fs.readFileSync(path.join(viewerSourceDir, "../src/html_page.rs"), "utf8").matchAll(/include_str!\("\.\.\/page\/(\w+\.mjs)"\)/g)].map(([, name]) => name);
-  assert.deepEqual([...names].sort(), fs.readdirSync(viewerSourceDir).filter((name) => name.endsWith(".mjs")).sort());
-  const texts = names.map((name) => fs.readFileSync(path.join(viewerSourceDir, name), "utf8"));
-  texts.forEach((text, i) => assert.ok(text.split("\n").length < 600, names[i]));
-  // The files are combined into one script, in which a function would silently replace an earlier one of the same name.
-  const declared = texts.flatMap((text) => [...text.matchAll(/^(?:export )?(?:async )?(?:function|const|let|class) (\w+)/gm)].map(([, name]) => name));
-  assert.deepEqual(declared.filter((name, i) => declared.indexOf(name) !== i), []);
-  texts.forEach((text, i) => {
-    for (const [, imported] of text.matchAll(/from "\.\/(\w+\.mjs)"/g)) assert.ok(names.indexOf(imported) >= 0 && names.indexOf(imported) < i, `${names[i]} imports ${imported}, which must be listed before it`);
-  });
 });

@@ -5,18 +5,18 @@ import zlib from "node:zlib";
 
 /** The directory of the generated pages. */
 export const pagesDir = path.resolve(import.meta.dirname, "../../../../target/schism/page");
-/** The directory of the viewer's modules. */
-export const viewerSourceDir = path.resolve(import.meta.dirname, "../../../viewer/page");
 
 /** Returns the path of a generated page. */
 export const pagePath = (name) => path.join(pagesDir, `${name}.html`);
 
 /** Returns the data embedded in a generated page. */
-export const readPageData = (name) => decodePageData(fs.readFileSync(pagePath(name), "utf8"));
+export function readPageData(name) {
+  const html = fs.readFileSync(pagePath(name), "utf8");
+  return decodePageData(/<script type="text\/plain" id="data">([^<]*)</.exec(html)[1]);
+}
 
-/** Returns the data embedded in the HTML of a page. */
-export function decodePageData(html) {
-  const packed = /<script type="text\/plain" id="data">([^<]*)</.exec(html)[1];
+/** Decodes the data of a page, or of a response of the playground's engine. */
+export function decodePageData(packed) {
   return JSON.parse(zlib.inflateSync(Buffer.from(packed, "base64")).toString());
 }
 

@@ -1,10 +1,10 @@
 // Tests of the steps, sentences and log grid of the Raft view. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { layoutLogColumns } from "../../../viewer/page/raft_log_grid.mjs";
-import { hasRaftState, RaftSteps } from "../../../viewer/page/raft_steps.mjs";
-import { buildMessages, buildRun } from "../../../viewer/page/run_model.mjs";
-import { fromRaftLink, toRaftLink } from "../../../viewer/page/view.mjs";
+import { layoutLogColumns } from "#viewer/raft_log_grid.mjs";
+import { hasRaftState, RaftSteps } from "#viewer/raft_steps.mjs";
+import { buildMessages, buildRun } from "#viewer/run_model.mjs";
+import { fromRaftLink, toRaftLink } from "#viewer/view.mjs";
 import { readPageData } from "./pages.mjs";
 import { assertSentencesAgreeWithTrace } from "./raft_claims.mjs";
 

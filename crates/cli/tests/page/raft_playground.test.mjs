@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import path from "node:path";
 import { test } from "node:test";
-import { raftTermColour } from "../../../viewer/page/raft_log_grid.mjs";
-import { hasRaftState, RaftSteps } from "../../../viewer/page/raft_steps.mjs";
-import { buildRun } from "../../../viewer/page/run_model.mjs";
+import { raftTermColour } from "#viewer/raft_log_grid.mjs";
+import { hasRaftState, RaftSteps } from "#viewer/raft_steps.mjs";
+import { buildRun } from "#viewer/run_model.mjs";
 import { accessibilityViolations, schismBinary, openFile, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
 import { decodePageData, pagePath, pagesDir, readPageData } from "./pages.mjs";
 import { assertSentencesAgreeWithTrace } from "./raft_claims.mjs";
@@ -135,7 +135,7 @@ test("every system of the playground that has a Raft view supports the action Ti
   const config = { scenario: "raft-basics", seed: 1, faults: [{ at_ms: 2000, fault: "election_timeout", target: "n3" }] };
   const supported = [];
   for (const system of (await ask({ request: "catalogue" })).systems) {
-    const data = decodePageData((await ask({ request: "run", config, systems: [system] })).html);
+    const data = decodePageData((await ask({ request: "run", config, systems: [system] })).viewer_data);
     const run = buildRun(data, data.systems[0], 0);
     if (!hasRaftState(run)) continue;
     assert.match(new RaftSteps(run).steps.find(({ isForced }) => isForced)?.sentence ?? "", /^n3 times out early/, system);

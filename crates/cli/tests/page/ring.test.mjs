@@ -1,19 +1,19 @@
 // Tests of the ring diagram's layout, scenes and playback, and of share links and fault actions. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { searchRuns } from "../../../viewer/page/controls.mjs";
-import { prepareRun } from "../../../viewer/page/main.mjs";
-import { adjacentStepTime, animationTimingAt, findHighlights, playbackSpeedAt, playbackStartTime, stepTimes, stillFrameTime } from "../../../viewer/page/playback_speed.mjs";
-import { paintRing } from "../../../viewer/page/ring_painter.mjs";
-import { hitTestRing, layoutRing, partitionSegments } from "../../../viewer/page/ring_layout.mjs";
-import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "../../../viewer/page/seat_sale.mjs";
-import { placeholderRun, sceneAt, summarizeRuns } from "../../../viewer/page/ring_scene.mjs";
+import { searchRuns } from "#viewer/controls.mjs";
+import { prepareRun } from "#viewer/main.mjs";
+import { adjacentStepTime, animationTimingAt, findHighlights, playbackSpeedAt, playbackStartTime, stepTimes, stillFrameTime } from "#viewer/playback_speed.mjs";
+import { paintRing } from "#viewer/ring_painter.mjs";
+import { hitTestRing, layoutRing, partitionSegments } from "#viewer/ring_layout.mjs";
+import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "#viewer/seat_sale.mjs";
+import { placeholderRun, sceneAt, summarizeRuns } from "#viewer/ring_scene.mjs";
 import { availableActions, crashLeaderAction } from "../../../classroom/src/playground/page/fault_actions.mjs";
 import { isLessonHash } from "../../../classroom/src/playground/page/lesson_url.mjs";
 import { layoutNetwork } from "../../../classroom/src/playground/page/network_diagram.mjs";
 import { decodeShareLink, encodeShareLink } from "../../../classroom/src/playground/page/share_link.mjs";
 import { createConfig, faultsOf, forkConfig, toEngineConfig } from "../../../classroom/src/playground/page/run_config.mjs";
-import { formatOperation, formatResult } from "../../../viewer/page/format.mjs";
+import { formatOperation, formatResult } from "#viewer/format.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
 
 const page = readPageData("split-brain");

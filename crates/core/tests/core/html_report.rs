@@ -28,11 +28,6 @@ fn report_is_self_contained() {
         let without_namespace = page.replace("http://www.w3.org/2000/svg", "");
         assert!(!without_namespace.contains(external), "{external}");
     }
-    assert!(
-        !page
-            .lines()
-            .any(|line| line.starts_with("import ") || line.starts_with("export "))
-    );
 }
 
 /// The content security policy blocks style attributes and inline event handlers, so the report must not use them.
@@ -41,7 +36,8 @@ fn csp_allows_only_the_embedded_script_and_style() {
     let page = render_sample("A cut");
     let between = |from: &str, to: &str| page.split_once(from).unwrap().1.split_once(to).unwrap().0;
     assert!(page.contains(&format!(
-        "script-src {};",
+        "script-src 'strict-dynamic' {} {};",
+        csp_hash_source(between("<script type=\"importmap\">", "</script>")),
         csp_hash_source(between("<script>", "</script>"))
     )));
     assert!(page.contains(&format!(

@@ -1,7 +1,7 @@
 // The projector page of the classroom game, with the teacher's controls.
 import { setUpCopyButton } from "./copy_link.mjs";
-import { createElement, createSvgElement } from "./page/elements.mjs";
-import { formatList } from "./page/format.mjs";
+import { createElement, createSvgElement } from "#viewer/elements.mjs";
+import { formatList } from "#viewer/format.mjs";
 import { encodeShareLink } from "./share_link.mjs";
 
 const byId = (id) => document.getElementById(id);

@@ -1,9 +1,9 @@
 // The headline of a sale. It shows a prediction question before playback, the active faults during playback, and the
 // outcome at the end. All text is derived from the displayed runs, so it stays correct after a fork.
-import { networkClaims, renderClaim, stoppedNodeClaims } from "./page/captions.mjs";
-import { capitalizeSentence, formatList } from "./page/format.mjs";
-import { buildElement } from "./page/inspector.mjs";
-import { clusterAt, summarizeRuns, systemTitle } from "./page/ring_scene.mjs";
+import { networkClaims, renderClaim, stoppedNodeClaims } from "#viewer/captions.mjs";
+import { capitalizeSentence, formatList } from "#viewer/format.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { clusterAt, summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
 
 /** Returns whether the prediction question applies: two sales are compared, and a partition starts after `t`. */
 const canAsk = (runs, t) => runs.length === 2 && runs.every(({ scene }) => scene.featured) && runs[0].faults.some(({ is_partition: isPartition, from }) => isPartition && from > t);

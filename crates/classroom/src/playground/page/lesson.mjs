@@ -2,18 +2,18 @@
 // and `#lesson=retry-storm` opens one. `&student=ID` derives the seed from an ID and enables the answer file.
 // `#case=NAME` opens a case.
 import { buildLessonRequest, isLessonHash, parseCaseHash, parseLessonHash, sliderToValue, toCaseHash, toLessonHash, valueToSlider } from "./lesson_url.mjs";
-import { createElement } from "./page/elements.mjs";
-import { renderClaims, renderEvidenceChart } from "./report/evidence_charts.mjs";
+import { createElement } from "#viewer/elements.mjs";
+import { renderClaims, renderEvidenceChart } from "#report/evidence_charts.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
 import { renderCase } from "./case.mjs";
 import { renderLessonDiagram } from "./network_diagram.mjs";
-import { buildElement } from "./page/inspector.mjs";
-import { Player } from "./page/playback.mjs";
-import { createOverview } from "./page/overview.mjs";
-import { playbackStartTime } from "./page/playback_speed.mjs";
-import { View } from "./page/view.mjs";
-import { decodeRunsFromHtml } from "./ring_player.mjs";
-import { renderRequestChart } from "./report/request_chart.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { Player } from "#viewer/playback.mjs";
+import { createOverview } from "#viewer/overview.mjs";
+import { playbackStartTime } from "#viewer/playback_speed.mjs";
+import { View } from "#viewer/view.mjs";
+import { decodeRuns } from "./ring_player.mjs";
+import { renderRequestChart } from "#report/request_chart.mjs";
 import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 
 let engine;
@@ -280,7 +280,7 @@ function renderAnimation({ animation: scenario, seed }) {
   const request = { config: { scenario, seed } };
   const load = async () => {
     const { title, systems } = await engine.request({ request: "plan", ...request });
-    const runs = await decodeRunsFromHtml((await engine.request({ request: "run", systems, ...request })).html);
+    const runs = await decodeRuns(await engine.request({ request: "run", systems, ...request }));
     const view = new View(Math.max(...runs.map(({ end }) => end)));
     const overview = createOverview(container, { title, runs, view, heading: buildElement("h4") });
     const player = new Player(view, overview, () => (play.textContent = player.playing ? "Pause" : "Play"));

@@ -1,5 +1,5 @@
 // Text elements shared by the lesson and case pages.
-import { createElement } from "./page/elements.mjs";
+import { createElement } from "#viewer/elements.mjs";
 
 /** The letters that label multiple-choice options. */
 export const CHOICE_LETTERS = "abcdefghijklmnopqrstuvwxyz";

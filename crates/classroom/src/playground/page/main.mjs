@@ -6,14 +6,14 @@ import { isLessonHash } from "./lesson_url.mjs";
 import { startLessons } from "./lesson.mjs";
 import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 import { drawNetwork } from "./network_diagram.mjs";
-import { RaftView } from "./page/raft_view.mjs";
-import { fromRaftLink, toRaftLink } from "./page/view.mjs";
+import { RaftView } from "#viewer/raft_view.mjs";
+import { fromRaftLink, toRaftLink } from "#viewer/view.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
 import {
   buildRunRequest, createConfig, durationOf, faultsOf, faultTemplates, forkConfig, formatShortSeconds, isBeforeFork, isEdited,
   sitesOf, stoppingKinds, toEngineConfig, withExecutedFaults, withFault, withLaterEnd, withoutFault, withPurchase, withSite,
 } from "./run_config.mjs";
-import { commonEventPrefix, createRingPlayer, decodeRunsFromHtml, isMotionAllowed } from "./ring_player.mjs";
+import { commonEventPrefix, createRingPlayer, decodeRuns, isMotionAllowed } from "./ring_player.mjs";
 
 const byId = (id) => document.getElementById(id);
 const createElement = (name, properties = {}, ...children) => {
@@ -291,7 +291,7 @@ async function showInRingPlayer(run, display) {
   currentRun = run;
   // The run recorded at build time is already showing.
   if (display.isAlreadyShown) return showInRaftView(run, display);
-  const decoded = await decodeRunsFromHtml(run.answer.html);
+  const decoded = await decodeRuns(run.answer);
   if (currentRun !== run) return;
   const { config: runConfig, answer: response } = run;
   // Feature the seat that the user bought last.
@@ -461,7 +461,7 @@ async function showRecordedRun() {
   if (isNative || location.hash) return null;
   const found = await fetch("opening.json").then((response) => (response.ok ? response.json() : null)).catch(() => null);
   if (!found || location.hash) return null;
-  ringPlayer.show(found.title, await decodeRunsFromHtml(found.answer.html), { autoplay: isMotionAllowed(), isAsking: true });
+  ringPlayer.show(found.title, await decodeRuns(found.answer), { autoplay: isMotionAllowed(), isAsking: true });
   return found;
 }
 

@@ -1,24 +1,23 @@
 // The ring player at the top of the playground: ring diagrams, playback controls, and the action menu of nodes and
 // links.
-import { inflate } from "./page/decode.mjs";
-import { isMotionAllowed, Player } from "./page/playback.mjs";
-import { buildElement } from "./page/inspector.mjs";
-import { buildRun } from "./page/run_model.mjs";
-import { createOverview, withRingIndexes } from "./page/overview.mjs";
-import { adjacentStepTime, playbackStartTime, SLOW_MOTION_SPEED, stepTimes, stillFrameTime } from "./page/playback_speed.mjs";
-import { isClientAvailable, seatOnSaleAt } from "./page/seat_sale.mjs";
-import { placeholderRun } from "./page/ring_scene.mjs";
-import { View } from "./page/view.mjs";
+import { inflate } from "#viewer/decode.mjs";
+import { isMotionAllowed, Player } from "#viewer/playback.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { buildRun } from "#viewer/run_model.mjs";
+import { createOverview, withRingIndexes } from "#viewer/overview.mjs";
+import { adjacentStepTime, playbackStartTime, SLOW_MOTION_SPEED, stepTimes, stillFrameTime } from "#viewer/playback_speed.mjs";
+import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
+import { placeholderRun } from "#viewer/ring_scene.mjs";
+import { View } from "#viewer/view.mjs";
 import { Headline } from "./headline.mjs";
 
 export { isMotionAllowed };
 
 const byId = (id) => document.getElementById(id);
 
-/** Decodes the runs embedded in an HTML report returned by the engine. */
-export async function decodeRunsFromHtml(html) {
-  const data = /<script type="text\/plain" id="data">([^<]*)</.exec(html)[1];
-  const page = JSON.parse(await inflate(data));
+/** Decodes the runs in a response of the engine. */
+export async function decodeRuns(response) {
+  const page = JSON.parse(await inflate(response.viewer_data));
   return page.systems.map((raw, index) => withRingIndexes(buildRun(page, raw, index)));
 }
 
