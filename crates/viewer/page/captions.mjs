@@ -2,7 +2,14 @@
 // is derived from the trace and the checkers' results and rendered as one sentence. `crates/cli/tests/page/captions.test.mjs`
 // checks every kind of claim against the trace.
 import { missingQuorum } from "#viewer/run_model.mjs";
-import { capitalizeSentence, formatCheckName, formatCount, formatList, formatReceipt, formatSeconds } from "#viewer/format.mjs";
+import {
+  capitalizeSentence,
+  formatCheckName,
+  formatCount,
+  formatList,
+  formatReceipt,
+  formatSeconds,
+} from "#viewer/format.mjs";
 
 /** Maximum number of claims in a caption. The first claims are the most important ones. */
 const MAX_CLAIMS = 3;
@@ -15,13 +22,24 @@ export function claimsOf(scene) {
   const leadership = leadershipClaims(scene);
   if (scene.saleClaims?.length) {
     // The sale is the subject, so only a change of leader is added.
-    const isChange = ({ kind, isNew }) => ["leader_down", "election", "no_leader"].includes(kind) || (isNew && (run.isRaft || kind === "local_takeover"));
-    return [...scene.saleClaims, ...(scene.saleClaims[0].kind === "sold_once" ? [] : leadership.filter(isChange))].slice(0, MAX_CLAIMS);
+    const isChange = ({ kind, isNew }) =>
+      ["leader_down", "election", "no_leader"].includes(kind) || (isNew && (run.isRaft || kind === "local_takeover"));
+    return [
+      ...scene.saleClaims,
+      ...(scene.saleClaims[0].kind === "sold_once" ? [] : leadership.filter(isChange)),
+    ].slice(0, MAX_CLAIMS);
   }
-  const isIntroduction = run.scene.featured && (run.isRaft || run.scene.standby !== null) && run.faults.every(({ from }) => t < from);
-  if (isIntroduction) return [run.isRaft ? { kind: "quorum_rule", voters: run.nodes.length } : { kind: "standby_rule" }];
+  const isIntroduction =
+    run.scene.featured && (run.isRaft || run.scene.standby !== null) && run.faults.every(({ from }) => t < from);
+  if (isIntroduction)
+    return [run.isRaft ? { kind: "quorum_rule", voters: run.nodes.length } : { kind: "standby_rule" }];
   const isMentioned = (node) => leadership.some((claim) => claim.kind === "leader_down" && claim.node === node);
-  const claims = [...violationClaims(scene), ...leadership, ...availabilityClaims(scene), ...stoppedNodeClaims(scene, isMentioned)];
+  const claims = [
+    ...violationClaims(scene),
+    ...leadership,
+    ...availabilityClaims(scene),
+    ...stoppedNodeClaims(scene, isMentioned),
+  ];
   if (claims.length < 2) claims.push(...networkClaims(scene));
   return claims.length ? claims.slice(0, MAX_CLAIMS) : [{ kind: "running" }];
 }
@@ -62,7 +80,8 @@ function leaderClaim({ run, t, states, blockedLinks }, tenures) {
   if (quorum) return { kind: "leader_without_quorum", node, term, ...quorum };
   const isNew = t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from);
   const [{ standby }, site] = [run.scene, run.sites[run.siteOfHost.get(node)]];
-  if (standby !== null && !site.standby && node !== site.nodes[0]) return { kind: "local_takeover", node, term, site: site.name, standby, isNew };
+  if (standby !== null && !site.standby && node !== site.nodes[0])
+    return { kind: "local_takeover", node, term, site: site.name, standby, isNew };
   return { kind: "leader", node, term, isNew };
 }
 
@@ -71,7 +90,9 @@ const isLinked = (blockedLinks, a, b) => !blockedLinks.has(`${a} ${b}`) && !bloc
 /** Returns a claim if the latest leader crashed while it was leader, and is still down. */
 function leaderDownClaims({ run, t }) {
   const { node, term, until } = run.tenures.findLast(({ from }) => from <= t) ?? {};
-  const isDown = run.downtimes.some((span) => span.node === node && span.kind === "down" && span.from === until && until <= t && t < span.until);
+  const isDown = run.downtimes.some(
+    (span) => span.node === node && span.kind === "down" && span.from === until && until <= t && t < span.until,
+  );
   return isDown ? [{ kind: "leader_down", node, term }] : [];
 }
 
@@ -81,9 +102,14 @@ function electionClaims({ run, t, sides, states }, tenures) {
   const majority = run.isRaft ? running.find((side) => !missingQuorum(run, side, t)) : undefined;
   const candidates = (majority ?? []).map((node) => states.get(node)).filter(({ isCandidate }) => isCandidate);
   const term = Math.max(...candidates.map((state) => state.term));
-  if (candidates.length) return [{ kind: "election", term, nodes: candidates.filter((state) => state.term === term).map(({ node }) => node) }];
+  if (candidates.length)
+    return [
+      { kind: "election", term, nodes: candidates.filter((state) => state.term === term).map(({ node }) => node) },
+    ];
   if (!tenures.length) return [{ kind: "no_leader" }];
-  return majority && !tenures.some(({ node }) => majority.includes(node)) ? [{ kind: "leaderless_majority", nodes: majority }] : [];
+  return majority && !tenures.some(({ node }) => majority.includes(node))
+    ? [{ kind: "leaderless_majority", nodes: majority }]
+    : [];
 }
 
 /**
@@ -92,9 +118,15 @@ function electionClaims({ run, t, sides, states }, tenures) {
  * record an operation's shard.
  */
 function staleLeaderClaim({ run, t }, tenures) {
-  const byStaleLeader = ({ by, start, end }) => end <= t && tenures.some(({ node, staleFrom }) => by === node && start > staleFrom);
+  const byStaleLeader = ({ by, start, end }) =>
+    end <= t && tenures.some(({ node, staleFrom }) => by === node && start > staleFrom);
   const nodes = [...new Set(tenures.map(({ node }) => node))].sort((a, b) => a - b);
-  return { kind: "stale_leaders", nodes, term: tenures[0].term, acknowledged: run.scene.shards > 1 ? null : run.scene.receipts.filter(byStaleLeader).length };
+  return {
+    kind: "stale_leaders",
+    nodes,
+    term: tenures[0].term,
+    acknowledged: run.scene.shards > 1 ? null : run.scene.receipts.filter(byStaleLeader).length,
+  };
 }
 
 /** Returns claims about the clients that are not served. */
@@ -104,9 +136,22 @@ function availabilityClaims(scene) {
   if (stall) return [{ kind: "stall", nodes: stall.nodes }];
   const { standby } = run.scene;
   const primaries = [...states.values()].filter(({ leaderFraction }) => leaderFraction > 0);
-  if (primaries.length && primaries.every(({ node }) => blockedLinks.has(`${node} ${standby}`))) return [{ kind: "standby_isolated", node: standby }];
-  const sites = run.sites.filter(({ clients }) => clients.length).map((site) => ({ name: site.name, ...missingQuorumAt(scene, site) })).filter(({ voters }) => voters);
-  return sites.length ? [{ kind: "no_quorum", sites: sites.map(({ name }) => name), votes: Math.max(...sites.map(({ votes }) => votes)), voters: sites[0].voters }] : [];
+  if (primaries.length && primaries.every(({ node }) => blockedLinks.has(`${node} ${standby}`)))
+    return [{ kind: "standby_isolated", node: standby }];
+  const sites = run.sites
+    .filter(({ clients }) => clients.length)
+    .map((site) => ({ name: site.name, ...missingQuorumAt(scene, site) }))
+    .filter(({ voters }) => voters);
+  return sites.length
+    ? [
+        {
+          kind: "no_quorum",
+          sites: sites.map(({ name }) => name),
+          votes: Math.max(...sites.map(({ votes }) => votes)),
+          voters: sites[0].voters,
+        },
+      ]
+    : [];
 }
 
 /**
@@ -123,7 +168,10 @@ export function missingQuorumAt({ run, t, sides, states, blockedLinks }, { clien
 
 /** Returns claims about the crashed and the paused nodes, except those for which `isOmitted` is true. */
 export function stoppedNodeClaims({ run, states }, isOmitted = () => false) {
-  const claims = ["down", "paused"].map((kind) => ({ kind, nodes: run.nodes.filter((node) => states.get(node).stop === kind && !isOmitted(node)) }));
+  const claims = ["down", "paused"].map((kind) => ({
+    kind,
+    nodes: run.nodes.filter((node) => states.get(node).stop === kind && !isOmitted(node)),
+  }));
   return claims.filter(({ nodes }) => nodes.length);
 }
 
@@ -138,8 +186,12 @@ export function networkClaims({ run, sides, blockedLinks }) {
 const choose = (count, singular, plural) => (count === 1 ? singular : plural);
 const formatNodes = (run, nodes) => formatList(nodes.map(run.name));
 const formatBuyers = (purchases) => formatList(purchases.map(({ clientName }) => clientName));
-const formatVotes = ({ votes, voters }, run) => `${votes} of ${formatCount(voters, run.scene.featured ? "server" : "voter")}`;
-const formatNoQuorum = (quorum, run) => (quorum.votes ? `${formatVotes(quorum, run)} ${choose(quorum.votes, "is", "are")} not a quorum` : "no quorum is reachable");
+const formatVotes = ({ votes, voters }, run) =>
+  `${votes} of ${formatCount(voters, run.scene.featured ? "server" : "voter")}`;
+const formatNoQuorum = (quorum, run) =>
+  quorum.votes
+    ? `${formatVotes(quorum, run)} ${choose(quorum.votes, "is", "are")} not a quorum`
+    : "no quorum is reachable";
 /** Returns a term in parentheses. Terms are omitted for systems other than Raft, in which they decide no election. */
 const formatTerm = (term, run) => (run.isRaft ? ` (term ${term})` : "");
 
@@ -149,44 +201,103 @@ const formatTerm = (term, run) => (run.isRaft ? ` (term ${term})` : "");
  */
 const CLAIM_SENTENCES = {
   conflict: ["bad", ({ operations }) => `Conflicting acknowledgements: ${formatList(operations.map(formatReceipt))}.`],
-  lost_writes: ["bad", ({ count }) => `${formatCount(count, "acknowledged write")} ${choose(count, "was", "were")} lost.`],
+  lost_writes: [
+    "bad",
+    ({ count }) => `${formatCount(count, "acknowledged write")} ${choose(count, "was", "were")} lost.`,
+  ],
   violation: ["bad", ({ check, at }) => `The ${formatCheckName(check)} check failed at ${formatSeconds(at)}.`],
   takeover: ["bad", () => "The standby has taken over."],
-  local_takeover: ["", ({ node, site, standby }, run) => `${run.name(node)} has taken over: servers in the ${site} come before the standby, ${run.name(standby)}.`],
-  split_brain: ["bad", ({ nodes }, run) => `Split-brain: ${formatNodes(run, nodes)} are ${nodes.length === 2 ? `both ${run.leaderLabel}` : `each ${run.leaderLabel} for overlapping keys`}.`],
-  leader: ["", ({ node, term, isNew }, run) => (isNew && run.isRaft ? `${run.name(node)} has won the election for term ${term}.`
-    : `${run.name(node)} is the ${isNew ? "new " : ""}${run.leaderLabel}${formatTerm(term, run)}.`)],
-  leaders: ["", ({ nodes }, run) => `${formatNodes(run, nodes)} ${choose(nodes.length, "is", "are each")} ${run.leaderLabel}${run.scene.shards > 1 ? " for some keys" : ""}.`],
-  leader_without_quorum: ["grey", (claim, run) => `The leader, ${run.name(claim.node)}${formatTerm(claim.term, run)}, reaches only ${formatVotes(claim, run)}.`],
-  leader_down: ["", ({ node, term }, run) => `The ${run.leaderLabel}, ${run.name(node)}${formatTerm(term, run)}, has crashed.`],
-  election: ["", ({ nodes, term }, run) => `Election: ${formatNodes(run, nodes)} ${choose(nodes.length, "requests", "request")} votes for term ${term}.`],
-  no_leader: ["grey", (_, run) => `There is no ${run.leaderLabel}${run.isRaft ? " until a node wins an election" : ""}.`],
+  local_takeover: [
+    "",
+    ({ node, site, standby }, run) =>
+      `${run.name(node)} has taken over: servers in the ${site} come before the standby, ${run.name(standby)}.`,
+  ],
+  split_brain: [
+    "bad",
+    ({ nodes }, run) =>
+      `Split-brain: ${formatNodes(run, nodes)} are ${nodes.length === 2 ? `both ${run.leaderLabel}` : `each ${run.leaderLabel} for overlapping keys`}.`,
+  ],
+  leader: [
+    "",
+    ({ node, term, isNew }, run) =>
+      isNew && run.isRaft
+        ? `${run.name(node)} has won the election for term ${term}.`
+        : `${run.name(node)} is the ${isNew ? "new " : ""}${run.leaderLabel}${formatTerm(term, run)}.`,
+  ],
+  leaders: [
+    "",
+    ({ nodes }, run) =>
+      `${formatNodes(run, nodes)} ${choose(nodes.length, "is", "are each")} ${run.leaderLabel}${run.scene.shards > 1 ? " for some keys" : ""}.`,
+  ],
+  leader_without_quorum: [
+    "grey",
+    (claim, run) =>
+      `The leader, ${run.name(claim.node)}${formatTerm(claim.term, run)}, reaches only ${formatVotes(claim, run)}.`,
+  ],
+  leader_down: [
+    "",
+    ({ node, term }, run) => `The ${run.leaderLabel}, ${run.name(node)}${formatTerm(term, run)}, has crashed.`,
+  ],
+  election: [
+    "",
+    ({ nodes, term }, run) =>
+      `Election: ${formatNodes(run, nodes)} ${choose(nodes.length, "requests", "request")} votes for term ${term}.`,
+  ],
+  no_leader: [
+    "grey",
+    (_, run) => `There is no ${run.leaderLabel}${run.isRaft ? " until a node wins an election" : ""}.`,
+  ],
   leaderless_majority: ["grey", () => "The majority has not elected a leader yet."],
-  stale_leaders: ["grey", ({ nodes, term, acknowledged }, run) => {
-    const subject = nodes.length === 1 ? `${formatNodes(run, nodes)}${formatTerm(term, run)} is a stale ${run.leaderLabel}` : `${formatNodes(run, nodes)} are stale leaders`;
-    if (acknowledged === null) return `${subject} for some keys.`;
-    return `${subject} and ${acknowledged ? `${choose(nodes.length, "has", "have")} acknowledged ${formatCount(acknowledged, "operation")}` : `${choose(nodes.length, "acknowledges", "acknowledge")} nothing`}.`;
-  }],
+  stale_leaders: [
+    "grey",
+    ({ nodes, term, acknowledged }, run) => {
+      const subject =
+        nodes.length === 1
+          ? `${formatNodes(run, nodes)}${formatTerm(term, run)} is a stale ${run.leaderLabel}`
+          : `${formatNodes(run, nodes)} are stale leaders`;
+      if (acknowledged === null) return `${subject} for some keys.`;
+      return `${subject} and ${acknowledged ? `${choose(nodes.length, "has", "have")} acknowledged ${formatCount(acknowledged, "operation")}` : `${choose(nodes.length, "acknowledges", "acknowledge")} nothing`}.`;
+    },
+  ],
   stall: ["grey", ({ nodes }, run) => `A connected majority (${formatNodes(run, nodes)}) is not serving its clients.`],
   standby_isolated: ["", () => "The standby receives no heartbeats from the primary."],
-  no_quorum: ["grey", (claim, run) => `${formatList(claim.sites.map(capitalizeSentence))} cannot ${run.scene.featured ? "sell" : "write"}: ${formatNoQuorum(claim, run)}.`],
+  no_quorum: [
+    "grey",
+    (claim, run) =>
+      `${formatList(claim.sites.map(capitalizeSentence))} cannot ${run.scene.featured ? "sell" : "write"}: ${formatNoQuorum(claim, run)}.`,
+  ],
   down: ["", ({ nodes }, run) => `${formatNodes(run, nodes)} ${choose(nodes.length, "has", "have")} crashed.`],
   paused: ["", ({ nodes }, run) => `${formatNodes(run, nodes)} ${choose(nodes.length, "is", "are")} paused.`],
   partition: ["", () => "The network is partitioned."],
   links_down: ["", ({ count }) => `${formatCount(count, "link")} between nodes ${choose(count, "is", "are")} down.`],
   client_links_down: ["", () => "Some clients are disconnected from some nodes."],
   running: ["", () => "All nodes are running."],
-  quorum_rule: ["", ({ voters }, run) => `A sale needs a quorum: ${formatVotes({ votes: Math.floor(voters / 2) + 1, voters }, run)}.`],
+  quorum_rule: [
+    "",
+    ({ voters }, run) => `A sale needs a quorum: ${formatVotes({ votes: Math.floor(voters / 2) + 1, voters }, run)}.`,
+  ],
   standby_rule: ["", () => "The primary sells seats. A standby keeps a copy."],
   wants: ["", ({ purchase }) => `${purchase.clientName} wants seat ${purchase.seat}.`],
-  waits: ["grey", ({ purchase, quorum }, run) => `${purchase.clientName} must wait${quorum ? `: ${formatNoQuorum(quorum, run)}` : ""}.`],
+  waits: [
+    "grey",
+    ({ purchase, quorum }, run) =>
+      `${purchase.clientName} must wait${quorum ? `: ${formatNoQuorum(quorum, run)}` : ""}.`,
+  ],
   receipt: ["good", ({ purchase }) => `${purchase.clientName} has a receipt for ${purchase.seat}.`],
   no_receipt: ["grey", ({ purchase }) => `${purchase.clientName} has no receipt.`],
   taken: ["", ({ purchase }, run) => `${purchase.clientName} is told: already sold to ${run.buyerOf(purchase.found)}.`],
   sold_once: ["good", ({ purchase }) => `Seat ${purchase.seat} is sold once: to ${purchase.clientName}.`],
-  oversold: ["bad", ({ purchases }) => `Seat ${purchases[0].seat} is sold ${purchases.length === 2 ? "twice" : `${purchases.length} times`}: to ${formatBuyers(purchases)}.`],
-  overwritten: ["bad", ({ winner, losers }) => `The servers keep ${winner.clientName}'s purchase. `
-    + `${formatList(losers.map(({ clientName }) => `${clientName}'s`))} ${choose(losers.length, "receipt", "receipts")} for ${winner.seat} ${choose(losers.length, "is", "are")} invalid.`],
+  oversold: [
+    "bad",
+    ({ purchases }) =>
+      `Seat ${purchases[0].seat} is sold ${purchases.length === 2 ? "twice" : `${purchases.length} times`}: to ${formatBuyers(purchases)}.`,
+  ],
+  overwritten: [
+    "bad",
+    ({ winner, losers }) =>
+      `The servers keep ${winner.clientName}'s purchase. ` +
+      `${formatList(losers.map(({ clientName }) => `${clientName}'s`))} ${choose(losers.length, "receipt", "receipts")} for ${winner.seat} ${choose(losers.length, "is", "are")} invalid.`,
+  ],
 };
 
 /** Renders a claim about `run` as `{ text, tone }`. */

@@ -7,7 +7,8 @@ export function operationsBySite(run) {
   return run.sites.map((site, index) =>
     run.operations
       .filter((operation) => run.siteOfClient.get(operation.client) === index)
-      .sort((a, b) => a.planned - b.planned));
+      .sort((a, b) => a.planned - b.planned),
+  );
 }
 
 /** Draws the charts of every site. */
@@ -25,29 +26,40 @@ export function drawCharts(context, run, view, rows, scale, colours) {
     context.fillStyle = colours.faint;
     context.font = colours.small;
     context.textAlign = "left";
-    context.fillText(truncateToWidth(context, titleOf(run, chart, operations, view), scale.right - scale.left), scale.left, chart.y - 4);
+    context.fillText(
+      truncateToWidth(context, titleOf(run, chart, operations, view), scale.right - scale.left),
+      scale.left,
+      chart.y - 4,
+    );
   }
 }
 
 function titleOf(run, { site, title }, operations, view) {
   const inView = operations.filter(({ planned }) => planned >= view.from && planned < view.until);
-  return `${run.sites[site].name}: ${title(inView, inView.filter(({ status }) => status === "ok"))}`;
+  return `${run.sites[site].name}: ${title(
+    inView,
+    inView.filter(({ status }) => status === "ok"),
+  )}`;
 }
 
 /**
-* The charts that are drawn below a run, from top to bottom. Each site that has clients gets one set.
-*
-* `title(planned, acked)` returns a summary of the operations in view. `draw` renders the chart into the area given by
-* `{ y, height }`.
-*/
+ * The charts that are drawn below a run, from top to bottom. Each site that has clients gets one set.
+ *
+ * `title(planned, acked)` returns a summary of the operations in view. `draw` renders the chart into the area given by
+ * `{ y, height }`.
+ */
 export const SITE_CHARTS = [
-  { title: (planned, acked) => `${acked.length} of ${planned.length} operations in view were acknowledged`, draw: drawAvailability },
+  {
+    title: (planned, acked) => `${acked.length} of ${planned.length} operations in view were acknowledged`,
+    draw: drawAvailability,
+  },
   { title: (_, acked) => `latency from planned start, ${percentiles(acked)}`, draw: drawLatency },
 ];
 
 function percentiles(acked) {
   const times = acked.map(({ planned, end }) => end - planned).sort((a, b) => a - b);
-  const at = (fraction) => (times.length ? `${Math.round(times[Math.min(times.length - 1, Math.floor(times.length * fraction))])} ms` : "-");
+  const at = (fraction) =>
+    times.length ? `${Math.round(times[Math.min(times.length - 1, Math.floor(times.length * fraction))])} ms` : "-";
   return `median ${at(0.5)}, p99 ${at(0.99)}`;
 }
 
@@ -65,7 +77,12 @@ function drawAvailability(context, operations, { y, height }, scale, colours) {
   counts.forEach((count, bin) => {
     const all = count.ok + count.late + count.info + count.fail;
     let top = y + height;
-    for (const [status, colour] of [["ok", colours.ok], ["late", colours.late], ["info", colours.warn], ["fail", colours.fail]]) {
+    for (const [status, colour] of [
+      ["ok", colours.ok],
+      ["late", colours.late],
+      ["info", colours.warn],
+      ["fail", colours.fail],
+    ]) {
       const barHeight = all ? (count[status] / all) * height : 0;
       top -= barHeight;
       context.fillStyle = colour;
@@ -97,8 +114,12 @@ export function operationAt(operations, rows, scale, x, y) {
   const lane = Math.floor((y - rows.lanes.y) / rows.lanes.pitch);
   const client = rows.lanes.clients[lane];
   if (client === undefined) return null;
-  const near = operations.filter((operation) => operation.client === client
-    && scale.x(operation.start) - 3 <= x && x <= Math.max(scale.x(operation.end), scale.x(operation.start) + 3) + 3);
+  const near = operations.filter(
+    (operation) =>
+      operation.client === client &&
+      scale.x(operation.start) - 3 <= x &&
+      x <= Math.max(scale.x(operation.end), scale.x(operation.start) + 3) + 3,
+  );
   return near.at(-1) ?? null;
 }
 
@@ -107,6 +128,6 @@ export function operationBarLabel(operation, width) {
   const text = formatOperation(operation);
   if (width > text.length * 6 + 8) return text;
   const value = operation.op === "get" ? operation.found : operation.value;
-  const short = value === null ? operation.seat : operation.buyer ?? String(value);
+  const short = value === null ? operation.seat : (operation.buyer ?? String(value));
   return width > short.length * 6 + 6 ? short : "";
 }

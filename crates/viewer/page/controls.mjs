@@ -17,9 +17,18 @@ export function searchRuns(runs, text) {
   for (const run of runs) {
     const isNamed = ({ seat, clientName }) => [seat, clientName].some((name) => name.toLowerCase() === query);
     if (id || key || run.operations.some(isNamed)) {
-      const isMatch = id ? ({ id: item, value }) => [item, value].includes(Number(id[1])) : key ? (operation) => operation.key === Number(key[1]) : isNamed;
+      const isMatch = id
+        ? ({ id: item, value }) => [item, value].includes(Number(id[1]))
+        : key
+          ? (operation) => operation.key === Number(key[1])
+          : isNamed;
       for (const operation of run.operations.filter(isMatch)) {
-        found.push({ run, t: operation.start, operation, label: `#${operation.id} ${formatOperation(operation)} of ${operation.clientName}: ${formatResult(run, operation)}` });
+        found.push({
+          run,
+          t: operation.start,
+          operation,
+          label: `#${operation.id} ${formatOperation(operation)} of ${operation.clientName}: ${formatResult(run, operation)}`,
+        });
       }
       continue;
     }
@@ -32,12 +41,16 @@ export function searchRuns(runs, text) {
       continue;
     }
     const kind = query.replaceAll(" ", "_");
-    const matches = /^m\d+\.\d+$/.test(query) ? (message) => message.id === query : (message) => message.type.toLowerCase().startsWith(kind) || message.delivery === kind;
+    const matches = /^m\d+\.\d+$/.test(query)
+      ? (message) => message.id === query
+      : (message) => message.type.toLowerCase().startsWith(kind) || message.delivery === kind;
     for (const message of run.messages.filter(matches)) {
       found.push({ run, t: message.sent, message, label: formatMessage(run, message) });
     }
     if (!run.events.names.includes(kind)) continue;
-    for (let i = 0; i < run.events.count; i++) if (run.events.name(i) === kind) found.push({ run, t: run.events.t[i], host: run.events.host[i], label: formatEvent(run, i) });
+    for (let i = 0; i < run.events.count; i++)
+      if (run.events.name(i) === kind)
+        found.push({ run, t: run.events.t[i], host: run.events.host[i], label: formatEvent(run, i) });
   }
   return found.sort((a, b) => a.t - b.t);
 }
@@ -50,8 +63,16 @@ export function formatMessage(run, message) {
     discarded: "discarded: it arrived after the call had ended",
     open: "still in flight at the end of the run",
   };
-  const notes = [message.held ? "held" : "", message.delay ? `delayed by ${Math.round(message.delay)} ms` : "", message.copies > 1 ? "duplicated" : "", message.isRoutine ? "no effect" : ""];
-  return [`${message.type} ${message.id} from ${run.name(message.from)} to ${run.name(message.to)}: ${statuses[message.delivery]}`, ...notes.filter(Boolean)].join(", ");
+  const notes = [
+    message.held ? "held" : "",
+    message.delay ? `delayed by ${Math.round(message.delay)} ms` : "",
+    message.copies > 1 ? "duplicated" : "",
+    message.isRoutine ? "no effect" : "",
+  ];
+  return [
+    `${message.type} ${message.id} from ${run.name(message.from)} to ${run.name(message.to)}: ${statuses[message.delivery]}`,
+    ...notes.filter(Boolean),
+  ].join(", ");
 }
 
 /** Sets up the search box. `reveal(run, match)` scrolls a match into view. */
@@ -60,18 +81,33 @@ export function setUpSearch(view, runs, onSelect, reveal) {
   const search = () => {
     const found = searchRuns(runs, input.value);
     results.hidden = !input.value.trim();
-    const items = found.slice(0, MAX_SEARCH_RESULTS).map((match) => buildElement("li", {}, buildElement("button", {
-      type: "button", class: "link",
-      onclick: () => {
-        // Hide the list, which would cover the match.
-        results.hidden = true;
-        if (match.operation) return onSelect(match.operation);
-        view.go(match.t, match.node ? { node: match.node } : {});
-        reveal(match.run, match);
-      },
-    }, formatSeconds(match.t)), runs.length > 1 ? ` ${match.run.system}: ` : " ", match.label));
+    const items = found.slice(0, MAX_SEARCH_RESULTS).map((match) =>
+      buildElement(
+        "li",
+        {},
+        buildElement(
+          "button",
+          {
+            type: "button",
+            class: "link",
+            onclick: () => {
+              // Hide the list, which would cover the match.
+              results.hidden = true;
+              if (match.operation) return onSelect(match.operation);
+              view.go(match.t, match.node ? { node: match.node } : {});
+              reveal(match.run, match);
+            },
+          },
+          formatSeconds(match.t),
+        ),
+        runs.length > 1 ? ` ${match.run.system}: ` : " ",
+        match.label,
+      ),
+    );
     const rest = found.length - items.length;
-    const note = found.length ? `${formatCount(found.length, "match").replace("matchs", "matches")}${rest > 0 ? `, the first ${MAX_SEARCH_RESULTS} listed` : ""}` : "No matches. Try #341, k0, n4, vote, dropped, crash or m4.17.";
+    const note = found.length
+      ? `${formatCount(found.length, "match").replace("matchs", "matches")}${rest > 0 ? `, the first ${MAX_SEARCH_RESULTS} listed` : ""}`
+      : "No matches. Try #341, k0, n4, vote, dropped, crash or m4.17.";
     results.replaceChildren(buildElement("p", {}, note), buildElement("ul", {}, items));
   };
   input.addEventListener("input", search);
@@ -93,28 +129,63 @@ export function setUpFilters(view, runs) {
   const tally = new Map();
   for (const run of runs) for (const { type: kind } of run.messages) tally.set(kind, (tally.get(kind) ?? 0) + 1);
   const kinds = [...tally.keys()].sort();
-  const box = (kind) => buildElement("label", {}, buildElement("input", {
-    type: "checkbox", checked: true, "data-kind": kind,
-    onchange: (event) => {
-      const hidden = new Set(view.kinds);
-      event.target.checked ? hidden.delete(kind) : hidden.add(kind);
-      view.set({ kinds: hidden });
-    },
-  }), ` ${kind.replaceAll("_", " ")} (${tally.get(kind).toLocaleString("en")})`);
-  const dropdown = (label, name, values, format) => buildElement("label", {}, `${label} `, buildElement("select", {
-    onchange: (event) => view.set({ [name]: event.target.value === "" ? null : Number(event.target.value) }),
-  }, buildElement("option", { value: "" }, "all"), values.map((value) => buildElement("option", { value }, format(value)))));
+  const box = (kind) =>
+    buildElement(
+      "label",
+      {},
+      buildElement("input", {
+        type: "checkbox",
+        checked: true,
+        "data-kind": kind,
+        onchange: (event) => {
+          const hidden = new Set(view.kinds);
+          event.target.checked ? hidden.delete(kind) : hidden.add(kind);
+          view.set({ kinds: hidden });
+        },
+      }),
+      ` ${kind.replaceAll("_", " ")} (${tally.get(kind).toLocaleString("en")})`,
+    );
+  const dropdown = (label, name, values, format) =>
+    buildElement(
+      "label",
+      {},
+      `${label} `,
+      buildElement(
+        "select",
+        {
+          onchange: (event) => view.set({ [name]: event.target.value === "" ? null : Number(event.target.value) }),
+        },
+        buildElement("option", { value: "" }, "all"),
+        values.map((value) => buildElement("option", { value }, format(value))),
+      ),
+    );
   const numbers = (pick) => [...new Set(runs.flatMap((run) => run.operations.map(pick)))].sort((a, b) => a - b);
   container.replaceChildren(
-    buildElement("fieldset", {}, buildElement("legend", {}, "Operations"), dropdown("key", "key", numbers((operation) => operation.key), runs[0].seat), dropdown("client", "client", numbers((operation) => operation.client), runs[0].clientName)),
+    buildElement(
+      "fieldset",
+      {},
+      buildElement("legend", {}, "Operations"),
+      dropdown(
+        "key",
+        "key",
+        numbers((operation) => operation.key),
+        runs[0].seat,
+      ),
+      dropdown(
+        "client",
+        "client",
+        numbers((operation) => operation.client),
+        runs[0].clientName,
+      ),
+    ),
     buildElement("fieldset", {}, buildElement("legend", {}, "Message kinds"), kinds.map(box)),
   );
 }
 
 /**
-* Sets up the playback controls. Returns the `player` and two functions: `toggle` plays or pauses, and `step` seeks to
-* the next or previous visible event.
-*/
+ * Sets up the playback controls. Returns the `player` and two functions: `toggle` plays or pauses, and `step` seeks to
+ * the next or previous visible event.
+ */
 export function setUpPlayback(view, runs, overview) {
   const [play, slider, speedMenu, status] = ["play", "time", "speed", "said"].map((id) => document.getElementById(id));
   slider.max = String(Math.ceil(view.end));
@@ -124,7 +195,9 @@ export function setUpPlayback(view, runs, overview) {
   });
   const toggle = () => player.toggle();
   const step = (direction) => {
-    const next = runs.map((run) => adjacentEvent(run, view, direction)).filter(Boolean)
+    const next = runs
+      .map((run) => adjacentEvent(run, view, direction))
+      .filter(Boolean)
       .sort((a, b) => direction * (a.t - b.t))[0];
     if (!next) return;
     view.go(next.t);
@@ -147,7 +220,8 @@ export function setUpPlayback(view, runs, overview) {
 function adjacentEvent(run, view, direction) {
   const { events } = run;
   let i = direction > 0 ? lowerBound(events.t, view.t + 1e-6) : lowerBound(events.t, view.t - 1e-6) - 1;
-  for (; i >= 0 && i < events.count; i += direction) if (isEventVisible(run, view, i)) return { run, i, t: events.t[i] };
+  for (; i >= 0 && i < events.count; i += direction)
+    if (isEventVisible(run, view, i)) return { run, i, t: events.t[i] };
   return null;
 }
 
@@ -158,10 +232,14 @@ export function setUpKeys(view, { toggle, step }, tour) {
     " ": toggle,
     ArrowRight: () => step(1),
     ArrowLeft: () => step(-1),
-    "+": () => view.zoom(0.6), "=": () => view.zoom(0.6), "-": () => view.zoom(1 / 0.6),
-    a: () => view.pan(-0.15), d: () => view.pan(0.15),
+    "+": () => view.zoom(0.6),
+    "=": () => view.zoom(0.6),
+    "-": () => view.zoom(1 / 0.6),
+    a: () => view.pan(-0.15),
+    d: () => view.pan(0.15),
     0: () => view.show(0, view.end),
-    n: () => tour.go((view.stop ?? -1) + 1), p: () => tour.go((view.stop ?? 1) - 1),
+    n: () => tour.go((view.stop ?? -1) + 1),
+    p: () => tour.go((view.stop ?? 1) - 1),
     h: () => document.getElementById("routine").click(),
     t: () => document.getElementById("theme").click(),
     "/": () => document.getElementById("search").focus(),

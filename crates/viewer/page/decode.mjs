@@ -76,7 +76,8 @@ export function requestIdOf(events, i, field) {
 }
 
 /** Returns the nodes in a bit set. */
-export const decodeNodeSet = (bits) => Array.from({ length: 53 }, (_, i) => i).filter((i) => Math.floor(bits / 2 ** i) % 2);
+export const decodeNodeSet = (bits) =>
+  Array.from({ length: 53 }, (_, i) => i).filter((i) => Math.floor(bits / 2 ** i) % 2);
 
 /** Decodes the operations of a history, in invocation order. */
 export function decodeOperations(raw) {

@@ -28,10 +28,14 @@ export function formatResult(run, { request, response, status, result, found, by
 }
 
 /** Formats an acknowledged write as the text of a receipt. */
-export const formatReceipt = ({ op, seat, value }) => (op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`);
+export const formatReceipt = ({ op, seat, value }) =>
+  op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`;
 
 /** Formats a bit set of nodes. */
-const formatNodeSet = (bits) => decodeNodeSet(bits).map((node) => `n${node}`).join(", ");
+const formatNodeSet = (bits) =>
+  decodeNodeSet(bits)
+    .map((node) => `n${node}`)
+    .join(", ");
 
 /** Formatters for the `{field:format}` placeholders of event templates. */
 const FIELD_FORMATTERS = {

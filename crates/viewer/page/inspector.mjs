@@ -19,22 +19,47 @@ export function buildElement(name, attributes = {}, ...children) {
     else if (value !== null && value !== false) element.setAttribute(key, value === true ? "" : value);
   }
   // Append one at a time: a table can have more rows than a call can have arguments.
-  children.flat().forEach((child) => { if (child !== null && child !== undefined) element.append(child); });
+  children.flat().forEach((child) => {
+    if (child !== null && child !== undefined) element.append(child);
+  });
   return element;
 }
 
 /** Renders the state of a run at the view's current time into `panel`. */
 export function renderInspector(panel, run, view, colours) {
   const states = [...run.replay.at(view.t).values()];
-  const parts = [nodesTable(run, states, view), logsTable(run, states, view, colours, Math.max(4, Math.floor((panel.clientWidth - 40) / ENTRY_WIDTH))), storesTable(run, states), eventsList(run, view)];
+  const parts = [
+    nodesTable(run, states, view),
+    logsTable(run, states, view, colours, Math.max(4, Math.floor((panel.clientWidth - 40) / ENTRY_WIDTH))),
+    storesTable(run, states),
+    eventsList(run, view),
+  ];
   panel.replaceChildren(buildElement("h3", {}, `State at ${formatSeconds(view.t)}`), ...parts.filter(Boolean));
 }
 
-const tableHead = (...names) => buildElement("thead", {}, buildElement("tr", {}, names.map((name) => buildElement("th", { scope: "col" }, name))));
+const tableHead = (...names) =>
+  buildElement(
+    "thead",
+    {},
+    buildElement(
+      "tr",
+      {},
+      names.map((name) => buildElement("th", { scope: "col" }, name)),
+    ),
+  );
 
 function captionedTable(caption, header, rows, kind = "") {
-  return buildElement("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": caption },
-    buildElement("table", { class: kind }, buildElement("caption", {}, caption), header, buildElement("tbody", {}, rows)));
+  return buildElement(
+    "div",
+    { class: "scroll", tabindex: "0", role: "region", "aria-label": caption },
+    buildElement(
+      "table",
+      { class: kind },
+      buildElement("caption", {}, caption),
+      header,
+      buildElement("tbody", {}, rows),
+    ),
+  );
 }
 
 function rolesText(run, { up, paused, roles }) {
@@ -55,11 +80,14 @@ function nodesTable(run, states, view) {
     const vote = state.vote?.candidate ? `n${state.vote.candidate} in T${state.vote.term}` : "–";
     const leader = state.leader === null ? "none" : run.name(state.leader);
     const cells = raft ? [vote, leader, position(last), position(state.committed), position(state.applied)] : [];
-    return buildElement("tr", { class: view.node === state.node ? "chosen" : null },
+    return buildElement(
+      "tr",
+      { class: view.node === state.node ? "chosen" : null },
       buildElement("th", { scope: "row" }, run.name(state.node)),
       buildElement("td", {}, rolesText(run, state)),
       cells.map((cell) => buildElement("td", {}, cell)),
-      buildElement("td", {}, diskText(state, raft)));
+      buildElement("td", {}, diskText(state, raft)),
+    );
   });
   const columns = raft ? ["voted for", "follows", "last entry", "committed", "applied"] : [];
   return captionedTable("Nodes", tableHead("node", "role", ...columns, "disk"), rows);
@@ -68,16 +96,17 @@ function nodesTable(run, states, view) {
 /** Describes which of a node's data would survive a power loss, according to the recorded events. */
 function diskText({ synced, lost, log }, raft) {
   const parts = [];
-  if (synced !== null) parts.push(raft && log.length ? `log durable up to entry ${log.length - 1}` : `synced at ${formatSeconds(synced)}`);
+  if (synced !== null)
+    parts.push(raft && log.length ? `log durable up to entry ${log.length - 1}` : `synced at ${formatSeconds(synced)}`);
   if (lost !== null) parts.push(`lost ${lost} unsynced writes`);
   return parts.join(", ") || "not recorded";
 }
 
 /**
-* Returns a table of every key's value at every node, and marks the rows in which running nodes differ. In Raft, a
-* difference may only mean that a node has applied fewer entries. Dual-primary has no log, so neither node can be said
-* to lag behind the other.
-*/
+ * Returns a table of every key's value at every node, and marks the rows in which running nodes differ. In Raft, a
+ * difference may only mean that a node has applied fewer entries. Dual-primary has no log, so neither node can be said
+ * to lag behind the other.
+ */
 function storesTable(run, states) {
   const keys = [...new Set(states.flatMap(({ store }) => [...store.keys()]))].sort((a, b) => a - b);
   if (!keys.length) return buildElement("p", { class: "faint" }, "No node has reported a stored value.");
@@ -85,19 +114,32 @@ function storesTable(run, states) {
     const values = states.map(({ store }) => store.get(key) ?? null);
     const differ = new Set(values.filter((_, i) => states[i].up)).size > 1;
     const behind = run.isRaft ? nodesBehind(states, key) : [];
-    return buildElement("tr", { class: differ && !behind.length ? "differ" : null },
+    return buildElement(
+      "tr",
+      { class: differ && !behind.length ? "differ" : null },
       buildElement("th", { scope: "row" }, run.seat(key)),
-      values.map((value, i) => buildElement("td", { class: states[i].up ? null : "faint" }, value === null ? "–" : String(run.buyerOf(value)))),
-      buildElement("td", {}, !differ ? "=" : behind.length ? `${behind.map(run.name).join(", ")} behind` : "≠"));
+      values.map((value, i) =>
+        buildElement("td", { class: states[i].up ? null : "faint" }, value === null ? "–" : String(run.buyerOf(value))),
+      ),
+      buildElement("td", {}, !differ ? "=" : behind.length ? `${behind.map(run.name).join(", ")} behind` : "≠"),
+    );
   });
-  return captionedTable("Stores: the value of each key at each node", tableHead("key", ...states.map(({ node }) => run.name(node)), ""), rows, "grid");
+  return captionedTable(
+    "Stores: the value of each key at each node",
+    tableHead("key", ...states.map(({ node }) => run.name(node)), ""),
+    rows,
+    "grid",
+  );
 }
 
 /** Returns the running nodes whose value of `key` is older than that of the running node that has applied the most. */
 export function nodesBehind(states, key) {
   const running = states.filter(({ up }) => up).sort((a, b) => (b.applied ?? 0) - (a.applied ?? 0));
   const [newest] = running;
-  return running.filter(({ applied, store }) => (applied ?? 0) < newest.applied && store.get(key) !== newest.store.get(key)).map(({ node }) => node).sort((a, b) => a - b);
+  return running
+    .filter(({ applied, store }) => (applied ?? 0) < newest.applied && store.get(key) !== newest.store.get(key))
+    .map(({ node }) => node)
+    .sort((a, b) => a - b);
 }
 
 /**
@@ -115,16 +157,29 @@ export function chooseLogIndexes(ends, count) {
 /** Returns a table of the last entries of each node's log, coloured by term like the role bars. */
 function logsTable(run, states, view, colours, maxEntries) {
   // One entry's width is reserved for the last column, and one for the gaps.
-  const indexes = chooseLogIndexes(states.map(({ log }) => log.length - 1), maxEntries - 2);
+  const indexes = chooseLogIndexes(
+    states.map(({ log }) => log.length - 1),
+    maxEntries - 2,
+  );
   if (!run.isRaft || !indexes.length) return null;
   const columns = indexes.flatMap((index, at) => (index > (indexes[at - 1] ?? -1) + 1 ? [null, index] : [index]));
-  const uncommitted = ({ log, committed }) => (committed === null ? "–" : String(Math.max(0, log.length - 1 - committed)));
-  const rows = states.map((state) => buildElement("tr", { class: view.node === state.node ? "chosen" : null },
-    buildElement("th", { scope: "row" }, run.name(state.node)),
-    columns.map((index) => (index === null ? buildElement("td") : entryCell(run, state, index, colours))),
-    buildElement("td", {}, uncommitted(state))));
-  return captionedTable("Logs: the last entries of each log. The colour and the number after T show an entry's term. Underlined entries are committed at that node, • marks applied entries, and (…) marks entries in a snapshot.",
-    tableHead("log", ...columns.map((index) => index ?? "…"), "uncommitted"), rows, "grid logs");
+  const uncommitted = ({ log, committed }) =>
+    committed === null ? "–" : String(Math.max(0, log.length - 1 - committed));
+  const rows = states.map((state) =>
+    buildElement(
+      "tr",
+      { class: view.node === state.node ? "chosen" : null },
+      buildElement("th", { scope: "row" }, run.name(state.node)),
+      columns.map((index) => (index === null ? buildElement("td") : entryCell(run, state, index, colours))),
+      buildElement("td", {}, uncommitted(state)),
+    ),
+  );
+  return captionedTable(
+    "Logs: the last entries of each log. The colour and the number after T show an entry's term. Underlined entries are committed at that node, • marks applied entries, and (…) marks entries in a snapshot.",
+    tableHead("log", ...columns.map((index) => index ?? "…"), "uncommitted"),
+    rows,
+    "grid logs",
+  );
 }
 
 function entryCell(run, state, index, colours) {
@@ -133,11 +188,17 @@ function entryCell(run, state, index, colours) {
   if (!entry) return buildElement("td", { class: "faint" }, "");
   const operation = run.byRequestId.get(entry.requestId);
   // Commands are unknown if the application does not report them.
-  const text = operation ? shortText(operation) : entry.requestId ?? (run.replay.commands.hasCommands ? "no command" : "?");
+  const text = operation
+    ? shortText(operation)
+    : (entry.requestId ?? (run.replay.commands.hasCommands ? "no command" : "?"));
   const classes = [state.committed !== null && index <= state.committed ? "committed" : "", "entry"].join(" ");
   const title = `entry ${index}, term ${entry.term} of n${entry.leader}: ${operation ? `#${operation.id} ${formatOperation(operation)}` : text}`;
-  return buildElement("td", { class: classes, title, style: `--term: ${colours.terms[entry.term % colours.terms.length]}` },
-    buildElement("b", {}, `T${entry.term}${state.applied !== null && index <= state.applied ? " •" : ""}`), buildElement("span", {}, text));
+  return buildElement(
+    "td",
+    { class: classes, title, style: `--term: ${colours.terms[entry.term % colours.terms.length]}` },
+    buildElement("b", {}, `T${entry.term}${state.applied !== null && index <= state.applied ? " •" : ""}`),
+    buildElement("span", {}, text),
+  );
 }
 
 function shortText({ op, seat, buyer, value }) {
@@ -153,10 +214,24 @@ function eventsList(run, view) {
   let hidden = 0;
   for (let i = now; i >= 0 && before.length < EVENTS_SHOWN - 3; i--) shows(i) ? before.unshift(i) : hidden++;
   for (let i = now + 1; i < events.count && after.length < 3; i++) shows(i) ? after.push(i) : hidden++;
-  const item = (i) => buildElement("li", { class: i > now ? "later" : events.t[i] === view.t ? "now" : null },
-    buildElement("button", { type: "button", class: "link", onclick: () => view.go(events.t[i]) }, formatSeconds(events.t[i])), ` ${formatEvent(run, i)}`);
+  const item = (i) =>
+    buildElement(
+      "li",
+      { class: i > now ? "later" : events.t[i] === view.t ? "now" : null },
+      buildElement(
+        "button",
+        { type: "button", class: "link", onclick: () => view.go(events.t[i]) },
+        formatSeconds(events.t[i]),
+      ),
+      ` ${formatEvent(run, i)}`,
+    );
   const note = hidden ? ` (${hidden.toLocaleString("en")} more in this interval are hidden by the filters)` : "";
-  return buildElement("div", { class: "events" }, buildElement("h4", {}, `Previous and next events${note}`), buildElement("ol", {}, [...before, ...after].map(item)));
+  return buildElement(
+    "div",
+    { class: "events" },
+    buildElement("h4", {}, `Previous and next events${note}`),
+    buildElement("ol", {}, [...before, ...after].map(item)),
+  );
 }
 
 const MESSAGE_EVENT_KINDS = new Set(["send", "deliver", "discard", "drop", "delay", "hold", "duplicate"]);
@@ -177,10 +252,15 @@ export function isEventVisible(run, view, i) {
   const key = events.field(i, "key");
   if (view.key !== null && key !== null && key !== view.key) return false;
   const operation = run.byId.get(events.field(i, "operation"));
-  return !operation || ((view.key === null || operation.key === view.key) && (view.client === null || operation.client === view.client));
+  return (
+    !operation ||
+    ((view.key === null || operation.key === view.key) && (view.client === null || operation.client === view.client))
+  );
 }
 
 /** Returns the message that event `i` refers to, or null. */
 export function messageOfEvent(run, i) {
-  return run.messageById.get(`m${run.events.field(i, "message.host")}.${run.events.field(i, "message.number")}`) ?? null;
+  return (
+    run.messageById.get(`m${run.events.field(i, "message.host")}.${run.events.field(i, "message.number")}`) ?? null
+  );
 }

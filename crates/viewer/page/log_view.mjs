@@ -8,27 +8,55 @@ const LOG_CONTEXT = 200;
 /** Returns the entries that concern `node` (or any, if it is null) and contain `query`, ignoring case. */
 export function filterLog(log, { node, query, hasAttempts }) {
   const wanted = query.trim().toLowerCase();
-  return log.filter((entry) => (node === null || entry.host === null || entry.host === node)
-    && (hasAttempts || entry.kind !== "attempt")
-    && `${entry.source} ${entry.text}`.toLowerCase().includes(wanted));
+  return log.filter(
+    (entry) =>
+      (node === null || entry.host === null || entry.host === node) &&
+      (hasAttempts || entry.kind !== "attempt") &&
+      `${entry.source} ${entry.text}`.toLowerCase().includes(wanted),
+  );
 }
 
 /** Shows `log`, the entries of `run`, in `container`. */
 export function setUpLog(container, log, run, view) {
-  const query = buildElement("input", { type: "search", id: "log-query", autocomplete: "off", oninput: () => refilter() });
-  const attempts = buildElement("input", { type: "checkbox", id: "log-attempts", checked: true, onchange: () => refilter() });
-  const node = buildElement("select", { id: "log-node", onchange: () => view.set({ node: Number(node.value) || null }) },
-    buildElement("option", { value: "" }, "all"), run.nodes.map((id) => buildElement("option", { value: id }, run.name(id))));
+  const query = buildElement("input", {
+    type: "search",
+    id: "log-query",
+    autocomplete: "off",
+    oninput: () => refilter(),
+  });
+  const attempts = buildElement("input", {
+    type: "checkbox",
+    id: "log-attempts",
+    checked: true,
+    onchange: () => refilter(),
+  });
+  const node = buildElement(
+    "select",
+    { id: "log-node", onchange: () => view.set({ node: Number(node.value) || null }) },
+    buildElement("option", { value: "" }, "all"),
+    run.nodes.map((id) => buildElement("option", { value: id }, run.name(id))),
+  );
   const count = buildElement("span", { id: "log-count", "aria-live": "polite" });
-  const lines = buildElement("div", { class: "log-lines", tabindex: "0", role: "region", "aria-label": "Entries of the log" });
-  const step = (label, by) => buildElement("button", { type: "button", class: "link", onclick: () => show(current + by) }, label);
+  const lines = buildElement("div", {
+    class: "log-lines",
+    tabindex: "0",
+    role: "region",
+    "aria-label": "Entries of the log",
+  });
+  const step = (label, by) =>
+    buildElement("button", { type: "button", class: "link", onclick: () => show(current + by) }, label);
   let [entries, current] = [[], 0];
 
-  const renderLine = (entry) => buildElement("div", {
-    class: `log-line ${entry.kind}`,
-    "aria-current": entry === entries[current] ? "time" : null,
-    onclick: () => getSelection().isCollapsed && view.go(entry.t_ns / 1e6),
-  }, [formatSeconds(entry.t_ns / 1e6), entry.source, entry.text].map((text) => buildElement("span", {}, text)));
+  const renderLine = (entry) =>
+    buildElement(
+      "div",
+      {
+        class: `log-line ${entry.kind}`,
+        "aria-current": entry === entries[current] ? "time" : null,
+        onclick: () => getSelection().isCollapsed && view.go(entry.t_ns / 1e6),
+      },
+      [formatSeconds(entry.t_ns / 1e6), entry.source, entry.text].map((text) => buildElement("span", {}, text)),
+    );
   const show = (index) => {
     current = Math.min(Math.max(index, 0), entries.length - 1);
     lines.replaceChildren(...entries.slice(Math.max(current - LOG_CONTEXT, 0), current + LOG_CONTEXT).map(renderLine));
@@ -42,8 +70,14 @@ export function setUpLog(container, log, run, view) {
     count.textContent = `${entries.length.toLocaleString("en")} of ${formatCount(log.length, "line")}`;
     follow();
   };
-  const controls = [buildElement("label", {}, "Search ", query), buildElement("label", {}, "Node ", node),
-    buildElement("label", {}, attempts, " all attempts"), step("Earlier", -LOG_CONTEXT), step("Later", LOG_CONTEXT), count];
+  const controls = [
+    buildElement("label", {}, "Search ", query),
+    buildElement("label", {}, "Node ", node),
+    buildElement("label", {}, attempts, " all attempts"),
+    step("Earlier", -LOG_CONTEXT),
+    step("Later", LOG_CONTEXT),
+    count,
+  ];
   container.replaceChildren(buildElement("h2", {}, "Log"), buildElement("div", { class: "bar" }, controls), lines);
   container.hidden = false;
   view.onChange((changed) => {

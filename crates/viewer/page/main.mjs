@@ -1,7 +1,15 @@
 // Entry point of the HTML viewer: decodes the runs, creates a pane for each, and keeps the page in sync with the view.
 import { setUpCertificate } from "#viewer/certificate.mjs";
 import { operationsBySite, SITE_CHARTS } from "#viewer/charts.mjs";
-import { formatMessage, setUpCopyButton, setUpFilters, setUpKeys, setUpPlayback, setUpSearch, setUpTheme } from "#viewer/controls.mjs";
+import {
+  formatMessage,
+  setUpCopyButton,
+  setUpFilters,
+  setUpKeys,
+  setUpPlayback,
+  setUpSearch,
+  setUpTheme,
+} from "#viewer/controls.mjs";
 import { inflate } from "#viewer/decode.mjs";
 import { drawTimeline, hitTestTimeline, readTimelineTheme } from "#viewer/timeline.mjs";
 import { isMotionAllowed } from "#viewer/playback.mjs";
@@ -29,7 +37,8 @@ export function prepareRun(page, raw, index) {
   run.replay = new StateReplay(run);
   // Decoded lazily, when the first operation is selected.
   let requests = null;
-  run.requestSpansOf = (id) => (requests ??= new Map(decodeRequests(raw.spans).map((request, at) => [run.operations[at].id, request]))).get(id);
+  run.requestSpansOf = (id) =>
+    (requests ??= new Map(decodeRequests(raw.spans).map((request, at) => [run.operations[at].id, request]))).get(id);
   return withRingIndexes(run);
 }
 
@@ -43,8 +52,15 @@ async function start() {
   const stops = buildTour(page, runs);
   const onSelect = (operation) => {
     const margin = Math.max(150, (operation.end - operation.start) * 1.5);
-    view.show(operation.start - margin, operation.end + margin, { operation: operation.id, t: operation.end, stop: null });
-    reveal(runs.findIndex((run) => run.byId.get(operation.id) === operation), { operation });
+    view.show(operation.start - margin, operation.end + margin, {
+      operation: operation.id,
+      t: operation.end,
+      stop: null,
+    });
+    reveal(
+      runs.findIndex((run) => run.byId.get(operation.id) === operation),
+      { operation },
+    );
   };
   const reveal = (index, target) => {
     flush();
@@ -70,7 +86,11 @@ async function start() {
     panes.forEach((pane) => pane.restyle());
   };
   setUpTheme(redraw);
-  const overview = createOverview(document.getElementById("opening"), { title: page.scenario.title || page.scenario.name, runs, view });
+  const overview = createOverview(document.getElementById("opening"), {
+    title: page.scenario.title || page.scenario.name,
+    runs,
+    view,
+  });
   const playback = setUpPlayback(view, runs, overview);
   setUpKeys(view, playback, tour);
   setUpZoom(view);
@@ -96,15 +116,33 @@ async function start() {
 }
 
 function createPane(run, view, stops, onSelect, shards) {
-  const canvas = buildElement("canvas", { tabindex: "0", role: "img", "aria-label": `${run.system} over time: ${timelineAltText(run)} The tables at the end of the page contain the same data.` });
+  const canvas = buildElement("canvas", {
+    tabindex: "0",
+    role: "img",
+    "aria-label": `${run.system} over time: ${timelineAltText(run)} The tables at the end of the page contain the same data.`,
+  });
   const labels = buildElement("div", { class: "labels" });
   const stage = buildElement("div", { class: "stage" }, canvas, labels);
   const counts = buildElement("p", { class: "counts" });
   const hoverText = buildElement("p", { class: "under" }, "Hover over the timeline for details.");
   const waterfallBox = buildElement("div", { class: "life", "aria-live": "polite" });
   const panel = buildElement("div", { class: "panel" });
-  const container = buildElement("section", { class: "pane", "aria-label": run.system, "data-system": run.system },
-    buildElement("h2", {}, run.system, buildElement("span", { class: `badge ${run.outcome.verdict}` }, run.outcome.verdict)), stage, counts, hoverText, waterfallBox, renderMinorityOutageNotes(run, onSelect), panel);
+  const container = buildElement(
+    "section",
+    { class: "pane", "aria-label": run.system, "data-system": run.system },
+    buildElement(
+      "h2",
+      {},
+      run.system,
+      buildElement("span", { class: `badge ${run.outcome.verdict}` }, run.outcome.verdict),
+    ),
+    stage,
+    counts,
+    hoverText,
+    waterfallBox,
+    renderMinorityOutageNotes(run, onSelect),
+    panel,
+  );
   const context = canvas.getContext("2d");
   let [rows, colours, frame, isScheduled] = [null, null, null, false];
   // The inspector is redrawn when the time or the filters change, but not when the pointer moves. Redraws are
@@ -166,7 +204,9 @@ function createPane(run, view, stops, onSelect, shards) {
 /** Returns the waterfall chart of an operation, or no elements if the run has no such operation. */
 function operationWaterfall(run, id) {
   const operation = run.byId.get(id);
-  return operation ? renderWaterfall(run.requestSpansOf(id), `#${id} of ${operation.clientName}, ${formatOperation(operation)}`) : [];
+  return operation
+    ? renderWaterfall(run.requestSpansOf(id), `#${id} of ${operation.clientName}, ${formatOperation(operation)}`)
+    : [];
 }
 
 /** Margin in pixels around an item that is scrolled into view. */
@@ -193,26 +233,44 @@ function openLegendIfRoom() {
 /** Returns a one-sentence text alternative for a run's timeline. */
 function timelineAltText(run) {
   const leaders = run.roles.filter(({ role }) => role === "leader").length;
-  return `${formatCount(run.nodes.length, "node")}, ${formatCount(run.faults.length, "fault")}, ${formatCount(leaders, "leader term")}, `
-    + `${formatCount(run.operations.length, "operation")}, ${formatCount(run.messages.length, "message")}.`;
+  return (
+    `${formatCount(run.nodes.length, "node")}, ${formatCount(run.faults.length, "fault")}, ${formatCount(leaders, "leader term")}, ` +
+    `${formatCount(run.operations.length, "operation")}, ${formatCount(run.messages.length, "message")}.`
+  );
 }
 
 function hostLabel(run, row, view, rows) {
   const name = run.name(row.host);
   const style = `top: ${row.y - 11}px; width: ${rows.gutter - 8}px`;
-  if (!row.isNode) return buildElement("span", { class: "host", style }, rows.gutter < 80 ? name.replace(".clients", "") : name.replace(".", " "));
+  if (!row.isNode)
+    return buildElement(
+      "span",
+      { class: "host", style },
+      rows.gutter < 80 ? name.replace(".clients", "") : name.replace(".", " "),
+    );
   const site = run.sites[run.siteOfHost.get(row.host)]?.name ?? "";
-  return buildElement("button", {
-    type: "button", class: "host", style, title: `Select ${name}`,
-    onclick: () => view.set({ node: view.node === row.host ? null : row.host }),
-  }, buildElement("b", {}, name), ` ${site}`);
+  return buildElement(
+    "button",
+    {
+      type: "button",
+      class: "host",
+      style,
+      title: `Select ${name}`,
+      onclick: () => view.set({ node: view.node === row.host ? null : row.host }),
+    },
+    buildElement("b", {}, name),
+    ` ${site}`,
+  );
 }
 
 function countsText({ shown, routine, filtered, arrows }) {
-  const parts = [arrows
-    ? `${formatCount(shown.length, "message")} in view, shown as arrows.`
-    : `${formatCount(shown.length, "message")} in view, shown as counts over time: zoom in for arrows.`];
-  if (routine) parts.push(`${routine.toLocaleString("en")} heartbeats and AppendEntries that had no effect are collapsed.`);
+  const parts = [
+    arrows
+      ? `${formatCount(shown.length, "message")} in view, shown as arrows.`
+      : `${formatCount(shown.length, "message")} in view, shown as counts over time: zoom in for arrows.`,
+  ];
+  if (routine)
+    parts.push(`${routine.toLocaleString("en")} heartbeats and AppendEntries that had no effect are collapsed.`);
   if (filtered) parts.push(`${filtered.toLocaleString("en")} are hidden by the filters.`);
   return parts.join(" ");
 }
@@ -253,18 +311,25 @@ function setUpPointer(canvas, { run, view, onSelect, hoverText, rows, frame }) {
     else view.go(timeAt(x), hit?.node ? { node: hit.node } : {});
   });
   canvas.addEventListener("dblclick", (event) => view.zoom(0.4, timeAt(at(event)[0])));
-  canvas.addEventListener("wheel", (event) => {
-    // Without a modifier, the wheel scrolls the page as usual.
-    if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) view.pan((event.deltaX || event.deltaY) / 1500);
-    else if (event.ctrlKey || event.metaKey || event.altKey) view.zoom(Math.exp(event.deltaY / 400), timeAt(at(event)[0]));
-    else return;
-    event.preventDefault();
-  }, { passive: false });
+  canvas.addEventListener(
+    "wheel",
+    (event) => {
+      // Without a modifier, the wheel scrolls the page as usual.
+      if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY))
+        view.pan((event.deltaX || event.deltaY) / 1500);
+      else if (event.ctrlKey || event.metaKey || event.altKey)
+        view.zoom(Math.exp(event.deltaY / 400), timeAt(at(event)[0]));
+      else return;
+      event.preventDefault();
+    },
+    { passive: false },
+  );
 }
 
 function hitText(run, hit) {
   if (!hit) return "";
-  if (hit.operation) return `#${hit.operation.id} ${hit.operation.clientName}: ${formatOperation(hit.operation)}, ${formatResult(run, hit.operation)}, ${Math.round(hit.operation.end - hit.operation.start)} ms, ${formatCount(hit.operation.attempts, "attempt")}`;
+  if (hit.operation)
+    return `#${hit.operation.id} ${hit.operation.clientName}: ${formatOperation(hit.operation)}, ${formatResult(run, hit.operation)}, ${Math.round(hit.operation.end - hit.operation.start)} ms, ${formatCount(hit.operation.attempts, "attempt")}`;
   if (hit.message) return formatMessage(run, hit.message);
   if (hit.fault) return hit.fault.text;
   return run.name(hit.node);
@@ -275,7 +340,13 @@ function setUpTour(view, runs, stops, flush) {
   const go = (index) => {
     const stop = stops[Math.min(Math.max(index, 0), stops.length - 1)];
     if (!stop) return;
-    view.show(stop.from, stop.until, { stop: stop.number - 1, t: stop.t, operation: stop.operations[0] ?? null, node: null, hover: null });
+    view.show(stop.from, stop.until, {
+      stop: stop.number - 1,
+      t: stop.t,
+      operation: stop.operations[0] ?? null,
+      node: null,
+      hover: null,
+    });
     flush();
     // If the panes are stacked, scroll to the pane that this tour stop refers to. Leave room above it for the tour bar.
     const nav = container.closest(".tour");
@@ -285,11 +356,24 @@ function setUpTour(view, runs, stops, flush) {
     const button = container.children[stop.number - 1];
     container.scrollLeft = button.offsetLeft - container.offsetLeft - SCROLL_MARGIN;
   };
-  const buttons = stops.map((stop, index) => buildElement("li", {}, buildElement("button", { type: "button", onclick: () => go(index) }, buildElement("b", {}, String(stop.number)), ` ${stop.title}`)));
+  const buttons = stops.map((stop, index) =>
+    buildElement(
+      "li",
+      {},
+      buildElement(
+        "button",
+        { type: "button", onclick: () => go(index) },
+        buildElement("b", {}, String(stop.number)),
+        ` ${stop.title}`,
+      ),
+    ),
+  );
   container.replaceChildren(...buttons);
   const show = () => {
     const stop = view.stop === null ? null : stops[view.stop];
-    buttons.forEach((button, index) => button.firstChild.setAttribute("aria-current", index === view.stop ? "step" : "false"));
+    buttons.forEach((button, index) =>
+      button.firstChild.setAttribute("aria-current", index === view.stop ? "step" : "false"),
+    );
     const prefix = stop && stop.system !== null && runs.length > 1 ? `${runs[stop.system].system}. ` : "";
     text.textContent = stop ? `${prefix}${stop.text}` : "Guided tour of the key events: press n, or choose a number.";
   };
@@ -301,12 +385,15 @@ function setUpTour(view, runs, stops, flush) {
 }
 
 /**
-* Returns a map from operation ID to marker letters. "A" marks the first difference in availability between the
-* systems, and "S" marks the first difference in safety.
-*/
+ * Returns a map from operation ID to marker letters. "A" marks the first difference in availability between the
+ * systems, and "S" marks the first difference in safety.
+ */
 function findDifferenceMarks({ comparison }) {
   const marks = new Map();
-  for (const [letter, found] of [["A", comparison?.availability], ["S", comparison?.safety]]) {
+  for (const [letter, found] of [
+    ["A", comparison?.availability],
+    ["S", comparison?.safety],
+  ]) {
     if (found) marks.set(found.operation, (marks.get(found.operation) ?? "") + letter);
   }
   return marks;
@@ -315,18 +402,35 @@ function findDifferenceMarks({ comparison }) {
 /** Lists the first availability and safety differences, each with a link to its operation. */
 function setUpDifferences(page, runs, onSelect) {
   const container = document.getElementById("differences");
-  const named = [["First availability difference", page.comparison?.availability], ["First safety difference", page.comparison?.safety]];
-  container.replaceChildren(...named.filter(([, found]) => found).map(([name, { operation, sentence }]) =>
-    buildElement("p", {}, buildElement("button", { type: "button", class: "link", onclick: () => onSelect(runs[0].byId.get(operation)) }, name), `: ${sentence}.`)));
+  const named = [
+    ["First availability difference", page.comparison?.availability],
+    ["First safety difference", page.comparison?.safety],
+  ];
+  container.replaceChildren(
+    ...named
+      .filter(([, found]) => found)
+      .map(([name, { operation, sentence }]) =>
+        buildElement(
+          "p",
+          {},
+          buildElement(
+            "button",
+            { type: "button", class: "link", onclick: () => onSelect(runs[0].byId.get(operation)) },
+            name,
+          ),
+          `: ${sentence}.`,
+        ),
+      ),
+  );
 }
 
 /**
-* Connects the overview to the view.
-*
-* If the URL selects something in a timeline, the page scrolls to the timelines. If the URL specifies neither a
-* selection nor a time, playback starts automatically and stops at the first user input. Users who prefer reduced
-* motion see a still frame instead. Without a `player`, the view stays where it is.
-*/
+ * Connects the overview to the view.
+ *
+ * If the URL selects something in a timeline, the page scrolls to the timelines. If the URL specifies neither a
+ * selection nor a time, playback starts automatically and stops at the first user input. Users who prefer reduced
+ * motion see a still frame instead. Without a `player`, the view stays where it is.
+ */
 function setUpOverview(view, runs, overview, player) {
   // The playground shows its own rings above the embedded viewer.
   const isBelowRings = globalThis.name === "below-rings";
@@ -344,7 +448,9 @@ function setUpOverview(view, runs, overview, player) {
     if (followLink(new URL(newURL).hash)) player?.stop();
   });
   if (followLink(location.hash) || !player || !overview.highlights.length) return;
-  view.set({ t: isMotionAllowed() ? playbackStartTime(overview.highlights) : stillFrameTime(runs, overview.highlights) });
+  view.set({
+    t: isMotionAllowed() ? playbackStartTime(overview.highlights) : stillFrameTime(runs, overview.highlights),
+  });
   if (!isMotionAllowed()) return;
   player.start();
   const autoplay = new AbortController();
@@ -354,7 +460,10 @@ function setUpOverview(view, runs, overview, player) {
   };
   const { signal } = autoplay;
   const isPlaybackControl = (target) => target instanceof Element && target.closest(".scrubber button");
-  addEventListener("pointerdown", ({ target }) => (isPlaybackControl(target) ? autoplay.abort() : end()), { signal, capture: true });
+  addEventListener("pointerdown", ({ target }) => (isPlaybackControl(target) ? autoplay.abort() : end()), {
+    signal,
+    capture: true,
+  });
   addEventListener("keydown", ({ key }) => (key === " " || key === "Tab" ? null : end()), { signal, capture: true });
   const observer = new IntersectionObserver((entries) => {
     if (!entries.at(-1).isIntersecting && !signal.aborted) end();
@@ -365,7 +474,8 @@ function setUpOverview(view, runs, overview, player) {
 function setUpRoutineToggle(view, runs) {
   const box = document.getElementById("routine");
   const routineCount = runs.reduce((sum, run) => sum + run.messages.filter((message) => message.isRoutine).length, 0);
-  document.getElementById("routine-count").textContent = `show ${routineCount.toLocaleString("en")} heartbeats and AppendEntries that had no effect`;
+  document.getElementById("routine-count").textContent =
+    `show ${routineCount.toLocaleString("en")} heartbeats and AppendEntries that had no effect`;
   box.addEventListener("change", () => view.set({ routine: box.checked }));
 }
 
@@ -440,7 +550,8 @@ function syncHash(view, raftView) {
 if (typeof document !== "undefined" && document.getElementById("data")) {
   start().catch((error) => {
     document.getElementById("failed").hidden = false;
-    document.getElementById("failed").textContent = `Cannot draw the timelines: ${error.message}. The verdicts above are still valid.`;
+    document.getElementById("failed").textContent =
+      `Cannot draw the timelines: ${error.message}. The verdicts above are still valid.`;
     throw error;
   });
 }

@@ -25,7 +25,15 @@ export function messagesInView(run, view) {
 /** Returns the family of a message kind, which determines its colour. */
 export function messageFamily(kind) {
   const base = kind.replace(/_reply$/, "");
-  return { append_entries: "replicate", install_snapshot: "replicate", anti_entropy: "replicate", segment: "request", other: "request" }[base] ?? base;
+  return (
+    {
+      append_entries: "replicate",
+      install_snapshot: "replicate",
+      anti_entropy: "replicate",
+      segment: "request",
+      other: "request",
+    }[base] ?? base
+  );
 }
 
 /** Returns the end points of a message's arrow, or null if one of its hosts has no row. */
@@ -37,7 +45,8 @@ export function arrowCoordinates(message, rows, scale) {
   const y1 = to.y - (down * to.ribbon) / 2;
   const isDropped = message.delivery === "dropped";
   return {
-    x0: scale.x(message.sent), y0,
+    x0: scale.x(message.sent),
+    y0,
     // The arrow of a dropped message ends halfway.
     x1: isDropped ? Math.max(scale.x(message.end), scale.x(message.sent) + 4) : scale.x(message.end),
     y1: isDropped || message.delivery === "open" ? (y0 + y1) / 2 : y1,
@@ -69,7 +78,7 @@ export function drawArrows(context, shown, rows, scale, colours, selected) {
 
 function drawArrow(context, message, line, scale, colours, alpha, heads, width) {
   const isDropped = message.delivery === "dropped";
-  const colour = isDropped ? colours.bad : colours[messageFamily(message.kind)] ?? colours.request;
+  const colour = isDropped ? colours.bad : (colours[messageFamily(message.kind)] ?? colours.request);
   const isStubbed = isLateDrop(message) && width < 2;
   context.globalAlpha = isStubbed ? 0.5 : isDropped ? Math.max(alpha, 0.7) : alpha;
   context.strokeStyle = context.fillStyle = width > 2 ? colours.accent : colour;
@@ -148,7 +157,11 @@ export function drawDensity(context, shown, rows, scale, colours) {
     if (bin < 0 || bin >= bins) continue;
     (message.delivery === "dropped" ? lost : arrived)[bin]++;
   }
-  const max = Math.max(1, arrived.reduce((a, b) => Math.max(a, b), 0), lost.reduce((a, b) => Math.max(a, b), 0));
+  const max = Math.max(
+    1,
+    arrived.reduce((a, b) => Math.max(a, b), 0),
+    lost.reduce((a, b) => Math.max(a, b), 0),
+  );
   const middle = y + height * 0.62;
   const binWidth = (scale.right - scale.left) / bins;
   for (let bin = 0; bin < bins; bin++) {
@@ -172,7 +185,10 @@ export function messageAt(shown, rows, scale, x, y) {
     if (!line) continue;
     const [dx, dy] = [line.x1 - line.x0, line.y1 - line.y0];
     const along = Math.min(1, Math.max(0, ((x - line.x0) * dx + (y - line.y0) * dy) / (dx * dx + dy * dy || 1)));
-    const isDrawn = !isLateDrop(message) || along * Math.hypot(dx, dy) < STUB_LENGTH || (1 - along) * Math.hypot(dx, dy) < STUB_LENGTH;
+    const isDrawn =
+      !isLateDrop(message) ||
+      along * Math.hypot(dx, dy) < STUB_LENGTH ||
+      (1 - along) * Math.hypot(dx, dy) < STUB_LENGTH;
     const offset = isDrawn ? Math.hypot(x - line.x0 - along * dx, y - line.y0 - along * dy) : Infinity;
     if (offset < distance) [nearest, distance] = [message, offset];
   }

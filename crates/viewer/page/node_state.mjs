@@ -21,7 +21,13 @@ export function collectCommands(run) {
     }
     states.push({ index, requestId });
   }
-  return { effects, states, hasLog: order.length > 0, hasCommands: states.some(({ requestId }) => requestId !== null), operations: byRequestId };
+  return {
+    effects,
+    states,
+    hasLog: order.length > 0,
+    hasCommands: states.some(({ requestId }) => requestId !== null),
+    operations: byRequestId,
+  };
 }
 
 /** Maps each log index to the request ID that was first applied there, or to null if the entry has no command. */
@@ -63,17 +69,31 @@ function storeUpTo(commands, upto) {
 
 function initialNodeState(node) {
   return {
-    node, up: false, paused: false, roles: new Map(), vote: null, log: [], purged: 0, committed: null, applied: null,
-    store: new Map(), synced: null, lost: null, leader: null,
+    node,
+    up: false,
+    paused: false,
+    roles: new Map(),
+    vote: null,
+    log: [],
+    purged: 0,
+    committed: null,
+    applied: null,
+    store: new Map(),
+    synced: null,
+    lost: null,
+    leader: null,
     // `vote` may only name a known leader. `ballot` is the last vote that the node cast, with candidate 0 for none.
-    term: null, ballot: null, timer: null, progress: new Map(),
+    term: null,
+    ballot: null,
+    timer: null,
+    progress: new Map(),
   };
 }
 
 /**
-* A cursor that tracks node states while it moves through the events of a run. Seeking forwards is incremental. Seeking
-* backwards replays the events from the start.
-*/
+ * A cursor that tracks node states while it moves through the events of a run. Seeking forwards is incremental. Seeking
+ * backwards replays the events from the start.
+ */
 export class StateReplay {
   constructor(run) {
     this.run = run;
@@ -123,10 +143,16 @@ function coverLog(state, field) {
 }
 
 /** Returns an entry of which only the position is known. */
-const unrecordedEntry = (field, position) => ({ term: field(`${position}.term`), leader: field(`${position}.leader`), payload: null, requestId: null });
+const unrecordedEntry = (field, position) => ({
+  term: field(`${position}.term`),
+  leader: field(`${position}.leader`),
+  payload: null,
+  requestId: null,
+});
 
 /** Returns whether two log entries at the same index are known and equal. */
-export const isSameEntry = (a, b) => Boolean(a && b) && a.term === b.term && (a.payload === b.payload || a.payload === null || b.payload === null);
+export const isSameEntry = (a, b) =>
+  Boolean(a && b) && a.term === b.term && (a.payload === b.payload || a.payload === null || b.payload === null);
 
 /** State transitions by event kind. Other kinds do not change a node's state. */
 const TRANSITIONS = {
@@ -150,10 +176,16 @@ const TRANSITIONS = {
   election_timer: (state, field, commands, events, i) => {
     state.timer = field("after_ns") === null ? null : { from: events.t[i], duration: field("after_ns") / 1e6 };
   },
-  progress: (state, field) => state.progress.set(field("follower"), { next: field("next_index"), match: field("match_index") }),
+  progress: (state, field) =>
+    state.progress.set(field("follower"), { next: field("next_index"), match: field("match_index") }),
   append: (state, field, commands, events, i) => {
     const index = field("at.index");
-    const entry = { term: field("at.term"), leader: field("at.leader"), payload: field("payload"), requestId: requestIdOf(events, i, "command") };
+    const entry = {
+      term: field("at.term"),
+      leader: field("at.leader"),
+      payload: field("payload"),
+      requestId: requestIdOf(events, i, "command"),
+    };
     // Overwriting an entry also discards all later entries.
     if (state.log[index] && !isSameEntry(state.log[index], entry)) state.log.length = index;
     state.log[index] = entry;

@@ -30,7 +30,11 @@ export function createOverview(container, { title, runs, view, seat, onSelect = 
   if (!heading.hasChildNodes()) heading.textContent = summarizeRuns(title, runs);
   container.replaceChildren(
     heading,
-    buildElement("div", { class: `rings n${Math.min(runs.length, 4)}` }, rings.map(({ container: figure }) => figure)),
+    buildElement(
+      "div",
+      { class: `rings n${Math.min(runs.length, 4)}` },
+      rings.map(({ container: figure }) => figure),
+    ),
   );
   let isScheduled = false;
   const paint = () => {
@@ -52,11 +56,19 @@ export function createOverview(container, { title, runs, view, seat, onSelect = 
 }
 
 function createRing(run, view, highlights, onSelect) {
-  const canvas = buildElement("canvas", { role: "img", "aria-label": `${systemTitle(run)}: nodes on a ring, and the messages between them. The caption below describes the current state.` });
+  const canvas = buildElement("canvas", {
+    role: "img",
+    "aria-label": `${systemTitle(run)}: nodes on a ring, and the messages between them. The caption below describes the current state.`,
+  });
   const caption = buildElement("p", { class: "caption" });
   const hotspots = buildElement("div", { class: "spots" });
-  const figure = buildElement("figure", { class: "ring", "data-system": run.system },
-    buildElement("figcaption", {}, systemTitle(run), " ", buildElement("small", {}, describeSaleRule(run))), buildElement("div", { class: "ground" }, canvas, hotspots), caption);
+  const figure = buildElement(
+    "figure",
+    { class: "ring", "data-system": run.system },
+    buildElement("figcaption", {}, systemTitle(run), " ", buildElement("small", {}, describeSaleRule(run))),
+    buildElement("div", { class: "ground" }, canvas, hotspots),
+    caption,
+  );
   const context = canvas.getContext("2d");
   let [ring, colours] = [null, null];
   const fit = () => {
@@ -74,8 +86,12 @@ function createRing(run, view, highlights, onSelect) {
     const timing = { ...animationTimingAt(view.speed ?? playbackSpeedAt(highlights, view.t)), all: view.routine };
     const scene = sceneAt(run, view.t, timing.receiptMs);
     paintRing(context, scene, ring, timing, colours);
-    const sentences = scene.caption.flatMap(({ text, tone }) => [" ", buildElement("span", { "data-tone": tone }, text)]);
-    if (caption.textContent !== scene.caption.map(({ text }) => text).join(" ")) caption.replaceChildren(...sentences.slice(1));
+    const sentences = scene.caption.flatMap(({ text, tone }) => [
+      " ",
+      buildElement("span", { "data-tone": tone }, text),
+    ]);
+    if (caption.textContent !== scene.caption.map(({ text }) => text).join(" "))
+      caption.replaceChildren(...sentences.slice(1));
   };
   if (onSelect) {
     const targetAt = (event) => {
@@ -96,7 +112,12 @@ function placeHotspots(hotspots, run, ring, onSelect) {
   const title = systemTitle(run);
   const hotspot = (label, target, x, y, size) => {
     const button = buildElement("button", { type: "button", "aria-label": `${title}: ${label}`, title: label });
-    Object.assign(button.style, { left: `${x - size / 2}px`, top: `${y - size / 2}px`, width: `${size}px`, height: `${size}px` });
+    Object.assign(button.style, {
+      left: `${x - size / 2}px`,
+      top: `${y - size / 2}px`,
+      width: `${size}px`,
+      height: `${size}px`,
+    });
     button.addEventListener("click", () => {
       const box = button.getBoundingClientRect();
       onSelect(run, target, { x: box.left + size / 2, y: box.bottom });
@@ -109,8 +130,18 @@ function placeHotspots(hotspots, run, ring, onSelect) {
   });
   const links = nodePairs(run).map((link) => {
     const [a, b] = link.map((end) => ring.positions.get(end));
-    return hotspot(`link ${link.map(run.name).join(" \u2013 ")}`, { link }, (a.x + b.x) / 2, (a.y + b.y) / 2, Math.min(24, ring.unit));
+    return hotspot(
+      `link ${link.map(run.name).join(" \u2013 ")}`,
+      { link },
+      (a.x + b.x) / 2,
+      (a.y + b.y) / 2,
+      Math.min(24, ring.unit),
+    );
   });
-  const clients = run.scene.featured ? [...ring.clients].map(([client, { x, y }]) => hotspot(`${run.clientName(client)} wants a seat`, { client }, x, y, ring.unit * 1.6)) : [];
+  const clients = run.scene.featured
+    ? [...ring.clients].map(([client, { x, y }]) =>
+        hotspot(`${run.clientName(client)} wants a seat`, { client }, x, y, ring.unit * 1.6),
+      )
+    : [];
   hotspots.replaceChildren(...nodes, ...links, ...clients);
 }

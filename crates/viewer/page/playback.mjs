@@ -4,9 +4,9 @@ import { playbackSpeedAt, playbackStartTime } from "#viewer/playback_speed.mjs";
 /** Upper limit on the wall-clock time that one frame accounts for, in ms. It keeps a late frame from causing a jump. */
 const MAX_FRAME_MS = 50;
 /**
-* How long each frame is shown in reduced-motion mode, in wall-clock milliseconds. Consecutive frames are at most
-* `STILL_STEP_MS` of simulated time apart.
-*/
+ * How long each frame is shown in reduced-motion mode, in wall-clock milliseconds. Consecutive frames are at most
+ * `STILL_STEP_MS` of simulated time apart.
+ */
 const STILL_DURATION_MS = 1500;
 const STILL_STEP_MS = 1000;
 
@@ -14,8 +14,8 @@ const STILL_STEP_MS = 1000;
 export const isMotionAllowed = () => !matchMedia("(prefers-reduced-motion: reduce)").matches;
 
 /**
-* Playback controller for a view. Playback slows down at `highlights` and stops at `endTime`. Pressing play at
-* `endTime` rewinds first. `onToggle()` is called whenever playback starts or stops.
+ * Playback controller for a view. Playback slows down at `highlights` and stops at `endTime`. Pressing play at
+ * `endTime` rewinds first. `onToggle()` is called whenever playback starts or stops.
  */
 export class Player {
   constructor(view, { highlights, endTime }, onToggle) {
@@ -65,7 +65,7 @@ export class Player {
     this.last = now;
   }
 
- /** Advances one frame in reduced-motion mode. Stops just after the next highlight, so that its effect is visible. */
+  /** Advances one frame in reduced-motion mode. Stops just after the next highlight, so that its effect is visible. */
   skip(now) {
     const { view, highlights } = this;
     const next = highlights.find(({ at }) => at >= view.t)?.at ?? Infinity;

@@ -6,9 +6,9 @@ import { isShownOnRing } from "#viewer/ring_scene.mjs";
 const HIGHLIGHT_SPEED = 1 / 20;
 const MAX_SPEED = 1.2;
 /**
-* Playback timing of a seat sale. `durationMs` is the target length of the sale, and `holdMs` is how long its result
-* stays on screen, both in wall-clock milliseconds. `minSpeed` is the lowest playback speed.
-*/
+ * Playback timing of a seat sale. `durationMs` is the target length of the sale, and `holdMs` is how long its result
+ * stays on screen, both in wall-clock milliseconds. `minSpeed` is the lowest playback speed.
+ */
 const SALE_TIMING = { durationMs: 3800, holdMs: 1200, minSpeed: 1 / 60 };
 /** Speed of the slow-motion mode, at which a message between two data centres takes about half a second. */
 export const SLOW_MOTION_SPEED = 1 / 50;
@@ -19,12 +19,17 @@ const HIGHLIGHT_MARGIN_MS = { before: 15, after: 70 };
 /** Maximum number of highlights, which keeps playback under about a minute. */
 const MAX_HIGHLIGHTS = 6;
 /**
-* Animation durations, in wall-clock milliseconds. `flightMs` is the minimum time that a message is shown in flight,
-* `fadeMs` is the length of a transition, and `receiptMs` is how long a receipt stays visible.
-*/
+ * Animation durations, in wall-clock milliseconds. `flightMs` is the minimum time that a message is shown in flight,
+ * `fadeMs` is the length of a transition, and `receiptMs` is how long a receipt stays visible.
+ */
 const ANIMATION_TIMING = { flightMs: 200, fadeMs: 420, receiptMs: 1100 };
 
-const highlightAt = (at) => ({ at, from: at - HIGHLIGHT_MARGIN_MS.before, until: at + HIGHLIGHT_MARGIN_MS.after, speed: HIGHLIGHT_SPEED });
+const highlightAt = (at) => ({
+  at,
+  from: at - HIGHLIGHT_MARGIN_MS.before,
+  until: at + HIGHLIGHT_MARGIN_MS.after,
+  speed: HIGHLIGHT_SPEED,
+});
 
 function saleHighlight({ from, until }) {
   const speed = Math.max(SALE_TIMING.minSpeed, Math.min(HIGHLIGHT_SPEED, (until - from) / SALE_TIMING.durationMs));
@@ -41,16 +46,27 @@ export function findHighlights(runs, featured = null) {
   const end = Math.max(0, ...runs.map((run) => run.end));
   if (featured) {
     const edges = [...faults.map(({ from }) => from), ...overlaps].filter((t) => t !== undefined);
-    return [...featured.intervals.map(saleHighlight), ...edges.map(highlightAt)].filter(({ at }) => at < featured.until).sort((a, b) => a.at - b.at);
+    return [...featured.intervals.map(saleHighlight), ...edges.map(highlightAt)]
+      .filter(({ at }) => at < featured.until)
+      .sort((a, b) => a.at - b.at);
   }
   const first = faults.reduce((best, fault) => (best && best.from <= fault.from ? best : fault), null);
   const found = runs.flatMap((run) => {
-    const elected = first && run.roles.find(({ role, scope, from }) => role === "leader" && scope === "all" && from > first.from);
+    const elected =
+      first && run.roles.find(({ role, scope, from }) => role === "leader" && scope === "all" && from > first.from);
     return [run.scene.conflicts[0]?.at, elected?.from];
   });
-  const edges = [...faults].sort((a, b) => a.from - b.from).slice(0, 3).flatMap(({ from, until }) => [from, until]);
-  const all = [...edges, ...overlaps, ...found].filter((t) => t !== undefined && t !== null && t < end).sort((a, b) => a - b);
-  return all.filter((t, index) => index === 0 || t - all[index - 1] > HIGHLIGHT_MARGIN_MS.after).slice(0, MAX_HIGHLIGHTS).map(highlightAt);
+  const edges = [...faults]
+    .sort((a, b) => a.from - b.from)
+    .slice(0, 3)
+    .flatMap(({ from, until }) => [from, until]);
+  const all = [...edges, ...overlaps, ...found]
+    .filter((t) => t !== undefined && t !== null && t < end)
+    .sort((a, b) => a - b);
+  return all
+    .filter((t, index) => index === 0 || t - all[index - 1] > HIGHLIGHT_MARGIN_MS.after)
+    .slice(0, MAX_HIGHLIGHTS)
+    .map(highlightAt);
 }
 
 /** Returns the time at which playback starts, shortly before the first highlight. */
@@ -63,10 +79,18 @@ export function stillFrameTime(runs, highlights) {
 }
 
 /** Returns the playback speed at time `t`. The speed is continuous in `t`, so the animation never jumps. */
-export const playbackSpeedAt = (highlights, t) => Math.min(MAX_SPEED, ...highlights.map(({ from, until, speed }) => speed + Math.max(0, from - t, t - until) * SPEED_RAMP));
+export const playbackSpeedAt = (highlights, t) =>
+  Math.min(
+    MAX_SPEED,
+    ...highlights.map(({ from, until, speed }) => speed + Math.max(0, from - t, t - until) * SPEED_RAMP),
+  );
 
 /** Returns the animation durations in simulated ms for a playback speed. */
-export const animationTimingAt = (speed) => ({ flightMs: ANIMATION_TIMING.flightMs * speed, fadeMs: ANIMATION_TIMING.fadeMs * speed, receiptMs: Math.max(40, ANIMATION_TIMING.receiptMs * speed) });
+export const animationTimingAt = (speed) => ({
+  flightMs: ANIMATION_TIMING.flightMs * speed,
+  fadeMs: ANIMATION_TIMING.fadeMs * speed,
+  receiptMs: Math.max(40, ANIMATION_TIMING.receiptMs * speed),
+});
 
 /** Returns the times at which a ring diagram changes, in ascending order. The Step button jumps between them. */
 export function stepTimes(runs) {

@@ -25,15 +25,26 @@ function layoutCards(nodes) {
   // Stretch the polygon until the outermost cards touch the edges.
   const spread = (values, length, size) => {
     const [low, high] = [Math.min(...values), Math.max(...values)];
-    return values.map((value) => (high - low < 0.01 ? length / 2 : size / 2 + 0.4 + ((value - low) / (high - low)) * (length - size - 0.8)));
+    return values.map((value) =>
+      high - low < 0.01 ? length / 2 : size / 2 + 0.4 + ((value - low) / (high - low)) * (length - size - 0.8),
+    );
   };
-  const [xs, ys] = [spread(angles.map(Math.sin), CLUSTER_SIZE.width, width), spread(angles.map((angle) => -Math.cos(angle)), CLUSTER_SIZE.height, height)];
+  const [xs, ys] = [
+    spread(angles.map(Math.sin), CLUSTER_SIZE.width, width),
+    spread(
+      angles.map((angle) => -Math.cos(angle)),
+      CLUSTER_SIZE.height,
+      height,
+    ),
+  ];
   return new Map(nodes.map((node, i) => [node, { x: xs[i], y: ys[i], width, height, scale }]));
 }
 
 /** Returns the directed links that are partitioned at a step, as `"from to"`. */
 function partitionedLinksAt({ faults, t }) {
-  return new Set(faults.filter((fault) => isBlockingAt(fault, t)).flatMap(({ links }) => links.map((link) => link.join(" "))));
+  return new Set(
+    faults.filter((fault) => isBlockingAt(fault, t)).flatMap(({ links }) => links.map((link) => link.join(" "))),
+  );
 }
 
 /** Returns whether a message is lost at a step, or is waiting at a partition and will be lost. */
@@ -49,35 +60,72 @@ export function buildClusterDiagram(model, step, states, rpcs, selection, onSele
   const { nodes, name } = model.run;
   const cards = layoutCards(nodes);
   const blocked = partitionedLinksAt(step);
-  const svg = createSvgElement("svg", { viewBox: `0 0 ${CLUSTER_SIZE.width} ${CLUSTER_SIZE.height}`, "aria-hidden": "true" });
+  const svg = createSvgElement("svg", {
+    viewBox: `0 0 ${CLUSTER_SIZE.width} ${CLUSTER_SIZE.height}`,
+    "aria-hidden": "true",
+  });
   // Each direction of a link is the half next to its sender, so a one-way partition is half a dashed line.
   for (const [from, a] of cards) {
     for (const [to, b] of cards) {
-      if (from !== to) svg.append(createSvgElement("path", { class: blocked.has(`${from} ${to}`) ? "link cut" : "link", d: `M${a.x} ${a.y}L${(a.x + b.x) / 2} ${(a.y + b.y) / 2}` }));
+      if (from !== to)
+        svg.append(
+          createSvgElement("path", {
+            class: blocked.has(`${from} ${to}`) ? "link cut" : "link",
+            d: `M${a.x} ${a.y}L${(a.x + b.x) / 2} ${(a.y + b.y) / 2}`,
+          }),
+        );
     }
   }
   const routes = [...groupRpcsByLink(rpcs, step)].map(([link, [rpc, ...others]]) => {
     const isDropped = isDroppedAt(rpc, step);
     const text = `${isDropped ? "\u2715 " : ""}${rpcLabel(rpc).slice(0, MAX_LABEL_LENGTH)}${others.length ? ` +${others.length}` : ""}`;
-    const status = isDropped ? "dropped" : step.received.includes(rpc) ? "received" : step.sent.includes(rpc) ? "sent" : "in-flight";
+    const status = isDropped
+      ? "dropped"
+      : step.received.includes(rpc)
+        ? "received"
+        : step.sent.includes(rpc)
+          ? "sent"
+          : "in-flight";
     return { link, rpc, text, status, from: cards.get(rpc.from), to: cards.get(rpc.to), box: null };
   });
   // In the second pass, each label also avoids those that were placed after it.
-  for (const route of [...routes, ...routes]) route.box = placeRpcLabel(route, routes.filter((other) => other !== route && other.box), [...cards.values()]);
+  for (const route of [...routes, ...routes])
+    route.box = placeRpcLabel(
+      route,
+      routes.filter((other) => other !== route && other.box),
+      [...cards.values()],
+    );
   const labels = routes.map(({ link, rpc, text, status, from, to, box }) => {
     const classes = `${status} ${rpc.purpose?.startsWith("vote") ? "vote" : "append"} ${rpc.isAccepted === false ? "refused" : ""}`;
     svg.append(buildRpcArrow(from, box, to, classes));
-    return buildElement("button", {
-      type: "button", class: `raft-rpc ${classes}`, "data-key": `link ${link}`, "data-message": rpc.message.id, style: `left: ${box.x}em; top: ${box.y}em; scale: ${from.scale}`,
-      "aria-label": `${text} from ${name(rpc.from)} to ${name(rpc.to)}, ${status}`, "aria-pressed": String(selection?.link === link), onclick: () => onSelect({ link }),
-    }, buildElement("span", {}, text));
+    return buildElement(
+      "button",
+      {
+        type: "button",
+        class: `raft-rpc ${classes}`,
+        "data-key": `link ${link}`,
+        "data-message": rpc.message.id,
+        style: `left: ${box.x}em; top: ${box.y}em; scale: ${from.scale}`,
+        "aria-label": `${text} from ${name(rpc.from)} to ${name(rpc.to)}, ${status}`,
+        "aria-pressed": String(selection?.link === link),
+        onclick: () => onSelect({ link }),
+      },
+      buildElement("span", {}, text),
+    );
   });
-  return [svg, ...nodes.map((node) => buildNodeCard(model, step, states.get(node), cards.get(node), selection, onSelect)), ...labels];
+  return [
+    svg,
+    ...nodes.map((node) => buildNodeCard(model, step, states.get(node), cards.get(node), selection, onSelect)),
+    ...labels,
+  ];
 }
 
 /** Builds the items of the legend for the labels of messages. */
 export function buildRpcKeys() {
-  return [["received", "message received in this step"], ["in-flight", "in flight"]].map(([status, meaning]) => buildElement("li", {}, buildElement("i", { class: `raft-rpc-key ${status}` }), meaning));
+  return [
+    ["received", "message received in this step"],
+    ["in-flight", "in flight"],
+  ].map(([status, meaning]) => buildElement("li", {}, buildElement("i", { class: `raft-rpc-key ${status}` }), meaning));
 }
 
 /** Groups messages by directed link. The messages of the step itself come first. */
@@ -94,13 +142,21 @@ export function groupRpcsByLink(rpcs, step) {
 
 /** Returns the area by which two boxes overlap if one is enlarged by `margin`. */
 function overlapArea(a, b, margin) {
-  return Math.max(0, (a.width + b.width) / 2 + margin - Math.abs(a.x - b.x)) * Math.max(0, (a.height + b.height) / 2 + margin - Math.abs(a.y - b.y));
+  return (
+    Math.max(0, (a.width + b.width) / 2 + margin - Math.abs(a.x - b.x)) *
+    Math.max(0, (a.height + b.height) / 2 + margin - Math.abs(a.y - b.y))
+  );
 }
 
 /** Returns the line segments that stand for a message: the two halves of its arrow, and the diagonals of its label. */
 function segmentsOf({ from, to }, box) {
   const corner = (dx, dy) => ({ x: box.x + (dx * box.width) / 2, y: box.y + (dy * box.height) / 2 });
-  return [[from, box], [box, to], [corner(-1, -1), corner(1, 1)], [corner(-1, 1), corner(1, -1)]];
+  return [
+    [from, box],
+    [box, to],
+    [corner(-1, -1), corner(1, 1)],
+    [corner(-1, 1), corner(1, -1)],
+  ];
 }
 
 function segmentsCross([a, b], [c, d]) {
@@ -123,10 +179,12 @@ function placeRpcLabel(route, others, cards) {
       const x = clamp(from.x + dx * along - (dy / length) * aside, width, CLUSTER_SIZE.width);
       const y = clamp(from.y + dy * along + (dx / length) * aside, height, CLUSTER_SIZE.height);
       const box = { x, y, width, height, cost: Math.abs(along - fraction) * 8 + Math.abs(aside - LANE_OFFSET) };
-      for (const card of cards) box.cost += 20 * overlapArea(box, card, LABEL_MARGIN) + 2 * overlapArea(box, card, CARD_MARGIN);
+      for (const card of cards)
+        box.cost += 20 * overlapArea(box, card, LABEL_MARGIN) + 2 * overlapArea(box, card, CARD_MARGIN);
       for (const other of others) box.cost += 20 * overlapArea(box, other.box, LABEL_MARGIN);
       if (box.cost >= best.cost) continue;
-      for (const segment of segmentsOf(route, box)) box.cost += 2 * obstacles.filter((obstacle) => segmentsCross(segment, obstacle)).length;
+      for (const segment of segmentsOf(route, box))
+        box.cost += 2 * obstacles.filter((obstacle) => segmentsCross(segment, obstacle)).length;
       if (box.cost < best.cost) best = box;
     }
   }
@@ -143,29 +201,51 @@ function buildRpcArrow(from, label, to, classes) {
   };
   const [start, end] = [edgeOf(from), edgeOf(to)];
   const angle = (Math.atan2(end[1] - label.y, end[0] - label.x) * 180) / Math.PI;
-  const head = createSvgElement("path", { class: "head", d: "M0.15 0L-0.75 0.38L-0.75 -0.38z", transform: `translate(${end}) rotate(${angle})` });
-  return createSvgElement("g", { class: `raft-arrow ${classes}` }, createSvgElement("path", { d: `M${start}L${label.x} ${label.y}` }),
-    createSvgElement("g", {}, createSvgElement("path", { d: `M${label.x} ${label.y}L${end}` }), head));
+  const head = createSvgElement("path", {
+    class: "head",
+    d: "M0.15 0L-0.75 0.38L-0.75 -0.38z",
+    transform: `translate(${end}) rotate(${angle})`,
+  });
+  return createSvgElement(
+    "g",
+    { class: `raft-arrow ${classes}` },
+    createSvgElement("path", { d: `M${start}L${label.x} ${label.y}` }),
+    createSvgElement("g", {}, createSvgElement("path", { d: `M${label.x} ${label.y}L${end}` }), head),
+  );
 }
 
 function buildNodeCard({ run, narrator }, step, state, { x, y, scale }, selection, onSelect) {
   const hasStarted = narrator.firstStarts.get(state.node)?.index <= step.index;
-  const role = state.up ? raftRoleOf(state) ?? "no role" : hasStarted ? "crashed" : "not started";
+  const role = state.up ? (raftRoleOf(state) ?? "no role") : hasStarted ? "crashed" : "not started";
   const candidate = currentVoteOf(state);
   const vote = !narrator.hasVotes ? "vote ?" : candidate ? `voted ${run.name(candidate)}` : "no vote";
   const style = `left: ${x}em; top: ${y}em; scale: ${scale}; --term: ${state.term === null ? "var(--well)" : raftTermColour(state.term)}`;
-  return buildElement("button", {
-    type: "button", class: `raft-node ${role} ${state.node === step.node ? "acting" : ""}`, "data-key": `node ${state.node}`, style,
-    "aria-pressed": String(selection?.node === state.node), onclick: () => onSelect({ node: state.node }),
-  },
-  buildElement("span", { class: "raft-role" }, buildElement("b", {}, run.name(state.node)), " ", role),
-  buildElement("span", { class: "raft-vote" }, buildElement("b", {}, `term ${state.term ?? "?"}`), " ", vote),
-  buildElectionTimer(run, step, state));
+  return buildElement(
+    "button",
+    {
+      type: "button",
+      class: `raft-node ${role} ${state.node === step.node ? "acting" : ""}`,
+      "data-key": `node ${state.node}`,
+      style,
+      "aria-pressed": String(selection?.node === state.node),
+      onclick: () => onSelect({ node: state.node }),
+    },
+    buildElement("span", { class: "raft-role" }, buildElement("b", {}, run.name(state.node)), " ", role),
+    buildElement("span", { class: "raft-vote" }, buildElement("b", {}, `term ${state.term ?? "?"}`), " ", vote),
+    buildElectionTimer(run, step, state),
+  );
 }
 
 function buildElectionTimer({ events }, step, { up, paused, timer }) {
   const remaining = timer && Math.max(0, timer.from + timer.duration - step.until);
   const idleText = !up ? "" : events.names.includes("election_timer") ? "no election timer" : "timer not reported";
   const text = paused ? "\u2016 paused" : timer ? `timeout in ${Math.round(remaining)} ms` : idleText;
-  return buildElement("span", { class: `raft-timer ${paused ? "paused" : ""}`, style: `--left: ${timer ? (100 * remaining) / timer.duration : 0}%` }, text);
+  return buildElement(
+    "span",
+    {
+      class: `raft-timer ${paused ? "paused" : ""}`,
+      style: `--left: ${timer ? (100 * remaining) / timer.duration : 0}%`,
+    },
+    text,
+  );
 }

@@ -11,7 +11,8 @@ const LOG_GRID_COLUMNS = 13;
 const TERM_HUE_STEP = 137.5;
 
 /** Returns the CSS colour of a term. Terms that are 5, 8 or 13 apart have similar hues, so they differ in lightness. */
-export const raftTermColour = (term) => (term ? `oklch(${[0.9, 0.81, 0.72][term % 3]} 0.12 ${(75 + (term - 1) * TERM_HUE_STEP) % 360})` : "#c9ced6");
+export const raftTermColour = (term) =>
+  term ? `oklch(${[0.9, 0.81, 0.72][term % 3]} 0.12 ${(75 + (term - 1) * TERM_HUE_STEP) % 360})` : "#c9ced6";
 
 /**
  * Returns the state whose log the others are compared with: the newest leader's, unless a log holds an entry of a later
@@ -25,8 +26,11 @@ function referenceStateOf({ voters }, states) {
   const all = [...states.values()].sort((a, b) => compareLogs(b, a));
   const leader = newestLeader(states);
   if (leader && compare({ term: leader.term, leader: leader.node }, lastLogPosition(all[0])) >= 0) return leader;
-  const [candidate, rival] = all.filter((state) => raftRoleOf(state) === "candidate" && all.every(({ term }) => term <= state.term));
-  const canWin = candidate && !rival && all.filter((voter) => compareLogs(candidate, voter) >= 0).length * 2 > all.length;
+  const [candidate, rival] = all.filter(
+    (state) => raftRoleOf(state) === "candidate" && all.every(({ term }) => term <= state.term),
+  );
+  const canWin =
+    candidate && !rival && all.filter((voter) => compareLogs(candidate, voter) >= 0).length * 2 > all.length;
   return canWin && hasFixedVoters ? candidate : all[0];
 }
 
@@ -37,7 +41,9 @@ const progressOf = (leader, state) => (state === leader ? undefined : leader?.pr
 function classifyEntry(state, index, reference, wasCommitted) {
   const [entry, other] = [state.log[index], reference.log[index]];
   // A leader may send an entry before its own copy is durable, so only older entries beyond its log are extraneous.
-  const referenceTerm = ["leader", "candidate"].includes(raftRoleOf(reference)) ? reference.term : lastLogPosition(reference).term;
+  const referenceTerm = ["leader", "candidate"].includes(raftRoleOf(reference))
+    ? reference.term
+    : lastLogPosition(reference).term;
   const isDivergent = other ? !isSameEntry(entry, other) : index >= reference.log.length && entry.term < referenceTerm;
   const status = index <= (state.committed ?? -1) ? "committed" : wasCommitted ? "above-commit-index" : "uncommitted";
   if (!isDivergent) return ["entry", status];
@@ -51,14 +57,20 @@ function classifyEntry(state, index, reference, wasCommitted) {
  */
 export function layoutLogColumns({ run: { events }, narrator }, step, states) {
   const [rows, reference, leader] = [[...states.values()], referenceStateOf(narrator, states), newestLeader(states)];
-  const appended = new Set(step.events.filter((i) => events.name(i) === "append").map((i) => events.field(i, "at.index")));
+  const appended = new Set(
+    step.events.filter((i) => events.name(i) === "append").map((i) => events.field(i, "at.index")),
+  );
   const cellAt = (state, index) => {
     const [entry, progress] = [state.log[index], progressOf(leader, state)];
     const marks = [progress?.next === index && "next", index > 0 && progress?.match === index && "match"];
     const cell = (term, ...classes) => ({ term, classes: [...classes, ...marks].filter(Boolean) });
     if (state.purged > 0 && index <= state.purged) return cell(null, "snapshot");
     if (!entry) return cell(null, index < state.log.length && "unknown");
-    return cell(entry.term, ...classifyEntry(state, index, reference, narrator.wasCommitted(index, entry, step)), state.node === step.node && appended.has(index) && "new");
+    return cell(
+      entry.term,
+      ...classifyEntry(state, index, reference, narrator.wasCommitted(index, entry, step)),
+      state.node === step.node && appended.has(index) && "new",
+    );
   };
   const firstIndex = narrator.isOpenraft ? 0 : 1;
   const end = Math.max(firstIndex + LOG_GRID_COLUMNS - 1, ...rows.map(({ log }) => log.length));
@@ -66,15 +78,26 @@ export function layoutLogColumns({ run: { events }, narrator }, step, states) {
   for (let index = firstIndex; index <= end; index++) {
     const cells = rows.map((state) => cellAt(state, index));
     const group = groups.at(-1);
-    if (group?.cells.every(({ term, classes }, row) => term === cells[row].term && classes.join() === cells[row].classes.join())) group.last = index;
+    if (
+      group?.cells.every(
+        ({ term, classes }, row) => term === cells[row].term && classes.join() === cells[row].classes.join(),
+      )
+    )
+      group.last = index;
     else groups.push({ first: index, last: index, cells });
   }
   let spare = Math.max(0, LOG_GRID_COLUMNS - groups.length);
-  return groups.reverse().flatMap(({ first, last, cells }) => {
-    const singles = Math.min(spare, last - first);
-    spare -= singles;
-    return [...Array.from({ length: singles }, (_, i) => ({ first: last - i, last: last - i, cells })), { first, last: last - singles, cells }];
-  }).reverse();
+  return groups
+    .reverse()
+    .flatMap(({ first, last, cells }) => {
+      const singles = Math.min(spare, last - first);
+      spare -= singles;
+      return [
+        ...Array.from({ length: singles }, (_, i) => ({ first: last - i, last: last - i, cells })),
+        { first, last: last - singles, cells },
+      ];
+    })
+    .reverse();
 }
 
 /** Returns what the classes of the cells mean, in the order of the legend. */
@@ -103,23 +126,58 @@ export function buildLogGrid({ run, narrator }, step, states, columns) {
     const progress = progressOf(leader, state);
     // commitIndex starts at 0, except in openraft, which has an entry at that index.
     const commitIndex = state.committed ?? (state.up && !narrator.isOpenraft ? 0 : null);
-    return buildElement("tr", { class: `${state.node === step.node ? "acting" : ""} ${state.up ? "" : "down"}` },
+    return buildElement(
+      "tr",
+      { class: `${state.node === step.node ? "acting" : ""} ${state.up ? "" : "down"}` },
       buildElement("th", { scope: "row" }, run.name(state.node)),
       columns.map((column) => buildLogCell(run, state, column, column.cells[row], meanings)),
-      [["commit", commitIndex], ["next", progress?.next], ["match", progress?.match]].map(([name, index]) => buildElement("td", { class: `raft-${name}` }, String(index ?? "\u2013"))));
+      [
+        ["commit", commitIndex],
+        ["next", progress?.next],
+        ["match", progress?.match],
+      ].map(([name, index]) => buildElement("td", { class: `raft-${name}` }, String(index ?? "\u2013"))),
+    );
   });
-  const indexes = columns.map(({ first, last }) => (first === last ? heading(String(first), last > 999 ? "range" : "") : heading(`${first}\u2013\n${last}`, "range")));
-  return buildElement("table", {},
-    buildElement("thead", {}, buildElement("tr", {}, heading("index", "raft-corner"), indexes, ["commit", "next", "match"].map((name) => heading(`${name}\nIndex`, `raft-${name}`)))),
-    buildElement("tbody", {}, rows));
+  const indexes = columns.map(({ first, last }) =>
+    first === last ? heading(String(first), last > 999 ? "range" : "") : heading(`${first}\u2013\n${last}`, "range"),
+  );
+  return buildElement(
+    "table",
+    {},
+    buildElement(
+      "thead",
+      {},
+      buildElement(
+        "tr",
+        {},
+        heading("index", "raft-corner"),
+        indexes,
+        ["commit", "next", "match"].map((name) => heading(`${name}\nIndex`, `raft-${name}`)),
+      ),
+    ),
+    buildElement("tbody", {}, rows),
+  );
 }
 
 function buildLogCell(run, state, { first, last }, { term, classes }, meanings) {
   const operation = first === last && run.byRequestId.get(state.log[first]?.requestId);
-  const title = [term !== null && `term ${term}`, ...classes.map((name) => meanings[name]), term !== null && operation && formatOperation(operation)].filter(Boolean).join("; ");
+  const title = [
+    term !== null && `term ${term}`,
+    ...classes.map((name) => meanings[name]),
+    term !== null && operation && formatOperation(operation),
+  ]
+    .filter(Boolean)
+    .join("; ");
   const text = term ?? (classes.includes("unknown") ? "?" : "");
-  return buildElement("td", { class: `raft-cell ${classes.join(" ")} ${first === last ? "" : "range"}`, title: title || null, style: term === null ? "" : `--term: ${raftTermColour(term)}` },
-    buildElement("span", {}, String(text)));
+  return buildElement(
+    "td",
+    {
+      class: `raft-cell ${classes.join(" ")} ${first === last ? "" : "range"}`,
+      title: title || null,
+      style: term === null ? "" : `--term: ${raftTermColour(term)}`,
+    },
+    buildElement("span", {}, String(text)),
+  );
 }
 
 /** Builds the items of the legend for the kinds of cell that occur in `columns`. */
@@ -129,8 +187,17 @@ export function buildLogKeys(model, states, columns) {
     const example = cells.find(({ classes }) => classes.includes(name));
     if (!example) return [];
     const isEntry = !["snapshot", "next", "match"].includes(name);
-    const attributes = { class: `raft-cell ${name} ${isEntry ? "entry" : ""}`, style: isEntry ? `--term: ${raftTermColour(example.term)}` : "", "aria-hidden": "true" };
-    return buildElement("li", {}, buildElement("i", attributes, buildElement("span", {}, isEntry ? String(example.term) : "")), meaning);
+    const attributes = {
+      class: `raft-cell ${name} ${isEntry ? "entry" : ""}`,
+      style: isEntry ? `--term: ${raftTermColour(example.term)}` : "",
+      "aria-hidden": "true",
+    };
+    return buildElement(
+      "li",
+      {},
+      buildElement("i", attributes, buildElement("span", {}, isEntry ? String(example.term) : "")),
+      meaning,
+    );
   });
   return cells.some(({ term }) => term !== null) ? [buildElement("li", {}, "Entries show their term."), ...keys] : keys;
 }

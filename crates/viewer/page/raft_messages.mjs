@@ -3,13 +3,20 @@
 
 /** The names of the built-in message kinds. */
 const RPC_NAMES = {
-  vote: "RequestVote", vote_reply: "vote reply", append_entries: "AppendEntries", append_entries_reply: "append reply",
-  install_snapshot: "InstallSnapshot", install_snapshot_reply: "snapshot reply",
+  vote: "RequestVote",
+  vote_reply: "vote reply",
+  append_entries: "AppendEntries",
+  append_entries_reply: "append reply",
+  install_snapshot: "InstallSnapshot",
+  install_snapshot_reply: "snapshot reply",
 };
 
 /** Why a message was dropped, by the reason in its event. */
 export const DROP_REASONS = {
-  loss: "the network lost it", partition: "the link is partitioned", connection: "its connection is broken", crash: "a node crashed",
+  loss: "the network lost it",
+  partition: "the link is partitioned",
+  connection: "its connection is broken",
+  crash: "a node crashed",
 };
 
 /**
@@ -21,10 +28,21 @@ export function collectRpcs({ messages, nodes, events }) {
   for (const message of messages.filter(({ from, to }) => nodes.includes(from) && nodes.includes(to))) {
     const { id, from, to, kind, type, cause, event } = message;
     const name = events.field(event, "label") ?? RPC_NAMES[kind] ?? type.replaceAll("_", " ");
-    const rpc = { message, from, to, kind, name, fields: parseRpcFields(events.field(event, "fields")), replyEvent: -1, sentIn: null, receivedIn: null };
+    const rpc = {
+      message,
+      from,
+      to,
+      kind,
+      name,
+      fields: parseRpcFields(events.field(event, "fields")),
+      replyEvent: -1,
+      sentIn: null,
+      receivedIn: null,
+    };
     rpcs.set(id, rpc);
     // A forwarded client request is answered much later, after the work of many other messages.
-    const request = kind.endsWith("_reply") && kind !== "request_reply" && cause?.from === to ? rpcs.get(cause.id) : null;
+    const request =
+      kind.endsWith("_reply") && kind !== "request_reply" && cause?.from === to ? rpcs.get(cause.id) : null;
     if (request?.replyEvent === -1) Object.assign(request, { replyEvent: event, reply: rpc });
   }
   return rpcs;
@@ -52,7 +70,11 @@ export function rpcField(rpc, name, type = "number") {
 export const raftRoleOf = (state) => state.roles.get("all")?.role ?? null;
 
 /** Returns the index, term and leader of a node's last log entry. Index and term are 0 for an empty log. */
-export const lastLogPosition = ({ log }) => ({ index: Math.max(0, log.length - 1), term: log.at(-1)?.term ?? 0, leader: log.at(-1)?.leader });
+export const lastLogPosition = ({ log }) => ({
+  index: Math.max(0, log.length - 1),
+  term: log.at(-1)?.term ?? 0,
+  leader: log.at(-1)?.leader,
+});
 
 /**
  * Adds to each message that a step sent its `purpose`, the `term` and `lastLog` of the sender, and whether a reply
@@ -62,17 +84,24 @@ export function interpretRpcs({ step, before, after, votes, isLogChanged }) {
   const role = raftRoleOf(after);
   const isNewCandidate = role === "candidate" && (raftRoleOf(before) !== role || before.term !== after.term);
   for (const rpc of step.sent) {
-    const request = step.received.find(({ reply }) => reply === rpc)
-      ?? step.received.find(({ from, reply, purpose }) => from === rpc.to && !reply && ["vote request", "append request"].includes(purpose));
+    const request =
+      step.received.find(({ reply }) => reply === rpc) ??
+      step.received.find(
+        ({ from, reply, purpose }) => from === rpc.to && !reply && ["vote request", "append request"].includes(purpose),
+      );
     if (request) request.reply = rpc;
     rpc.purpose = purposeOfRpc(rpc, request, role, isNewCandidate);
     // A vote request that is sent later may be a pre-vote, which asks about a term that its sender has not entered.
     const hasOwnTerm = rpc.purpose !== "vote request" || votes.includes(step.node);
     rpc.term = rpcField(rpc, "term") ?? (hasOwnTerm && rpc.purpose ? after.term : null);
-    rpc.isPreVote = rpc.purpose === "vote request" ? role === "follower" || rpc.term > (after.term ?? Infinity) : Boolean(request?.isPreVote);
+    rpc.isPreVote =
+      rpc.purpose === "vote request"
+        ? role === "follower" || rpc.term > (after.term ?? Infinity)
+        : Boolean(request?.isPreVote);
     rpc.lastLog = lastLogPosition(after);
     rpc.isAccepted = null;
-    if (rpc.purpose === "vote reply") rpc.isAccepted = rpcField(rpc, "vote_granted", "boolean") ?? (votes.includes(rpc.to) || null);
+    if (rpc.purpose === "vote reply")
+      rpc.isAccepted = rpcField(rpc, "vote_granted", "boolean") ?? (votes.includes(rpc.to) || null);
     if (rpc.purpose === "append reply") rpc.isAccepted = rpcField(rpc, "success", "boolean");
     // Whether the reply tells the leader something new, unlike the reply to a heartbeat.
     rpc.isInformative = rpc.purpose === "append reply" && (isLogChanged || rpc.isAccepted === false);
@@ -82,7 +111,8 @@ export function interpretRpcs({ step, before, after, votes, isLogChanged }) {
 function purposeOfRpc({ kind }, request, role, isNewCandidate) {
   if (kind.startsWith("request") || kind.startsWith("members")) return null;
   if (kind === "vote_reply" || request?.purpose === "vote request") return "vote reply";
-  if (kind.endsWith("_reply") || request?.purpose === "append request") return kind === "other_reply" && !request ? null : "append reply";
+  if (kind.endsWith("_reply") || request?.purpose === "append request")
+    return kind === "other_reply" && !request ? null : "append reply";
   if (kind === "vote" || isNewCandidate) return "vote request";
   return role === "leader" ? "append request" : null;
 }

@@ -6,11 +6,22 @@
 import { decodeNodeSet } from "#viewer/decode.mjs";
 import { formatCount, formatList, formatOperation } from "#viewer/format.mjs";
 import { isSameEntry } from "#viewer/node_state.mjs";
-import { DROP_REASONS, interpretRpcs, lastLogPosition, raftRoleOf, rpcField, rpcLabel } from "#viewer/raft_messages.mjs";
+import {
+  DROP_REASONS,
+  interpretRpcs,
+  lastLogPosition,
+  raftRoleOf,
+  rpcField,
+  rpcLabel,
+} from "#viewer/raft_messages.mjs";
 
 const effectClause = (text) => ({ text, hasEffect: true });
 const routineClause = (text) => ({ text, hasEffect: false });
-const warningClause = (text, contradiction, section) => ({ text: `${text}, although ${contradiction} (section ${section})`, hasEffect: true, isWarning: true });
+const warningClause = (text, contradiction, section) => ({
+  text: `${text}, although ${contradiction} (section ${section})`,
+  hasEffect: true,
+  isWarning: true,
+});
 const withReason = (text, reason) => effectClause(reason ? `${text}: ${reason}` : text);
 const formatIndexes = (first, last) => (first === last ? `index ${first}` : `indexes ${first} to ${last}`);
 
@@ -30,7 +41,12 @@ export class RaftNarrator {
     const { names, tables } = run.events;
     const [voters, joint] = ["voters", "joint"].map((column) => new Set(tables.members?.columns[column]));
     const [bits] = voters;
-    Object.assign(this, { run, hasCommands, hasLog: names.includes("append") || names.includes("members"), hasVotes: names.includes("vote") });
+    Object.assign(this, {
+      run,
+      hasCommands,
+      hasLog: names.includes("append") || names.includes("members"),
+      hasVotes: names.includes("vote"),
+    });
     /** Only openraft has an entry at index 0, which holds its first configuration. */
     this.isOpenraft = names.includes("members") && Boolean(tables.append?.columns["at.index"].includes(0));
     /** The voters, or null if the membership changes, in which case no sentence refers to a majority. */
@@ -52,27 +68,50 @@ export class RaftNarrator {
    * `isWarning` or `isElection`. `before` is the previous state of the step's node, and `states` holds the new states.
    */
   describe(step, before, states) {
-    if (step.node === 0) return { sentence: `A fault ${step.isFaultEnd ? "ends" : "starts"}: ${formatFault(this.run, step.fault)}.`, details: "", hasEffect: true };
+    if (step.node === 0)
+      return {
+        sentence: `A fault ${step.isFaultEnd ? "ends" : "starts"}: ${formatFault(this.run, step.fault)}.`,
+        details: "",
+        hasEffect: true,
+      };
     const { events, name } = this.run;
     const after = states.get(step.node);
     const ofKind = (kind) => step.events.filter((i) => events.name(i) === kind);
     const context = {
-      narrator: this, step, before, after, states, name, self: name(step.node),
+      narrator: this,
+      step,
+      before,
+      after,
+      states,
+      name,
+      self: name(step.node),
       has: (kind) => ofKind(kind).length > 0,
       receivedFor: (purpose) => step.received.filter((rpc) => rpc.purpose === purpose),
-      votes: ofKind("vote").filter((i) => !events.field(i, "committed")).map((i) => events.field(i, "candidate")).filter(Boolean),
+      votes: ofKind("vote")
+        .filter((i) => !events.field(i, "committed"))
+        .map((i) => events.field(i, "candidate"))
+        .filter(Boolean),
       appended: ofKind("append").map((i) => events.field(i, "at.index")),
       isLogChanged: ["append", "truncate", "snapshot_installed"].some((kind) => ofKind(kind).length),
     };
     interpretRpcs(context);
     this.noteReplies(context);
-    const clauses = STEP_DESCRIBERS.flatMap((describer) => describer(context) ?? []).sort((a, b) => Boolean(b.isWarning) - Boolean(a.isWarning));
+    const clauses = STEP_DESCRIBERS.flatMap((describer) => describer(context) ?? []).sort(
+      (a, b) => Boolean(b.isWarning) - Boolean(a.isWarning),
+    );
     for (const candidate of context.votes) this.noteVote(step.node, after.ballot.term, candidate);
-    for (let index = this.committed.length; index <= (after.committed ?? -1); index++) this.committed.push({ index, entry: after.log[index], step });
+    for (let index = this.committed.length; index <= (after.committed ?? -1); index++)
+      this.committed.push({ index, entry: after.log[index], step });
     if (step.sent.length) this.promises.set(step.node, { term: after.term, vote: currentVoteOf(after) });
     const [sentence = `${context.self} reports its state.`, ...details] = clauses.map(({ text }) => `${text}.`);
     const any = (flag) => clauses.some((clause) => clause[flag]);
-    return { sentence, details: [...new Set(details)].join(" "), hasEffect: any("hasEffect"), isWarning: any("isWarning"), isElection: any("isElection") };
+    return {
+      sentence,
+      details: [...new Set(details)].join(" "),
+      hasEffect: any("hasEffect"),
+      isWarning: any("isWarning"),
+      isElection: any("isElection"),
+    };
   }
 
   noteVote(voter, term, candidate) {
@@ -108,7 +147,8 @@ export class RaftNarrator {
 
   /** Returns the holders of an entry that the leader knows about, from its matchIndex or else from their replies. */
   knownHoldersOf(leader, index, states) {
-    const matchOf = (node) => leader.progress.get(node)?.match ?? this.acknowledged.get(`${node} ${leader.term} ${leader.node}`) ?? 0;
+    const matchOf = (node) =>
+      leader.progress.get(node)?.match ?? this.acknowledged.get(`${node} ${leader.term} ${leader.node}`) ?? 0;
     return this.holdersOf(leader, index, states).filter((node) => node === leader.node || matchOf(node) >= index);
   }
 
@@ -130,25 +170,45 @@ export function formatFault(run, { text, host }) {
 function describeProcess({ narrator, step, self, has, before, after }) {
   if (has("wipe")) narrator.promises.delete(step.node);
   if (has("wipe")) return effectClause(`${self} ${has("crash") ? "crashes and " : ""}loses everything on its disk`);
-  if (has("crash")) return effectClause(`${self} ${has("panic") ? "panics" : has("power_off") ? "loses power" : "crashes"}`);
+  if (has("crash"))
+    return effectClause(`${self} ${has("panic") ? "panics" : has("power_off") ? "loses power" : "crashes"}`);
   if (has("pause")) return effectClause(`${self} is paused`);
   if (has("resume")) return effectClause(`${self} resumes`);
   if (!has("start") && !has("found_log")) return null;
   if (!narrator.firstStarts.has(step.node)) {
     const isLast = narrator.firstStarts.set(step.node, step).size === narrator.run.nodes.length;
-    return { text: isLast && step.t === 0 ? `The cluster starts with ${formatCount(narrator.run.nodes.length, "node")}` : `${self} starts`, hasEffect: isLast };
+    return {
+      text:
+        isLast && step.t === 0
+          ? `The cluster starts with ${formatCount(narrator.run.nodes.length, "node")}`
+          : `${self} starts`,
+      hasEffect: isLast,
+    };
   }
   const [text, last] = [`${self} restarts`, lastLogPosition(after).index];
   const { term = 0, vote = 0 } = narrator.promises.get(step.node) ?? {};
-  if (after.term !== null && after.term < term) return warningClause(`${text} in term ${after.term}`, `it had sent a message in term ${term}, which it had to save first`, "5.1");
+  if (after.term !== null && after.term < term)
+    return warningClause(
+      `${text} in term ${after.term}`,
+      `it had sent a message in term ${term}, which it had to save first`,
+      "5.1",
+    );
   if (vote && after.term === term && !currentVoteOf(after)) {
-    return warningClause(`${text} without a vote in term ${term}`, `it had voted for ${narrator.run.name(vote)}, which it had to save`, "5.2");
+    return warningClause(
+      `${text} without a vote in term ${term}`,
+      `it had voted for ${narrator.run.name(vote)}, which it had to save`,
+      "5.2",
+    );
   }
   // A vote that was neither saved nor sent does not count.
-  if (!(vote && term === before.term) && (after.term < before.term || !currentVoteOf(after))) narrator.firstVotes.delete(`${step.node} ${before.term}`);
+  if (!(vote && term === before.term) && (after.term < before.term || !currentVoteOf(after)))
+    narrator.firstVotes.delete(`${step.node} ${before.term}`);
   const log = has("found_log") && narrator.hasLog ? [last ? `a log up to index ${last}` : "an empty log"] : [];
   const recovered = [...(has("role") || has("vote") ? [`term ${after.term}`] : []), ...log];
-  const lost = last < lastLogPosition(before).index ? `; it has lost ${formatIndexes(last + 1, lastLogPosition(before).index)}` : "";
+  const lost =
+    last < lastLogPosition(before).index
+      ? `; it has lost ${formatIndexes(last + 1, lastLogPosition(before).index)}`
+      : "";
   return effectClause(`${text}${recovered.length ? ` with ${formatList(recovered)}` : ""}${lost}`);
 }
 
@@ -157,8 +217,14 @@ function describeVictory({ narrator, self, name, has, before, after }) {
   if (has("start")) return effectClause(`${self} resumes as the leader of term ${after.term}, without an election`);
   const text = `${self} becomes the leader of term ${after.term}`;
   if (!narrator.hasVotes || !narrator.voters) return effectClause(text);
-  const [received, cast] = [narrator.receivedVotes, narrator.castVotes].map((votes) => narrator.supportersOf(after, votes));
-  if (narrator.isMajority(received)) return withReason(text, `it has the votes of ${narrator.formatShare(received)} (${formatList(received.map(name))})`);
+  const [received, cast] = [narrator.receivedVotes, narrator.castVotes].map((votes) =>
+    narrator.supportersOf(after, votes),
+  );
+  if (narrator.isMajority(received))
+    return withReason(
+      text,
+      `it has the votes of ${narrator.formatShare(received)} (${formatList(received.map(name))})`,
+    );
   // The replies of a program may not reveal whether they grant a vote.
   const votes = `${narrator.formatShare(cast)} voted for it in this term (${formatList(cast.map(name))})`;
   return narrator.isMajority(cast) ? withReason(text, votes) : warningClause(text, `only ${votes}`, "5.2");
@@ -166,27 +232,45 @@ function describeVictory({ narrator, self, name, has, before, after }) {
 
 function describeCandidacy({ step, self, has, before, after, votes, receivedFor }) {
   const hasVoted = votes.includes(step.node) && !(currentVoteOf(before) === step.node && before.term === after.term);
-  const isNewCandidate = raftRoleOf(after) === "candidate" && (raftRoleOf(before) !== "candidate" || before.term !== after.term);
+  const isNewCandidate =
+    raftRoleOf(after) === "candidate" && (raftRoleOf(before) !== "candidate" || before.term !== after.term);
   if (has("start") && after.term === before.term) return null;
-  if (!isNewCandidate) return hasVoted && raftRoleOf(after) === "candidate" ? effectClause(`${self} votes for itself in term ${after.term}`) : null;
+  if (!isNewCandidate)
+    return hasVoted && raftRoleOf(after) === "candidate"
+      ? effectClause(`${self} votes for itself in term ${after.term}`)
+      : null;
   const isSpontaneous = !step.received.length && !has("start") && before.term !== null;
   const subject = step.isForced ? `${self} times out early and` : isSpontaneous ? `${self} times out and` : self;
   const isNewTerm = hasVoted || after.term > (before.term ?? 0);
-  const action = isNewTerm ? `starts an election for term ${after.term}${hasVoted ? ", voting for itself" : ""}` : `becomes a candidate without leaving term ${after.term}`;
+  const action = isNewTerm
+    ? `starts an election for term ${after.term}${hasVoted ? ", voting for itself" : ""}`
+    : `becomes a candidate without leaving term ${after.term}`;
   const isRetry = raftRoleOf(before) === "candidate" && isNewTerm && isSpontaneous && before.term > 0;
-  const hasWonPreVote = isNewTerm && receivedFor("vote reply").some(({ isPreVote, isAccepted }) => isPreVote && isAccepted);
+  const hasWonPreVote =
+    isNewTerm && receivedFor("vote reply").some(({ isPreVote, isAccepted }) => isPreVote && isAccepted);
   const reason = isRetry ? `it has not won term ${before.term}` : hasWonPreVote ? "it has won the pre-vote" : null;
-  const cause = step.isForced ? `The scenario makes ${self}'s election timer expire ahead of time` : step.t === 0 && `${self} does not wait for a timeout before the first election`;
-  return [{ ...withReason(`${subject} ${action}`, reason), isElection: true }, ...(cause ? [routineClause(cause)] : [])];
+  const cause = step.isForced
+    ? `The scenario makes ${self}'s election timer expire ahead of time`
+    : step.t === 0 && `${self} does not wait for a timeout before the first election`;
+  return [
+    { ...withReason(`${subject} ${action}`, reason), isElection: true },
+    ...(cause ? [routineClause(cause)] : []),
+  ];
 }
 
 function describeVoteRequests(context) {
   const { step, self, name, after, votes, receivedFor } = context;
   const requests = receivedFor("vote request");
-  const unrequested = votes.filter((candidate) => candidate !== step.node && !requests.some(({ from }) => from === candidate) && !context.has("start"));
+  const unrequested = votes.filter(
+    (candidate) => candidate !== step.node && !requests.some(({ from }) => from === candidate) && !context.has("start"),
+  );
   return [
-    ...requests.map((request) => ((request.reply?.isAccepted ?? votes.includes(request.from)) ? describeGrant : describeDenial)(context, request)),
-    ...unrequested.map((candidate) => effectClause(`${self} records a vote for ${name(candidate)} in term ${after.term}`)),
+    ...requests.map((request) =>
+      ((request.reply?.isAccepted ?? votes.includes(request.from)) ? describeGrant : describeDenial)(context, request),
+    ),
+    ...unrequested.map((candidate) =>
+      effectClause(`${self} records a vote for ${name(candidate)} in term ${after.term}`),
+    ),
   ];
 }
 
@@ -198,24 +282,38 @@ function compareCandidateLog({ narrator, self, name, before, isLogChanged }, req
   const own = lastLogPosition(before);
   const [term, index] = ["term", "index"].map((part) => rpcField(request, `last_log_${part}`) ?? request.lastLog[part]);
   // openraft orders the entries of two leaders of one term by leader.
-  if (!narrator.hasLog || isLogChanged || (narrator.isOpenraft && term === own.term && request.lastLog.leader !== own.leader)) return null;
+  if (
+    !narrator.hasLog ||
+    isLogChanged ||
+    (narrator.isOpenraft && term === own.term && request.lastLog.leader !== own.leader)
+  )
+    return null;
   if (term < own.term) return `${name(request.from)}'s last log term (${term}) is older than ${self}'s (${own.term})`;
-  return term === own.term && index < own.index ? `${name(request.from)}'s log has the same last term but ends at index ${index}, and ${self}'s at ${own.index}` : "";
+  return term === own.term && index < own.index
+    ? `${name(request.from)}'s log has the same last term but ends at index ${index}, and ${self}'s at ${own.index}`
+    : "";
 }
 
 function describeGrant(context, request) {
   const { narrator, step, self, name, before, after } = context;
   const [candidate, term] = [name(request.from), request.term ?? after.term];
-  if (request.isPreVote) return effectClause(`${self} tells ${candidate} that it would vote for it in term ${term} (a pre-vote)`);
+  if (request.isPreVote)
+    return effectClause(`${self} tells ${candidate} that it would vote for it in term ${term} (a pre-vote)`);
   const [text, outdated] = [`${self} votes for ${candidate} in term ${term}`, compareCandidateLog(context, request)];
   const earlier = narrator.firstVotes.get(`${step.node} ${term}`);
   narrator.noteVote(step.node, term, request.from);
   if (earlier === request.from) return effectClause(`${self} repeats its vote for ${candidate} in term ${term}`);
   if (term < before.term) return warningClause(text, `it is already in term ${before.term}`, "5.1");
   if (outdated) return warningClause(text, outdated, "5.4.1");
-  if (earlier && narrator.isOpenraft) return effectClause(`${text} after voting for ${name(earlier)}: unlike the paper, openraft allows a second vote in a term`);
+  if (earlier && narrator.isOpenraft)
+    return effectClause(
+      `${text} after voting for ${name(earlier)}: unlike the paper, openraft allows a second vote in a term`,
+    );
   if (earlier) return warningClause(text, `it has already voted for ${name(earlier)} in this term`, "5.2");
-  return withReason(text, `it has not voted in this term${outdated === "" ? `, and ${candidate}'s log is at least as up-to-date as its own` : ""}`);
+  return withReason(
+    text,
+    `it has not voted in this term${outdated === "" ? `, and ${candidate}'s log is at least as up-to-date as its own` : ""}`,
+  );
 }
 
 function describeDenial(context, request) {
@@ -223,12 +321,17 @@ function describeDenial(context, request) {
   const [candidate, vote, isDenied] = [name(request.from), currentVoteOf(after), request.reply?.isAccepted === false];
   const object = `${candidate}'s ${request.isPreVote ? "pre-vote" : "vote"} request`;
   // A pre-vote changes no state, so only the reply can show whether it was granted.
-  if (!isDenied && (!narrator.hasVotes || request.isPreVote || vote === request.from)) return effectClause(`${self} receives ${object}`);
+  if (!isDenied && (!narrator.hasVotes || request.isPreVote || vote === request.from))
+    return effectClause(`${self} receives ${object}`);
   const text = isDenied ? `${self} rejects ${object}` : `${self} does not vote for ${candidate}`;
-  if (request.term !== null && request.term < after.term) return withReason(text, `it is for term ${request.term}, and ${self} is in term ${after.term}`);
+  if (request.term !== null && request.term < after.term)
+    return withReason(text, `it is for term ${request.term}, and ${self} is in term ${after.term}`);
   // In openraft, a vote excludes only the candidates with a lower ID.
   if (request.term === after.term && vote && (narrator.isOpenraft ? request.from < vote : request.from !== vote)) {
-    return withReason(text, `it has already voted for ${vote === after.node ? "itself" : name(vote)} in term ${after.term}`);
+    return withReason(
+      text,
+      `it has already voted for ${vote === after.node ? "itself" : name(vote)} in term ${after.term}`,
+    );
   }
   return withReason(text, compareCandidateLog(context, request));
 }
@@ -239,26 +342,38 @@ function describeLeaderCommit({ narrator, step, self, has, before, after, states
   const text = `${self} commits ${index > (before.committed ?? 0) + 1 ? "up to " : ""}index ${index}`;
   const [entry, holders] = [after.log[index], narrator.holdersOf(after, index, states)];
   if (!entry) return effectClause(text);
-  if (narrator.voters && !narrator.isMajority(holders)) return warningClause(text, `it is on only ${narrator.formatShare(holders)}`, "5.3");
+  if (narrator.voters && !narrator.isMajority(holders))
+    return warningClause(text, `it is on only ${narrator.formatShare(holders)}`, "5.3");
   const known = narrator.knownHoldersOf(after, index, states);
-  const share = narrator.isMajority(known) ? `known to be on ${narrator.formatShare(known)}` : `on ${narrator.formatShare(holders)}`;
+  const share = narrator.isMajority(known)
+    ? `known to be on ${narrator.formatShare(known)}`
+    : `on ${narrator.formatShare(holders)}`;
   if (entry.term === after.term) return withReason(text, `it is ${share} and is from ${self}'s current term`);
   // An older entry is safe if it is already committed, is on every node, or precedes a current entry that is on a majority.
   const current = after.log.findIndex((other) => other?.term === after.term);
   const isCovered = current > index && narrator.isMajority(narrator.knownHoldersOf(after, current, states));
-  if (narrator.wasCommitted(index, entry, step) || known.length === narrator.voters?.length || isCovered) return effectClause(text);
-  return warningClause(`${text}, which is ${share}`, `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`, "5.4.2");
+  if (narrator.wasCommitted(index, entry, step) || known.length === narrator.voters?.length || isCovered)
+    return effectClause(text);
+  return warningClause(
+    `${text}, which is ${share}`,
+    `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`,
+    "5.4.2",
+  );
 }
 
 /** Describes an entry that the leader knows to be on a majority, but may not commit because it is from an earlier term. */
 function describeWithheldCommit({ narrator, step, self, before, after, states }) {
-  const hasLearned = step.received.some(({ isInformative }) => isInformative) || [...after.progress].some(([node, { match }]) => match > (before.progress.get(node)?.match ?? 0));
+  const hasLearned =
+    step.received.some(({ isInformative }) => isInformative) ||
+    [...after.progress].some(([node, { match }]) => match > (before.progress.get(node)?.match ?? 0));
   if (raftRoleOf(after) !== "leader" || !hasLearned || after.committed !== before.committed) return null;
   for (let index = after.log.length - 1; index > Math.max(after.committed ?? 0, after.purged); index--) {
     const holders = narrator.knownHoldersOf(after, index, states);
     if (!after.log[index] || !narrator.isMajority(holders)) continue;
     if (after.log[index].term === after.term) return null;
-    return effectClause(`${self} does not commit index ${index}, although it is on a majority: it is from term ${after.log[index].term}, not from ${self}'s current term ${after.term} (section 5.4.2)`);
+    return effectClause(
+      `${self} does not commit index ${index}, although it is on a majority: it is from term ${after.log[index].term}, not from ${self}'s current term ${after.term} (section 5.4.2)`,
+    );
   }
   return null;
 }
@@ -268,31 +383,50 @@ function describeStepDown({ step, self, name, has, before, after, receivedFor })
   if (has("start") || raftRoleOf(after) !== "follower" || role === "follower" || role === null) return null;
   const text = role === "leader" ? `${self} steps down as leader` : `${self} gives up its election`;
   const source = step.received.find(({ term }) => term === after.term);
-  if (source && after.term > before.term) return withReason(text, `${name(source.from)}'s message has term ${after.term}, which is newer than its own term ${before.term}`);
+  if (source && after.term > before.term)
+    return withReason(
+      text,
+      `${name(source.from)}'s message has term ${after.term}, which is newer than its own term ${before.term}`,
+    );
   const leader = receivedFor("append request").find(({ term }) => term === after.term);
-  return leader ? withReason(text, `${name(leader.from)} is the leader of term ${after.term}`) : effectClause(`${text} and is a follower in term ${after.term}`);
+  return leader
+    ? withReason(text, `${name(leader.from)} is the leader of term ${after.term}`)
+    : effectClause(`${text} and is a follower in term ${after.term}`);
 }
 
 function describeLogChange(context) {
   const { narrator, self, has, before, after, appended } = context;
-  if (has("snapshot_installed")) return effectClause(`${self} installs a snapshot that replaces its log up to index ${after.purged}`);
+  if (has("snapshot_installed"))
+    return effectClause(`${self} installs a snapshot that replaces its log up to index ${after.purged}`);
   if (!context.isLogChanged || has("start") || has("found_log")) return null;
   let firstDeleted = Math.min(before.log.length, after.log.length);
-  for (const index of appended) if (before.log[index] && !isSameEntry(before.log[index], after.log[index])) firstDeleted = Math.min(firstDeleted, index);
+  for (const index of appended)
+    if (before.log[index] && !isSameEntry(before.log[index], after.log[index]))
+      firstDeleted = Math.min(firstDeleted, index);
   const actions = [
     ...(firstDeleted < before.log.length ? [`deletes ${formatIndexes(firstDeleted, before.log.length - 1)}`] : []),
     ...(appended.length ? [`appends ${formatIndexes(appended[0], appended.at(-1))}`] : []),
   ];
   if (!actions.length) return null;
   const text = `${self} ${actions.join(" and ")}`;
-  const lost = narrator.committed.slice(firstDeleted, before.log.length).find(({ index, entry }) => isSameEntry(entry, before.log[index]) && !isSameEntry(entry, after.log[index]));
-  if (lost) return warningClause(text, `${narrator.run.name(lost.step.node)} had committed the deleted entry at index ${lost.index}`, "5.4");
+  const lost = narrator.committed
+    .slice(firstDeleted, before.log.length)
+    .find(({ index, entry }) => isSameEntry(entry, before.log[index]) && !isSameEntry(entry, after.log[index]));
+  if (lost)
+    return warningClause(
+      text,
+      `${narrator.run.name(lost.step.node)} had committed the deleted entry at index ${lost.index}`,
+      "5.4",
+    );
   if (raftRoleOf(after) !== "leader") return describeReplication(context, text, firstDeleted);
   const operation = narrator.run.byRequestId.get(after.log.at(-1)?.requestId);
-  if (appended.length === 1 && operation) return effectClause(`${text}, which holds a client's command: ${formatOperation(operation)}`);
+  if (appended.length === 1 && operation)
+    return effectClause(`${text}, which holds a client's command: ${formatOperation(operation)}`);
   if (appended.length === 1 && narrator.hasCommands) {
     const isNewLeader = raftRoleOf(before) !== "leader";
-    return effectClause(`${text}, ${isNewLeader ? "a no-op: a new leader begins its term with an entry that holds no command (section 8)" : "which holds no client command"}`);
+    return effectClause(
+      `${text}, ${isNewLeader ? "a no-op: a new leader begins its term with an entry that holds no command (section 8)" : "which holds no client command"}`,
+    );
   }
   return effectClause(context.step.hasClientRequest ? `${text} after a client's request` : text);
 }
@@ -303,47 +437,87 @@ function describeReplication({ self, name, before, after, states, appended, rece
   if (!request) return effectClause(action);
   const [leader, sender] = [states.get(request.from), name(request.from)];
   const text = `${action} ${appended.length ? "from" : "after a message from"} ${sender}`;
-  if (request.term < before.term) return warningClause(text, `${sender}'s term ${request.term} is older than its own term ${before.term}`, "5.1");
+  if (request.term < before.term)
+    return warningClause(text, `${sender}'s term ${request.term} is older than its own term ${before.term}`, "5.1");
   // The sender's log is that of the message only as long as the sender leads the same term.
   if (raftRoleOf(leader) !== "leader" || leader.term !== request.term) return effectClause(text);
-  const conflictAt = (log, index) => (log[index] && leader.log[index] && log[index].term !== leader.log[index].term
-    ? `${self}'s entry at index ${index} is from term ${log[index].term}, but ${sender}'s is from term ${leader.log[index].term}` : null);
+  const conflictAt = (log, index) =>
+    log[index] && leader.log[index] && log[index].term !== leader.log[index].term
+      ? `${self}'s entry at index ${index} is from term ${log[index].term}, but ${sender}'s is from term ${leader.log[index].term}`
+      : null;
   const previous = appended[0] - 1;
-  if (previous > Math.max(after.purged, leader.purged) && conflictAt(after.log, previous)) return warningClause(text, conflictAt(after.log, previous), "5.3");
+  if (previous > Math.max(after.purged, leader.purged) && conflictAt(after.log, previous))
+    return warningClause(text, conflictAt(after.log, previous), "5.3");
   if (firstDeleted < before.log.length) return withReason(text, conflictAt(before.log, firstDeleted));
-  return withReason(text, previous > 0 && isSameEntry(after.log[previous], leader.log[previous]) ? `their logs match at index ${previous} (term ${after.log[previous].term})` : null);
+  return withReason(
+    text,
+    previous > 0 && isSameEntry(after.log[previous], leader.log[previous])
+      ? `their logs match at index ${previous} (term ${after.log[previous].term})`
+      : null,
+  );
 }
 
 function describeRejections({ self, name, before, after, isLogChanged, receivedFor }) {
   return receivedFor("append request").flatMap((request) => {
     const isStale = request.term < before.term;
-    if (request.reply?.isAccepted !== false && !(isStale && !isLogChanged && request.reply?.isAccepted !== true)) return [];
+    if (request.reply?.isAccepted !== false && !(isStale && !isLogChanged && request.reply?.isAccepted !== true))
+      return [];
     const text = `${self} ${request.reply?.isAccepted === false ? "rejects" : "appends nothing from"} ${name(request.from)}'s ${request.name}`;
     if (isStale) return withReason(text, `it is from term ${request.term}, and ${self} is in term ${after.term}`);
-    const [index, term, last] = [rpcField(request, "prev_log_index"), rpcField(request, "prev_log_term"), lastLogPosition(before).index];
-    if (index > last) return withReason(text, `it has no entry at prevLogIndex ${index}, because its log ${last ? `ends at index ${last}` : "is empty"}`);
+    const [index, term, last] = [
+      rpcField(request, "prev_log_index"),
+      rpcField(request, "prev_log_term"),
+      lastLogPosition(before).index,
+    ];
+    if (index > last)
+      return withReason(
+        text,
+        `it has no entry at prevLogIndex ${index}, because its log ${last ? `ends at index ${last}` : "is empty"}`,
+      );
     const own = before.log[index]?.term ?? term;
-    return withReason(text, term !== null && own !== term ? `its entry at prevLogIndex ${index} is from term ${own}, but prevLogTerm is ${term}` : null);
+    return withReason(
+      text,
+      term !== null && own !== term
+        ? `its entry at prevLogIndex ${index} is from term ${own}, but prevLogTerm is ${term}`
+        : null,
+    );
   });
 }
 
 function describeVoteReplies({ narrator, self, name, before, after, receivedFor }) {
   const replies = receivedFor("vote reply");
   if (!replies.length || (raftRoleOf(after) === "leader" && raftRoleOf(before) !== "leader")) return null;
-  const noun = ({ isAccepted, isPreVote }) => (isAccepted === null ? "reply" : !isAccepted ? "rejection" : isPreVote ? "pre-vote" : "vote");
-  const text = `${self} receives ${formatRpcList(replies, (reply) => `a ${noun(reply)} from`, ({ from }) => name(from))}`;
+  const noun = ({ isAccepted, isPreVote }) =>
+    isAccepted === null ? "reply" : !isAccepted ? "rejection" : isPreVote ? "pre-vote" : "vote";
+  const text = `${self} receives ${formatRpcList(
+    replies,
+    (reply) => `a ${noun(reply)} from`,
+    ({ from }) => name(from),
+  )}`;
   if (raftRoleOf(before) === "leader") return effectClause(`${text}, but is already the leader`);
-  const isCounting = raftRoleOf(after) === "candidate" && narrator.voters && replies.every(({ isAccepted, isPreVote }) => isAccepted !== null && !isPreVote);
+  const isCounting =
+    raftRoleOf(after) === "candidate" &&
+    narrator.voters &&
+    replies.every(({ isAccepted, isPreVote }) => isAccepted !== null && !isPreVote);
   if (!isCounting) return effectClause(text);
   const count = narrator.supportersOf(after, narrator.receivedVotes).length;
-  return withReason(text, `it has ${count} of ${narrator.voters.length} votes in term ${after.term}, and a majority is ${Math.floor(narrator.voters.length / 2) + 1}`);
+  return withReason(
+    text,
+    `it has ${count} of ${narrator.voters.length} votes in term ${after.term}, and a majority is ${Math.floor(narrator.voters.length / 2) + 1}`,
+  );
 }
 
 function describeProgress({ narrator, step, self, name, before, after, states }) {
   if (raftRoleOf(before) !== "leader") return null;
   if (!after.progress.size) {
-    const acknowledgements = step.received.filter(({ isInformative, isAccepted }) => isInformative && isAccepted !== false);
-    return acknowledgements.map(({ from, lastLog }) => effectClause(`${self} receives ${name(from)}'s reply, sent when ${name(from)}'s log ended at index ${lastLog.index}`));
+    const acknowledgements = step.received.filter(
+      ({ isInformative, isAccepted }) => isInformative && isAccepted !== false,
+    );
+    return acknowledgements.map(({ from, lastLog }) =>
+      effectClause(
+        `${self} receives ${name(from)}'s reply, sent when ${name(from)}'s log ended at index ${lastLog.index}`,
+      ),
+    );
   }
   return [...after.progress].flatMap(([node, { next, match }]) => {
     const old = before.progress.get(node);
@@ -351,11 +525,19 @@ function describeProgress({ narrator, step, self, name, before, after, states })
     if (match > (old?.match ?? 0)) {
       const known = narrator.knownHoldersOf(after, match, states);
       const isPending = narrator.voters && match > (after.committed ?? 0) && !narrator.isMajority(known);
-      return effectClause(`${self} learns that ${name(node)}'s log matches its own up to index ${match}${isPending ? `, which is now known to be on ${narrator.formatShare(known)}, not a majority` : ""}`);
+      return effectClause(
+        `${self} learns that ${name(node)}'s log matches its own up to index ${match}${isPending ? `, which is now known to be on ${narrator.formatShare(known)}, not a majority` : ""}`,
+      );
     }
     if (!(next < old?.next)) return [];
     const isRejected = step.received.some(({ from, isAccepted }) => from === node && isAccepted === false);
-    return { ...withReason(`${self} lowers ${name(node)}'s nextIndex from ${old.next} to ${next}`, isRejected && `${name(node)} rejected its entries`), hasEffect: isRejected || step.received.length > 0 };
+    return {
+      ...withReason(
+        `${self} lowers ${name(node)}'s nextIndex from ${old.next} to ${next}`,
+        isRejected && `${name(node)} rejected its entries`,
+      ),
+      hasEffect: isRejected || step.received.length > 0,
+    };
   });
 }
 
@@ -365,34 +547,57 @@ function describeFollowerState({ self, name, has, before, after, votes, received
   const clauses = [];
   if (after.committed > (before.committed ?? 0)) {
     const leaderCommit = rpcField(request, "leader_commit");
-    clauses.push(withReason(`${self} commits up to index ${after.committed}`, leaderCommit >= after.committed && `${name(request.from)}'s leaderCommit is ${leaderCommit}`));
+    clauses.push(
+      withReason(
+        `${self} commits up to index ${after.committed}`,
+        leaderCommit >= after.committed && `${name(request.from)}'s leaderCommit is ${leaderCommit}`,
+      ),
+    );
   }
   if (after.leader && after.leader !== after.node && (after.leader !== before.leader || after.term !== before.term)) {
     clauses.push(effectClause(`${self} learns that ${name(after.leader)} is the leader of term ${after.term}`));
-  } else if (after.term > (before.term ?? 0) && raftRoleOf(before) === "follower" && raftRoleOf(after) === "follower" && !votes.length) {
+  } else if (
+    after.term > (before.term ?? 0) &&
+    raftRoleOf(before) === "follower" &&
+    raftRoleOf(after) === "follower" &&
+    !votes.length
+  ) {
     clauses.push(effectClause(`${self} moves to term ${after.term}`));
   }
   return clauses;
 }
 
 function describeCompaction({ self, has, before, after }) {
-  return after.purged > before.purged && !has("snapshot_installed") ? effectClause(`${self} discards its log up to index ${after.purged}, which a snapshot covers`) : null;
+  return after.purged > before.purged && !has("snapshot_installed")
+    ? effectClause(`${self} discards its log up to index ${after.purged}, which a snapshot covers`)
+    : null;
 }
 
 /** Lists the messages of a step that no other clause has described. */
 function describeTraffic({ step, self, name, has, after }) {
-  const list = (rpcs, end) => formatRpcList(rpcs, (rpc) => `\u201c${rpcLabel(rpc)}\u201d ${end}`, (rpc) => name(rpc[end]));
+  const list = (rpcs, end) =>
+    formatRpcList(
+      rpcs,
+      (rpc) => `\u201c${rpcLabel(rpc)}\u201d ${end}`,
+      (rpc) => name(rpc[end]),
+    );
   const received = step.received.filter(({ purpose }) => !purpose?.startsWith("vote"));
   const sent = step.sent.filter(({ purpose }) => !purpose?.endsWith("reply"));
   const actions = [
     ...(received.length ? [`receives ${list(received, "from")}`] : []),
     ...(has("election_timer") && after.timer && step.received.length ? ["restarts its election timer"] : []),
-    ...(sent.length || (step.sent.length && !step.received.length) ? [`sends ${list(sent.length ? sent : step.sent, "to")}`] : []),
+    ...(sent.length || (step.sent.length && !step.received.length)
+      ? [`sends ${list(sent.length ? sent : step.sent, "to")}`]
+      : []),
   ];
   const dropped = step.sent.filter(({ message }) => message.delivery === "dropped" && message.end <= step.until);
   const drops = [...new Set(dropped.map(({ message }) => message.reason))].map((reason) => {
-    const peers = [...new Set(dropped.filter(({ message }) => message.reason === reason).map(({ to }) => name(to)))].sort();
-    return routineClause(`The ${peers.length > 1 ? "messages" : "message"} to ${formatList(peers)} ${peers.length > 1 ? "are" : "is"} dropped: ${DROP_REASONS[reason]}`);
+    const peers = [
+      ...new Set(dropped.filter(({ message }) => message.reason === reason).map(({ to }) => name(to))),
+    ].sort();
+    return routineClause(
+      `The ${peers.length > 1 ? "messages" : "message"} to ${formatList(peers)} ${peers.length > 1 ? "are" : "is"} dropped: ${DROP_REASONS[reason]}`,
+    );
   });
   const hasEffect = sent.some(({ purpose }) => purpose === "vote request");
   return [...(actions.length ? [{ text: `${self} ${formatList(actions)}`, hasEffect }] : []), ...drops];
@@ -400,6 +605,18 @@ function describeTraffic({ step, self, name, has, after }) {
 
 /** Each function returns no clause, one or several. The first clause of a step becomes its sentence. */
 const STEP_DESCRIBERS = [
-  describeVictory, describeCandidacy, describeProcess, describeLeaderCommit, describeWithheldCommit, describeVoteRequests, describeStepDown,
-  describeLogChange, describeRejections, describeVoteReplies, describeProgress, describeFollowerState, describeCompaction, describeTraffic,
+  describeVictory,
+  describeCandidacy,
+  describeProcess,
+  describeLeaderCommit,
+  describeWithheldCommit,
+  describeVoteRequests,
+  describeStepDown,
+  describeLogChange,
+  describeRejections,
+  describeVoteReplies,
+  describeProgress,
+  describeFollowerState,
+  describeCompaction,
+  describeTraffic,
 ];

@@ -10,7 +10,16 @@ import { collectRpcs, raftRoleOf } from "#viewer/raft_messages.mjs";
 import { RaftNarrator } from "#viewer/raft_sentences.mjs";
 
 const RAFT_STATE_EVENTS = new Set([
-  "role", "vote", "append", "truncate", "commit", "purge", "snapshot_installed", "found_log", "progress", "election_timer",
+  "role",
+  "vote",
+  "append",
+  "truncate",
+  "commit",
+  "purge",
+  "snapshot_installed",
+  "found_log",
+  "progress",
+  "election_timer",
 ]);
 /** Events that end a process. One crash may record several of them. */
 const PROCESS_END_EVENTS = new Set(["crash", "panic", "power_off", "wipe"]);
@@ -26,12 +35,18 @@ export function hasRaftState({ events, messages }) {
   const has = (name) => events.names.includes(name);
   if (has("append")) return true;
   // Paxos applies entries that it never appends. Only programs label their messages.
-  return has("role") && !has("apply_entry") && (has("vote") || messages.some(({ kind, event }) => kind === "vote" && events.field(event, "label")));
+  return (
+    has("role") &&
+    !has("apply_entry") &&
+    (has("vote") || messages.some(({ kind, event }) => kind === "vote" && events.field(event, "label")))
+  );
 }
 
 /** Returns the running leader with the highest term, or undefined. Within a term, openraft orders leaders by ID. */
 export function newestLeader(states) {
-  return [...states.values()].filter((state) => raftRoleOf(state) === "leader").sort((a, b) => b.term - a.term || b.node - a.node)[0];
+  return [...states.values()]
+    .filter((state) => raftRoleOf(state) === "leader")
+    .sort((a, b) => b.term - a.term || b.node - a.node)[0];
 }
 
 /**
@@ -46,13 +61,21 @@ export function newestLeader(states) {
 export class RaftSteps {
   constructor(run) {
     const rpcs = collectRpcs(run);
-    Object.assign(this, { run, rpcs: [...rpcs.values()], steps: mergeFaultSteps(groupIntoSteps(run, rpcs)), replay: new StateReplay(run), applied: 0 });
+    Object.assign(this, {
+      run,
+      rpcs: [...rpcs.values()],
+      steps: mergeFaultSteps(groupIntoSteps(run, rpcs)),
+      replay: new StateReplay(run),
+      applied: 0,
+    });
     this.times = this.steps.map(({ t }) => t);
     this.narrator = new RaftNarrator(run, this.replay.commands.hasCommands);
     this.narrate();
     this.markIdleSteps();
     this.findLastSteps();
-    run.outcome.violations.forEach((violation) => this.stepOfViolation(violation.certificate).violations.push(violation));
+    run.outcome.violations.forEach((violation) =>
+      this.stepOfViolation(violation.certificate).violations.push(violation),
+    );
   }
 
   /** Returns the states of all nodes after step `index`. They are valid until the next call. */
@@ -67,7 +90,9 @@ export class RaftSteps {
 
   /** Returns the messages that are in flight, received or dropped at step `index`, in the order of sending. */
   rpcsAt(index) {
-    return this.rpcs.filter((rpc) => (rpc.sentIn.index <= index && index <= rpc.lastStep) || this.steps[index].received.includes(rpc));
+    return this.rpcs.filter(
+      (rpc) => (rpc.sentIn.index <= index && index <= rpc.lastStep) || this.steps[index].received.includes(rpc),
+    );
   }
 
   /**
@@ -79,16 +104,21 @@ export class RaftSteps {
     const earlier = this.steps.slice(0, Math.max(1, lowerBound(this.times, t + LINK_PRECISION_MS)));
     const onNode = earlier.filter((other) => other.node === node);
     const candidates = onNode.length ? onNode : earlier;
-    return candidates.find((other) => other.violations.length && other.until >= t - LINK_PRECISION_MS) ?? candidates.at(-1);
+    return (
+      candidates.find((other) => other.violations.length && other.until >= t - LINK_PRECISION_MS) ?? candidates.at(-1)
+    );
   }
 
   narrate() {
     let [faults, until] = [[], 0];
     this.steps.forEach((step, index) => {
       const state = this.replay.states.get(step.node);
-      const before = !step.events.length ? state : { ...state, log: state.log.slice(), roles: new Map(state.roles), progress: new Map(state.progress) };
+      const before = !step.events.length
+        ? state
+        : { ...state, log: state.log.slice(), roles: new Map(state.roles), progress: new Map(state.progress) };
       const states = this.statesAt(index);
-      if (step.node === 0) faults = step.isFaultEnd ? faults.filter((fault) => fault !== step.fault) : [...faults, step.fault];
+      if (step.node === 0)
+        faults = step.isFaultEnd ? faults.filter((fault) => fault !== step.fault) : [...faults, step.fault];
       until = Math.max(until, step.until);
       Object.assign(step, { index, until, faults, leaderTerm: newestLeader(states)?.term ?? null, violations: [] });
       for (const rpc of step.sent) rpc.sentIn = step;
@@ -100,7 +130,9 @@ export class RaftSteps {
   /** A step without an effect is not idle if it sends a message that has one, or receives the reply to such a message. */
   markIdleSteps() {
     for (const step of this.steps) {
-      const causesEffect = step.sent.some(({ purpose, receivedIn }) => purpose === "append request" && receivedIn?.hasEffect);
+      const causesEffect = step.sent.some(
+        ({ purpose, receivedIn }) => purpose === "append request" && receivedIn?.hasEffect,
+      );
       step.isIdle = !step.hasEffect && !causesEffect && !step.received.some(({ isInformative }) => isInformative);
     }
   }
@@ -130,7 +162,8 @@ export class RaftSteps {
     const { events } = this.run;
     const causes = this.steps.filter((step) => step.events.some((i) => Math.abs(events.t[i] - t) < LINK_PRECISION_MS));
     const involved = causes.filter((step) => nodes.includes(step.node));
-    const step = involved.find(({ isWarning }) => isWarning) ?? involved.find(({ hasEffect }) => hasEffect) ?? this.find({ t });
+    const step =
+      involved.find(({ isWarning }) => isWarning) ?? involved.find(({ hasEffect }) => hasEffect) ?? this.find({ t });
     step.isIdle = false;
     return step;
   }
@@ -141,7 +174,16 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
   const steps = [];
   const current = new Map();
   const begin = (i, received = []) => {
-    const step = { node: events.host[i], cause: i, t: events.t[i], until: events.t[i], events: [], received, sent: [], fault: null };
+    const step = {
+      node: events.host[i],
+      cause: i,
+      t: events.t[i],
+      until: events.t[i],
+      events: [],
+      received,
+      sent: [],
+      fault: null,
+    };
     steps.push(step);
     current.set(step.node, step);
     return step;
@@ -170,21 +212,33 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
     else step.hasClientRequest = true;
   }
   // A node that starts an election at time 0 follows the other nodes, so that the run opens with a complete cluster.
-  const rank = (step) => (step.t === 0 && !step.sent.length && events.name(step.cause) === "start" ? step.cause - events.count : step.cause);
-  return steps.filter((step) => step.fault || step.events.length + step.sent.length + step.received.length).sort((a, b) => rank(a) - rank(b));
+  const rank = (step) =>
+    step.t === 0 && !step.sent.length && events.name(step.cause) === "start" ? step.cause - events.count : step.cause;
+  return steps
+    .filter((step) => step.fault || step.events.length + step.sent.length + step.received.length)
+    .sort((a, b) => rank(a) - rank(b));
 }
 
 /** Returns whether event `i` belongs to the node's current step, which has yet to reply to the `unanswered` requests. */
 function continuesStep(events, i, step, unanswered) {
   const name = events.name(i);
   const isSimultaneous = events.t[i] === step.until;
-  if (PROCESS_EVENTS.has(name)) return isSimultaneous && [i, step.events[0] ?? -1].every((other) => other >= 0 && PROCESS_END_EVENTS.has(events.name(other)));
+  if (PROCESS_EVENTS.has(name))
+    return (
+      isSimultaneous &&
+      [i, step.events[0] ?? -1].every((other) => other >= 0 && PROCESS_END_EVENTS.has(events.name(other)))
+    );
   // A node may handle several deliveries as a batch, whose consequences cannot be told apart.
-  if (name === "deliver") return !step.sent.length && (unanswered.length > 0 || (isSimultaneous && !step.events.length));
+  if (name === "deliver")
+    return !step.sent.length && (unanswered.length > 0 || (isSimultaneous && !step.events.length));
   // What follows a reply is a consequence of the requests that are still waiting.
   if (unanswered.length) return name === "send" || !step.received.some(({ reply }) => step.sent.includes(reply));
   // A node that starts as a candidate may save its vote and send its requests only at its first tick.
-  const isOpeningVote = name === "vote" && step.t === 0 && !step.sent.length && step.events.some((other) => events.field(other, "role") === "candidate");
+  const isOpeningVote =
+    name === "vote" &&
+    step.t === 0 &&
+    !step.sent.length &&
+    step.events.some((other) => events.field(other, "role") === "candidate");
   return isSimultaneous || isOpeningVote;
 }
 
@@ -196,7 +250,10 @@ function mergeFaultSteps(steps) {
     if (fault?.kind !== "election_timeout") return !PROCESS_FAULTS.has(fault?.kind);
     if (isFaultEnd) return false;
     const following = steps.slice(index, lowerBound(times, t + MAX_CONSEQUENCE_DELAY_MS + LINK_PRECISION_MS));
-    const election = following.find(({ node, sent }) => (node === fault.host || `n${node}` === fault.target) && sent.some(({ kind }) => kind === "vote"));
+    const election = following.find(
+      ({ node, sent }) =>
+        (node === fault.host || `n${node}` === fault.target) && sent.some(({ kind }) => kind === "vote"),
+    );
     if (election) election.isForced = true;
     return !election;
   });

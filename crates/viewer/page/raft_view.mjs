@@ -15,8 +15,10 @@ const MOVE_REPORT_DELAY_MS = 150;
 /** The number of earlier warnings that are listed with a violation, and of messages that are listed for a link. */
 const MAX_LISTED = 3;
 
-const OPENRAFT_NOTE = "openraft differs from the paper: a node may vote twice in one term, a log may hold entries of two leaders of one term, and logs start at index 0.";
-const NEXT_INDEX_NOTE = "nextIndex can exceed matchIndex + 1: it starts as a guess, and a leader may advance it as it sends entries, before the reply (pipelining).";
+const OPENRAFT_NOTE =
+  "openraft differs from the paper: a node may vote twice in one term, a log may hold entries of two leaders of one term, and logs start at index 0.";
+const NEXT_INDEX_NOTE =
+  "nextIndex can exceed matchIndex + 1: it starts as a guess, and a leader may advance it as it sends entries, before the reply (pipelining).";
 const SLIDER_KEY = "Colour: the leader's term. Grey: no leader.";
 /** The symbols that mark steps on the slider. */
 const STEP_MARKS = { "Broken rule": "\u25bc", Violation: "\u2716" };
@@ -34,24 +36,65 @@ const markOf = ({ violations, isWarning }) => (violations.length ? "Violation" :
 export class RaftView {
   constructor(container, { closeLabel, onMove, onClose, getActions = null, onExtend = null, buttons = [] }) {
     Object.assign(this, { container, onMove, onClose, getActions, onExtend, runs: [], selection: null, timer: null });
-    const part = (name, tag, attributes = {}, ...children) => (this.parts[name] = buildElement(tag, { class: `raft-${name}`, ...attributes }, ...children));
-    const button = (name, label, onclick, attributes = {}) => part(name, "button", { type: "button", onclick, ...attributes }, label);
+    const part = (name, tag, attributes = {}, ...children) =>
+      (this.parts[name] = buildElement(tag, { class: `raft-${name}`, ...attributes }, ...children));
+    const button = (name, label, onclick, attributes = {}) =>
+      part(name, "button", { type: "button", onclick, ...attributes }, label);
     this.parts = {};
     Object.assign(container, { className: "raft", tabIndex: -1, ariaLabel: "Raft view" });
-    container.append(buildElement("div", { class: "raft-screen" },
-      buildElement("div", { class: "raft-head" }, part("title", "h2"), part("status", "p", { role: "status" }), part("systems", "span"), part("actions", "span"), buttons, button("close", closeLabel, () => this.close())),
-      part("narration", "div", { "aria-live": "polite" }),
-      part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
-      buildElement("div", { class: "raft-side" }, part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }), part("key", "div"),
-        part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" })),
-      buildElement("div", { class: "raft-controls" },
-        button("back", "\u2190 Previous", () => this.move(-1)), button("play", "Play", () => this.togglePlayback()), button("forward", "Next \u2192", () => this.move(1)),
-        buildElement("div", { class: "raft-track" }, part("marks", "div", { "aria-hidden": "true" }),
-          part("slider", "input", { type: "range", min: 0, "aria-label": "Step", oninput: () => this.go(this.visible[this.parts.slider.value]) }), part("caption", "p")),
-        part("time", "output"),
-        buildElement("label", {}, part("idle", "input", { type: "checkbox", onchange: () => this.selectRun(this.model.run, this.position) }), " Heartbeats"),
-        button("election", "Next election", () => this.go(this.nextElection()), { "aria-keyshortcuts": "e" }),
-        button("violation", "Violation", () => this.go(this.nextViolation()), { "aria-keyshortcuts": "v" }))));
+    container.append(
+      buildElement(
+        "div",
+        { class: "raft-screen" },
+        buildElement(
+          "div",
+          { class: "raft-head" },
+          part("title", "h2"),
+          part("status", "p", { role: "status" }),
+          part("systems", "span"),
+          part("actions", "span"),
+          buttons,
+          button("close", closeLabel, () => this.close()),
+        ),
+        part("narration", "div", { "aria-live": "polite" }),
+        part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
+        buildElement(
+          "div",
+          { class: "raft-side" },
+          part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }),
+          part("key", "div"),
+          part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" }),
+        ),
+        buildElement(
+          "div",
+          { class: "raft-controls" },
+          button("back", "\u2190 Previous", () => this.move(-1)),
+          button("play", "Play", () => this.togglePlayback()),
+          button("forward", "Next \u2192", () => this.move(1)),
+          buildElement(
+            "div",
+            { class: "raft-track" },
+            part("marks", "div", { "aria-hidden": "true" }),
+            part("slider", "input", {
+              type: "range",
+              min: 0,
+              "aria-label": "Step",
+              oninput: () => this.go(this.visible[this.parts.slider.value]),
+            }),
+            part("caption", "p"),
+          ),
+          part("time", "output"),
+          buildElement(
+            "label",
+            {},
+            part("idle", "input", { type: "checkbox", onchange: () => this.selectRun(this.model.run, this.position) }),
+            " Heartbeats",
+          ),
+          button("election", "Next election", () => this.go(this.nextElection()), { "aria-keyshortcuts": "e" }),
+          button("violation", "Violation", () => this.go(this.nextViolation()), { "aria-keyshortcuts": "v" }),
+        ),
+      ),
+    );
     // Capture keys before the shortcuts of the page underneath.
     addEventListener("keydown", (event) => this.isOpen && this.handleKey(event), { capture: true });
   }
@@ -106,10 +149,14 @@ export class RaftView {
   selectRun(run, position) {
     // The steps of a long run take a moment to compute, so they are computed on first use.
     this.model = run.raftSteps ??= new RaftSteps(run);
-    const steps = this.model.steps.filter(({ until, violations }) => until + 1 < (this.openEndMs ?? Infinity) || violations.length);
+    const steps = this.model.steps.filter(
+      ({ until, violations }) => until + 1 < (this.openEndMs ?? Infinity) || violations.length,
+    );
     // Once nothing else happens in an open-ended run, the leader's heartbeats show that time passes.
     const lastChange = this.openEndMs ? steps.findLast(({ isIdle }) => !isIdle)?.index : Infinity;
-    this.visible = steps.filter(({ isIdle, index, received }) => this.parts.idle.checked || !isIdle || (index > lastChange && !received.length));
+    this.visible = steps.filter(
+      ({ isIdle, index, received }) => this.parts.idle.checked || !isIdle || (index > lastChange && !received.length),
+    );
     this.renderSlider();
     this.parts.violation.hidden = !run.outcome.violations.length;
     this.go(this.model.find(position));
@@ -124,7 +171,9 @@ export class RaftView {
   }
 
   adjacentStep(direction) {
-    return direction > 0 ? this.visible.find(({ index }) => index > this.step.index) : this.visible.findLast(({ index }) => index < this.step.index);
+    return direction > 0
+      ? this.visible.find(({ index }) => index > this.step.index)
+      : this.visible.findLast(({ index }) => index < this.step.index);
   }
 
   move(direction) {
@@ -180,12 +229,22 @@ export class RaftView {
     if (event.ctrlKey || event.metaKey || event.altKey || event.key === "t") return;
     event.stopPropagation();
     const act = {
-      ArrowRight: () => this.move(1), ArrowLeft: () => this.move(-1), " ": () => this.togglePlayback(),
-      Home: () => this.go(this.visible[0]), End: () => this.go(this.visible.at(-1)),
-      e: () => this.go(this.nextElection()), v: () => this.go(this.nextViolation()), h: () => this.parts.idle.click(),
+      ArrowRight: () => this.move(1),
+      ArrowLeft: () => this.move(-1),
+      " ": () => this.togglePlayback(),
+      Home: () => this.go(this.visible[0]),
+      End: () => this.go(this.visible.at(-1)),
+      e: () => this.go(this.nextElection()),
+      v: () => this.go(this.nextViolation()),
+      h: () => this.parts.idle.click(),
       Escape: () => (this.selection ? this.select(null) : this.close()),
     }[event.key];
-    if (!act || (event.key === " " && event.target.closest("button, input")) || (event.key.startsWith("Arrow") && event.target === this.parts.logs)) return;
+    if (
+      !act ||
+      (event.key === " " && event.target.closest("button, input")) ||
+      (event.key.startsWith("Arrow") && event.target === this.parts.logs)
+    )
+      return;
     event.preventDefault();
     act();
   }
@@ -194,24 +253,58 @@ export class RaftView {
     const { model, step, parts } = this;
     const [hadFocus, focusKey] = [this.container.contains(document.activeElement), document.activeElement?.dataset.key];
     const states = model.statesAt(step.index);
-    const isNotable = ({ sentIn, receivedIn, message }) => message.reason === "loss" || [sentIn, receivedIn].some((other) => other === step || other?.isIdle === false);
+    const isNotable = ({ sentIn, receivedIn, message }) =>
+      message.reason === "loss" || [sentIn, receivedIn].some((other) => other === step || other?.isIdle === false);
     const rpcs = model.rpcsAt(step.index).filter((rpc) => parts.idle.checked || isNotable(rpc));
     const selectedRpcs = groupRpcsByLink(rpcs, step).get(this.selection?.link);
     if (this.selection?.link && !selectedRpcs) this.selection = null;
-    parts.systems.replaceChildren(...this.runs.map((run) => buildElement("button", {
-      type: "button", "data-key": `system ${run.index}`, "aria-pressed": String(run === model.run), title: run.system, onclick: () => this.selectRun(run, { t: step.t }),
-    }, run.system)));
+    parts.systems.replaceChildren(
+      ...this.runs.map((run) =>
+        buildElement(
+          "button",
+          {
+            type: "button",
+            "data-key": `system ${run.index}`,
+            "aria-pressed": String(run === model.run),
+            title: run.system,
+            onclick: () => this.selectRun(run, { t: step.t }),
+          },
+          run.system,
+        ),
+      ),
+    );
     parts.actions.replaceChildren(...this.buildActions({}));
     this.renderStory();
-    replaceWithMotion(parts.cluster, buildClusterDiagram(model, step, states, rpcs, this.selection, (target) => this.select(target)));
+    replaceWithMotion(
+      parts.cluster,
+      buildClusterDiagram(model, step, states, rpcs, this.selection, (target) => this.select(target)),
+    );
     const columns = layoutLogColumns(model, step, states);
     parts.logs.replaceChildren(buildLogGrid(model, step, states, columns));
     // Keep the newest entries in view, to the left of the three columns of indexes.
-    parts.logs.scrollLeft = Math.max(...[...parts.logs.querySelectorAll(".entry")].map(({ offsetLeft }) => offsetLeft)) - 0.6 * parts.logs.clientWidth;
-    const keys = [...buildLogKeys(model, states, columns), ...(rpcs.length ? buildRpcKeys() : []), buildUnreportedKey(model)];
-    parts.key.replaceChildren(buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, keys), model.narrator.isOpenraft ? buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE) : "");
-    const selected = selectedRpcs ? this.buildRpcDetails(selectedRpcs) : this.selection ? [this.buildNodeDetails(states.get(this.selection.node))] : [];
-    parts.panel.replaceChildren(...this.buildFaults(), ...selected, ...this.buildViolations(), ...(selected.length || step.violations.length ? [] : this.buildHints(states)));
+    parts.logs.scrollLeft =
+      Math.max(...[...parts.logs.querySelectorAll(".entry")].map(({ offsetLeft }) => offsetLeft)) -
+      0.6 * parts.logs.clientWidth;
+    const keys = [
+      ...buildLogKeys(model, states, columns),
+      ...(rpcs.length ? buildRpcKeys() : []),
+      buildUnreportedKey(model),
+    ];
+    parts.key.replaceChildren(
+      buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, keys),
+      model.narrator.isOpenraft ? buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE) : "",
+    );
+    const selected = selectedRpcs
+      ? this.buildRpcDetails(selectedRpcs)
+      : this.selection
+        ? [this.buildNodeDetails(states.get(this.selection.node))]
+        : [];
+    parts.panel.replaceChildren(
+      ...this.buildFaults(),
+      ...selected,
+      ...this.buildViolations(),
+      ...(selected.length || step.violations.length ? [] : this.buildHints(states)),
+    );
     this.renderControls();
     // Rebuilding removes the focused element, so move the focus to its replacement.
     if (hadFocus && (!this.container.contains(document.activeElement) || document.activeElement.disabled)) {
@@ -220,11 +313,21 @@ export class RaftView {
   }
 
   renderStory() {
-    const { parts: { narration }, step } = this;
+    const {
+      parts: { narration },
+      step,
+    } = this;
     const mark = markOf(step);
     narration.classList.toggle("warning", mark !== null);
-    narration.replaceChildren(mark ? buildElement("b", { class: "raft-badge" }, `${STEP_MARKS[mark]} ${mark}`) : "",
-      buildElement("div", {}, buildElement("p", { class: "raft-sentence" }, step.sentence), buildElement("p", { class: "raft-details" }, step.details)));
+    narration.replaceChildren(
+      mark ? buildElement("b", { class: "raft-badge" }, `${STEP_MARKS[mark]} ${mark}`) : "",
+      buildElement(
+        "div",
+        {},
+        buildElement("p", { class: "raft-sentence" }, step.sentence),
+        buildElement("p", { class: "raft-details" }, step.details),
+      ),
+    );
   }
 
   renderSlider() {
@@ -232,8 +335,17 @@ export class RaftView {
     const marks = visible.map(markOf);
     parts.slider.max = visible.length - 1;
     parts.slider.style.setProperty("--terms", termGradient(visible));
-    parts.marks.replaceChildren(...marks.flatMap((mark, i) => (mark ? buildElement("i", { style: `left: ${(100 * i) / parts.slider.max}%` }, STEP_MARKS[mark]) : [])));
-    parts.caption.replaceChildren(SLIDER_KEY, ...Object.entries(STEP_MARKS).filter(([mark]) => marks.includes(mark)).map(([mark, symbol]) => buildElement("b", {}, ` ${symbol} ${mark}`)));
+    parts.marks.replaceChildren(
+      ...marks.flatMap((mark, i) =>
+        mark ? buildElement("i", { style: `left: ${(100 * i) / parts.slider.max}%` }, STEP_MARKS[mark]) : [],
+      ),
+    );
+    parts.caption.replaceChildren(
+      SLIDER_KEY,
+      ...Object.entries(STEP_MARKS)
+        .filter(([mark]) => marks.includes(mark))
+        .map(([mark, symbol]) => buildElement("b", {}, ` ${symbol} ${mark}`)),
+    );
   }
 
   renderControls() {
@@ -246,22 +358,49 @@ export class RaftView {
   }
 
   buildActions(target) {
-    return (this.getActions?.(target, this.model.run, this.step) ?? []).map(({ label, act }) => buildElement("button", { type: "button", class: "raft-action", onclick: () => {
-      this.stopPlayback();
-      if (this.container.ariaBusy !== "true") act();
-    } }, label));
+    return (this.getActions?.(target, this.model.run, this.step) ?? []).map(({ label, act }) =>
+      buildElement(
+        "button",
+        {
+          type: "button",
+          class: "raft-action",
+          onclick: () => {
+            this.stopPlayback();
+            if (this.container.ariaBusy !== "true") act();
+          },
+        },
+        label,
+      ),
+    );
   }
 
   buildFaults() {
-    const faults = this.step.faults.filter(({ kind }) => kind !== "election_timeout").map((fault) => formatFault(this.model.run, fault));
-    return faults.length ? [buildElement("p", { class: "raft-fault" }, buildElement("b", {}, `Active fault${faults.length > 1 ? "s" : ""}: `), faults.join("; "))] : [];
+    const faults = this.step.faults
+      .filter(({ kind }) => kind !== "election_timeout")
+      .map((fault) => formatFault(this.model.run, fault));
+    return faults.length
+      ? [
+          buildElement(
+            "p",
+            { class: "raft-fault" },
+            buildElement("b", {}, `Active fault${faults.length > 1 ? "s" : ""}: `),
+            faults.join("; "),
+          ),
+        ]
+      : [];
   }
 
   buildHints(states) {
-    const isAhead = [...newestLeader(states)?.progress.values() ?? []].some(({ next, match }) => next > match + 1);
-    const purpose = this.getActions ? "Select a node to crash it, time it out or partition it, or a message to drop it." : "Select a node or a message for details.";
-    const usage = matchMedia("(pointer: coarse)").matches ? purpose : `${purpose} \u2190 and \u2192 step, and the space bar plays.`;
-    return [...(isAhead ? [NEXT_INDEX_NOTE] : []), usage].map((text) => buildElement("p", { class: "raft-hint" }, text));
+    const isAhead = [...(newestLeader(states)?.progress.values() ?? [])].some(({ next, match }) => next > match + 1);
+    const purpose = this.getActions
+      ? "Select a node to crash it, time it out or partition it, or a message to drop it."
+      : "Select a node or a message for details.";
+    const usage = matchMedia("(pointer: coarse)").matches
+      ? purpose
+      : `${purpose} \u2190 and \u2192 step, and the space bar plays.`;
+    return [...(isAhead ? [NEXT_INDEX_NOTE] : []), usage].map((text) =>
+      buildElement("p", { class: "raft-hint" }, text),
+    );
   }
 
   buildRpcDetails(rpcs) {
@@ -270,12 +409,21 @@ export class RaftView {
       const isReceived = this.step.received.includes(rpc);
       const isDropped = isDroppedAt(rpc, this.step);
       const status = isDropped ? `dropped: ${DROP_REASONS[rpc.message.reason]}` : isReceived ? "received" : "in flight";
-      const heading = [buildElement("b", {}, rpcLabel(rpc)), ` ${run.name(rpc.from)} \u2192 ${run.name(rpc.to)}, ${status}`];
-      const format = (value) => (typeof value === "string" ? value : JSON.stringify(value, null, 1).replace(/"(\w+)":/g, "$1:"));
-      const fields = Object.entries(rpc.fields ?? { fields: "not reported" }).map(([name, value]) => [toCamelCase(name), format(value)]);
+      const heading = [
+        buildElement("b", {}, rpcLabel(rpc)),
+        ` ${run.name(rpc.from)} \u2192 ${run.name(rpc.to)}, ${status}`,
+      ];
+      const format = (value) =>
+        typeof value === "string" ? value : JSON.stringify(value, null, 1).replace(/"(\w+)":/g, "$1:");
+      const fields = Object.entries(rpc.fields ?? { fields: "not reported" }).map(([name, value]) => [
+        toCamelCase(name),
+        format(value),
+      ]);
       return buildDetailBox(heading, fields, isDropped ? [] : this.buildActions({ rpc }));
     });
-    return rpcs.length > MAX_LISTED ? [...boxes, buildElement("p", { class: "raft-hint" }, `${rpcs.length - MAX_LISTED} more on this link.`)] : boxes;
+    return rpcs.length > MAX_LISTED
+      ? [...boxes, buildElement("p", { class: "raft-hint" }, `${rpcs.length - MAX_LISTED} more on this link.`)]
+      : boxes;
   }
 
   buildNodeDetails(state) {
@@ -283,32 +431,82 @@ export class RaftView {
     const { name } = this.model.run;
     const followers = [...progress].filter(([follower]) => follower !== node).sort(([a], [b]) => a - b);
     const list = (part) => followers.map(([follower, indexes]) => `${name(follower)}: ${indexes[part]}`).join(", ");
-    const fields = [...(leader ? [["known leader", name(leader)]] : []), ...(followers.length ? [["nextIndex", list("next")], ["matchIndex", list("match")]] : [])];
+    const fields = [
+      ...(leader ? [["known leader", name(leader)]] : []),
+      ...(followers.length
+        ? [
+            ["nextIndex", list("next")],
+            ["matchIndex", list("match")],
+          ]
+        : []),
+    ];
     return buildDetailBox([buildElement("b", {}, name(node))], fields, this.buildActions({ state }));
   }
 
   /** Builds the explanations of the step's violations, with links to the last steps that broke a rule. */
   buildViolations() {
-    const { model: { run, steps }, step } = this;
+    const {
+      model: { run, steps },
+      step,
+    } = this;
     if (!step.violations.length) return [];
     const warnings = steps.filter(({ isWarning, index }) => isWarning && index < step.index).slice(-MAX_LISTED);
-    return [buildElement("div", { class: "raft-box violated" },
-      step.violations.map(({ check, certificate }) => buildElement("p", {}, buildElement("b", {}, `Violation (${formatCheckName(check)}): `), run.substituteNames(certificate.explanation))),
-      warnings.map((warning) => buildElement("p", {}, buildElement("button", { type: "button", class: "link", onclick: () => this.go(warning) }, `Earlier, at ${formatSeconds(warning.t)}`), `: ${warning.sentence}`)))];
+    return [
+      buildElement(
+        "div",
+        { class: "raft-box violated" },
+        step.violations.map(({ check, certificate }) =>
+          buildElement(
+            "p",
+            {},
+            buildElement("b", {}, `Violation (${formatCheckName(check)}): `),
+            run.substituteNames(certificate.explanation),
+          ),
+        ),
+        warnings.map((warning) =>
+          buildElement(
+            "p",
+            {},
+            buildElement(
+              "button",
+              { type: "button", class: "link", onclick: () => this.go(warning) },
+              `Earlier, at ${formatSeconds(warning.t)}`,
+            ),
+            `: ${warning.sentence}`,
+          ),
+        ),
+      ),
+    ];
   }
 }
 
 /** Builds the item of the legend that lists the state which the nodes do not report, or returns null if there is none. */
 function buildUnreportedKey({ run, narrator, steps }) {
   const canHaveProgress = narrator.hasLog && steps.some(({ leaderTerm }) => leaderTerm !== null);
-  const expected = { vote: "votes", election_timer: "election timers", ...(canHaveProgress && { progress: "nextIndex and matchIndex" }) };
-  const absent = Object.keys(expected).filter((name) => !run.events.names.includes(name)).map((name) => expected[name]);
+  const expected = {
+    vote: "votes",
+    election_timer: "election timers",
+    ...(canHaveProgress && { progress: "nextIndex and matchIndex" }),
+  };
+  const absent = Object.keys(expected)
+    .filter((name) => !run.events.names.includes(name))
+    .map((name) => expected[name]);
   return absent.length ? buildElement("li", {}, `Not reported: ${absent.join(", ")}.`) : null;
 }
 
 function buildDetailBox(heading, fields, actions) {
-  return buildElement("div", { class: "raft-box" }, buildElement("p", { class: "raft-box-head" }, buildElement("span", {}, heading), actions),
-    buildElement("dl", {}, fields.map(([name, value]) => buildElement("div", {}, buildElement("dt", {}, name), buildElement("dd", {}, value)))));
+  return buildElement(
+    "div",
+    { class: "raft-box" },
+    buildElement("p", { class: "raft-box-head" }, buildElement("span", {}, heading), actions),
+    buildElement(
+      "dl",
+      {},
+      fields.map(([name, value]) =>
+        buildElement("div", {}, buildElement("dt", {}, name), buildElement("dd", {}, value)),
+      ),
+    ),
+  );
 }
 
 /** Returns a CSS gradient that shows the term of the leader over `steps`, and is grey where there is no leader. */
@@ -322,8 +520,17 @@ function termGradient(steps) {
 
 /** Replaces the children of the diagram, and moves each message from its previous place to its new one. */
 function replaceWithMotion(diagram, children) {
-  const places = new Map([...diagram.querySelectorAll("[data-message]")].map(({ dataset, style }) => [dataset.message, { left: style.left, top: style.top }]));
+  const places = new Map(
+    [...diagram.querySelectorAll("[data-message]")].map(({ dataset, style }) => [
+      dataset.message,
+      { left: style.left, top: style.top },
+    ]),
+  );
   diagram.replaceChildren(...children);
   if (!isMotionAllowed()) return;
-  for (const label of diagram.querySelectorAll("[data-message]")) label.animate([{ offset: 0, ...(places.get(label.dataset.message) ?? { opacity: 0 }) }], { duration: 200, easing: "ease-out" });
+  for (const label of diagram.querySelectorAll("[data-message]"))
+    label.animate([{ offset: 0, ...(places.get(label.dataset.message) ?? { opacity: 0 }) }], {
+      duration: 200,
+      easing: "ease-out",
+    });
 }

@@ -17,13 +17,19 @@ const MAX_CUSTOMERS = { wide: 5, tall: 3 };
 const firstSiteAngle = ([first]) => (first?.name.includes("west") ? Math.PI : 0);
 
 /**
-* Places the nodes of a run on an ellipse, grouped by site. Each site's clients are placed outside the ellipse. In the
-* result, `positions` is keyed by host number and `clients` by client number. The `out` field of a position is the unit
-* vector that points away from the ring.
+ * Places the nodes of a run on an ellipse, grouped by site. Each site's clients are placed outside the ellipse. In the
+ * result, `positions` is keyed by host number and `clients` by client number. The `out` field of a position is the unit
+ * vector that points away from the ring.
  */
 export function layoutRing(run, width, height) {
   const tall = height > width * 1.15;
-  const unit = Math.min(NODE_RADIUS.max, Math.max(NODE_RADIUS.min, tall ? Math.min(width * 0.12, height * 0.06) : Math.min(width, height) * NODE_RADIUS.fraction));
+  const unit = Math.min(
+    NODE_RADIUS.max,
+    Math.max(
+      NODE_RADIUS.min,
+      tall ? Math.min(width * 0.12, height * 0.06) : Math.min(width, height) * NODE_RADIUS.fraction,
+    ),
+  );
   const centre = { x: width / 2, y: height / 2 + unit * (tall ? 0 : 0.4) };
   const inner = tall
     ? { x: width / 2 - unit * 1.6, y: Math.min(height / 2 - unit * 5.3, width) }
@@ -33,33 +39,63 @@ export function layoutRing(run, width, height) {
     ? { x: width / 2 - unit, y: inner.y + unit * 3.2 }
     : { x: width / 2 - Math.min(unit * 2.2, 52), y: height / 2 - unit * 1.7 };
   const at = (ellipse, angle) => ({
-    x: centre.x + ellipse.x * Math.cos(angle), y: centre.y + ellipse.y * Math.sin(angle),
+    x: centre.x + ellipse.x * Math.cos(angle),
+    y: centre.y + ellipse.y * Math.sin(angle),
     out: { x: Math.cos(angle), y: Math.sin(angle) },
   });
   const positions = new Map();
   // A site without nodes also gets a slot.
   const slots = run.sites.map((site) => Math.max(1, site.nodes.length));
-  const step = (2 * Math.PI) / Math.max(1, slots.reduce((sum, slot) => sum + slot, 0));
+  const step =
+    (2 * Math.PI) /
+    Math.max(
+      1,
+      slots.reduce((sum, slot) => sum + slot, 0),
+    );
   let angle = (tall ? ANGLE_TOP : firstSiteAngle(run.sites)) - ((slots[0] - 1) / 2) * step;
   const isAlone = run.nodes.length === 1;
   const sites = run.sites.map((site, index) => {
     const from = angle;
     const middle = from + ((slots[index] - 1) / 2) * step;
-    site.nodes.forEach((node, number) => positions.set(node, isAlone ? { ...centre, out: { x: 0, y: -1 } } : at(inner, from + number * step)));
+    site.nodes.forEach((node, number) =>
+      positions.set(node, isAlone ? { ...centre, out: { x: 0, y: -1 } } : at(inner, from + number * step)),
+    );
     angle = from + slots[index] * step;
-    const shown = visibleClients(run, site, tall ? MAX_CUSTOMERS.tall : Math.min(MAX_CUSTOMERS.wide, Math.floor((height / unit - 1 - ROW_HEIGHT.name) / ROW_HEIGHT.client)));
-    return { name: site.name, nodes: site.nodes, clients: shown, from, rim: at(outer, middle), centre: at(inner, middle) };
+    const shown = visibleClients(
+      run,
+      site,
+      tall
+        ? MAX_CUSTOMERS.tall
+        : Math.min(MAX_CUSTOMERS.wide, Math.floor((height / unit - 1 - ROW_HEIGHT.name) / ROW_HEIGHT.client)),
+    );
+    return {
+      name: site.name,
+      nodes: site.nodes,
+      clients: shown,
+      from,
+      rim: at(outer, middle),
+      centre: at(inner, middle),
+    };
   });
   const ring = { width, height, tall, unit, centre, inner, outer, step, positions, clients: new Map(), sites, at };
   if (tall) sites.forEach((site) => placeClientsInRow(ring, site));
-  else for (const side of [-1, 1]) placeClientsInColumn(ring, sites.filter(({ rim }) => (rim.out.x < -1e-9 ? -1 : 1) === side), side);
+  else
+    for (const side of [-1, 1])
+      placeClientsInColumn(
+        ring,
+        sites.filter(({ rim }) => (rim.out.x < -1e-9 ? -1 : 1) === side),
+        side,
+      );
   run.sites.forEach(({ client_host: host }, index) => host !== null && positions.set(host, sites[index].rim));
   return ring;
 }
 
 /** Places a site's clients along the edge of a tall ring, and its name at the left edge. */
 function placeClientsInRow({ width, unit, clients }, site) {
-  const { rim, clients: { length: count } } = site;
+  const {
+    rim,
+    clients: { length: count },
+  } = site;
   const spacing = Math.min(unit * 3, (width - unit) / count);
   site.clients.forEach((client, number) => {
     const along = (number - (count - 1) / 2) * spacing;
@@ -95,8 +131,8 @@ function placeClientsInColumn({ height, unit, centre, outer, clients }, sites, s
 }
 
 /**
-* Returns the node or link at a point, as `{ node }` or `{ link: [a, b] }`, or null if there is neither. Customers are
-* not hit-tested, because they have their own buttons.
+ * Returns the node or link at a point, as `{ node }` or `{ link: [a, b] }`, or null if there is neither. Customers are
+ * not hit-tested, because they have their own buttons.
  */
 export function hitTestRing(run, ring, x, y) {
   const distanceTo = (position) => Math.hypot(position.x - x, position.y - y);
@@ -120,14 +156,19 @@ export function hitTestRing(run, ring, x, y) {
  */
 export function partitionSegments(ring, sides) {
   const sideOf = (node) => sides.findIndex((side) => side.includes(node));
-  const order = ring.sites.flatMap(({ nodes, from }) => nodes.map((node, number) => ({ node, angle: from + number * ring.step })));
+  const order = ring.sites.flatMap(({ nodes, from }) =>
+    nodes.map((node, number) => ({ node, angle: from + number * ring.step })),
+  );
   const rim = { x: ring.inner.x + ring.unit * 1.7, y: ring.inner.y + ring.unit * 1.7 };
-  const gaps = order.filter(({ node }, index) => sideOf(node) !== sideOf(order[(index + 1) % order.length].node)).map(({ angle }) => ring.at(rim, angle + ring.step / 2));
+  const gaps = order
+    .filter(({ node }, index) => sideOf(node) !== sideOf(order[(index + 1) % order.length].node))
+    .map(({ angle }) => ring.at(rim, angle + ring.step / 2));
   if (gaps.length === 2) {
     const [a, b] = gaps;
     // The distance from the line, which is positive on one side of the line and negative on the other.
     const offset = ({ x, y }) => ((b.x - a.x) * (y - a.y) - (b.y - a.y) * (x - a.x)) / Math.hypot(b.x - a.x, b.y - a.y);
-    const isClear = (sign) => order.every(({ node }) => offset(ring.positions.get(node)) * (sideOf(node) ? sign : -sign) > ring.unit * 1.2);
+    const isClear = (sign) =>
+      order.every(({ node }) => offset(ring.positions.get(node)) * (sideOf(node) ? sign : -sign) > ring.unit * 1.2);
     if (isClear(1) || isClear(-1)) return [gaps];
   }
   return gaps.map((gap) => [gap, ring.centre]);

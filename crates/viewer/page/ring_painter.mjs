@@ -41,7 +41,8 @@ export function paintRing(context, scene, ring, view, colours) {
 }
 
 /** Returns the progress, from 0 to 1, of a transition that started at `since`. */
-const transitionProgress = ({ scene, view }, since) => (since === -Infinity ? 1 : Math.min(1, Math.max(0, (scene.t - since) / view.fadeMs)));
+const transitionProgress = ({ scene, view }, since) =>
+  since === -Infinity ? 1 : Math.min(1, Math.max(0, (scene.t - since) / view.fadeMs));
 const easeOut = (fraction) => 1 - (1 - fraction) ** 3;
 
 function setFont({ context, colours }, size, weight = 600) {
@@ -52,13 +53,18 @@ function setFont({ context, colours }, size, weight = 600) {
 function paintLabel({ context, ring }, text, x, y) {
   const half = context.measureText(text).width / 2 + 2;
   const margin = Math.max(8, ring.unit * 0.35);
-  context.fillText(text, Math.min(Math.max(x, half), ring.width - half), Math.min(Math.max(y, margin), ring.height - margin));
+  context.fillText(
+    text,
+    Math.min(Math.max(x, half), ring.width - half),
+    Math.min(Math.max(y, margin), ring.height - margin),
+  );
 }
 
 /** Shortens a text with an ellipsis until it fits into `maxWidth` in the current font. */
 function ellipsize(context, text, maxWidth) {
   let shortened = text;
-  for (let length = [...text].length - 1; length > 0 && context.measureText(shortened).width > maxWidth; length--) shortened = `${[...text].slice(0, length).join("")}\u2026`;
+  for (let length = [...text].length - 1; length > 0 && context.measureText(shortened).width > maxWidth; length--)
+    shortened = `${[...text].slice(0, length).join("")}\u2026`;
   return shortened;
 }
 
@@ -66,7 +72,9 @@ function ellipsize(context, text, maxWidth) {
 function paintSites({ context, ring, scene, colours }) {
   for (const { nodes } of ring.sites) {
     if (!nodes.length) continue;
-    context.strokeStyle = context.fillStyle = nodes.every((node) => scene.unavailable.has(node)) ? colours.line : colours.well;
+    context.strokeStyle = context.fillStyle = nodes.every((node) => scene.unavailable.has(node))
+      ? colours.line
+      : colours.well;
     context.lineWidth = ring.unit * 3;
     context.beginPath();
     for (const node of nodes) context.lineTo(ring.positions.get(node).x, ring.positions.get(node).y);
@@ -125,21 +133,36 @@ function paintPartition(paint) {
   context.stroke();
   context.setLineDash([]);
   // The label goes at the top end in the wide layout, and at the right end in the tall one.
-  const end = segments.flat().filter((point) => point !== ring.centre).reduce((best, point) => ((ring.tall ? point.x > best.x : point.y < best.y) ? point : best));
+  const end = segments
+    .flat()
+    .filter((point) => point !== ring.centre)
+    .reduce((best, point) => ((ring.tall ? point.x > best.x : point.y < best.y) ? point : best));
   const isOneWay = scene.links.every(([from, to]) => !scene.blockedLinks.has(`${to} ${from}`));
   setFont(paint, Math.max(12, ring.unit * 0.5), 700);
-  paintLabel(paint, isOneWay ? "one-way partition" : "partition", end.x, end.y + ring.unit * (end.y > ring.centre.y ? 0.55 : -0.55));
+  paintLabel(
+    paint,
+    isOneWay ? "one-way partition" : "partition",
+    end.x,
+    end.y + ring.unit * (end.y > ring.centre.y ? 0.55 : -0.55),
+  );
 }
 
 /**
-* Paints the messages in flight. If a message travels too quickly to be seen, its animation starts before the message
-* was sent. The arrival time is always exact.
-*/
+ * Paints the messages in flight. If a message travels too quickly to be seen, its animation starts before the message
+ * was sent. The arrival time is always exact.
+ */
 function paintMessages(paint) {
   const { context, scene, view, run } = paint;
   const { starts, longest } = run.messageIndex;
   const { t } = scene;
-  const around = itemsInRange(run.messages, starts, longest, t - view.flightMs, t + view.flightMs, ({ end }) => end + view.flightMs);
+  const around = itemsInRange(
+    run.messages,
+    starts,
+    longest,
+    t - view.flightMs,
+    t + view.flightMs,
+    ({ end }) => end + view.flightMs,
+  );
   for (const message of around) {
     if ((!view.all && !isShownOnRing(run, message)) || isCrowded(paint, message)) continue;
     const [from, to] = [endpointPosition(paint, message, message.from), endpointPosition(paint, message, message.to)];
@@ -150,7 +173,8 @@ function paintMessages(paint) {
     // A message may wait on a broken connection before it is dropped, so animate only the end of its flight.
     const progress = lost ? Math.min(1, Math.max(0, 1 - (message.end - t) / view.flightMs)) : elapsed;
     if (lost && t > message.end) paintDrop(paint, from, to, (t - message.end) / (view.flightMs * 2));
-    else if (progress > 0 && progress <= 1 && elapsed >= 0) paintMessage(paint, message, from, to, lost ? progress * 0.5 : progress);
+    else if (progress > 0 && progress <= 1 && elapsed >= 0)
+      paintMessage(paint, message, from, to, lost ? progress * 0.5 : progress);
   }
   context.globalAlpha = 1;
 }
@@ -163,7 +187,9 @@ function paintMessages(paint) {
 function isCrowded({ run, view }, message) {
   const previous = run.scene.previousOnRoute.get(message);
   if (!previous || (run.scene.featured && isShownOnRing(run, message))) return false;
-  const interval = 2 ** Math.ceil(Math.log2(2 * Math.max(view.flightMs, message.delivery === "dropped" ? 0 : message.end - message.sent)));
+  const interval =
+    2 **
+    Math.ceil(Math.log2(2 * Math.max(view.flightMs, message.delivery === "dropped" ? 0 : message.end - message.sent)));
   return Math.floor(previous.end / interval) === Math.floor(message.end / interval);
 }
 
@@ -173,14 +199,25 @@ function endpointPosition({ ring, run }, message, host) {
   return client === undefined ? ring.positions.get(host) : ring.clients.get(client);
 }
 
-const interpolate = (from, to, fraction) => ({ x: from.x + (to.x - from.x) * fraction, y: from.y + (to.y - from.y) * fraction });
+const interpolate = (from, to, fraction) => ({
+  x: from.x + (to.x - from.x) * fraction,
+  y: from.y + (to.y - from.y) * fraction,
+});
 
 function paintMessage({ context, ring, colours, run: { scene } }, message, from, to, progress) {
   const isVote = message.kind.startsWith("vote");
-  const isReceipt = message.kind === "request_reply" && (scene.featured ? carriesReceipt(scene.sale, message) : scene.receiptMessages.has(message));
+  const isReceipt =
+    message.kind === "request_reply" &&
+    (scene.featured ? carriesReceipt(scene.sale, message) : scene.receiptMessages.has(message));
   const size = ring.unit * (message.isRoutine ? 0.085 : scene.featured ? 0.2 : 0.13);
   context.globalAlpha = message.isRoutine ? 0.55 : 1;
-  context.strokeStyle = context.fillStyle = isVote ? colours.accent : isReceipt ? colours.good : message.isRoutine ? colours.faint : colours.ink;
+  context.strokeStyle = context.fillStyle = isVote
+    ? colours.accent
+    : isReceipt
+      ? colours.good
+      : message.isRoutine
+        ? colours.faint
+        : colours.ink;
   const { x, y } = interpolate(from, to, progress);
   if (!message.isRoutine) {
     // The tail shows the direction of travel.
@@ -231,7 +268,11 @@ function paintNode(paint, state) {
     paintNodeLabel(paint, state, colours.paper);
     context.restore();
   }
-  context.strokeStyle = isUnavailable ? colours.faint : state.leaderFraction > 0 || state.isCandidate ? colours.accent : colours.ink;
+  context.strokeStyle = isUnavailable
+    ? colours.faint
+    : state.leaderFraction > 0 || state.isCandidate
+      ? colours.accent
+      : colours.ink;
   context.lineWidth = Math.max(1.5, unit * 0.075);
   context.setLineDash(state.stop === "down" || state.isCandidate ? [unit * 0.25, unit * 0.22] : []);
   context.beginPath();
@@ -266,7 +307,12 @@ function paintNodeLabel(paint, { node, term: known, lowestTerm }, colour) {
   context.fillText(name, x, y - (term === null ? 0 : ring.unit * 0.2));
   if (term === null) return;
   setFont(paint, Math.max(9, ring.unit * 0.4), 500);
-  context.fillText(`term ${lowestTerm < term ? `${lowestTerm}–` : ""}${term}`, x, y + ring.unit * 0.42, ring.unit * 1.75);
+  context.fillText(
+    `term ${lowestTerm < term ? `${lowestTerm}–` : ""}${term}`,
+    x,
+    y + ring.unit * 0.42,
+    ring.unit * 1.75,
+  );
 }
 
 /** Paints a leader's crown, animated to drop into place. The crown is filled only if the node leads all shards. */
@@ -423,4 +469,5 @@ function paintNotes(paint) {
   }
 }
 
-const toneColour = (colours, tone) => ({ good: colours.good, bad: colours.bad, grey: colours.faint })[tone] ?? colours.ink;
+const toneColour = (colours, tone) =>
+  ({ good: colours.good, bad: colours.bad, grey: colours.faint })[tone] ?? colours.ink;

@@ -28,7 +28,9 @@ export function indexScene(run) {
     receipts,
     ends: Float64Array.from(receipts, ({ end }) => end),
     ofClient,
-    starts: new Map([...ofClient].map(([client, operations]) => [client, Float64Array.from(operations, ({ start }) => start)])),
+    starts: new Map(
+      [...ofClient].map(([client, operations]) => [client, Float64Array.from(operations, ({ start }) => start)]),
+    ),
     conflicts: conflictingPairs(run),
     clientOf,
     receiptMessages,
@@ -43,10 +45,11 @@ export function indexScene(run) {
 }
 
 /**
-* Returns whether a message is shown by default. During a seat sale, only the messages of the displayed purchases are
-* shown. In other runs, only the messages that had an effect are shown.
+ * Returns whether a message is shown by default. During a seat sale, only the messages of the displayed purchases are
+ * shown. In other runs, only the messages that had an effect are shown.
  */
-export const isShownOnRing = ({ scene }, message) => (scene.featured ? isSaleMessage(scene, message) : !message.isRoutine);
+export const isShownOnRing = ({ scene }, message) =>
+  scene.featured ? isSaleMessage(scene, message) : !message.isRoutine;
 
 /** Maps each message to the previous message that has the same sender, receiver, kind and appearance. */
 function findPreviousOnRoute(messages) {
@@ -61,21 +64,28 @@ function findPreviousOnRoute(messages) {
 
 /** Returns the pairs of conflicting operations, sorted by the time at which both had been acknowledged. */
 function conflictingPairs(run) {
-  const pairs = run.outcome.violations.filter(({ check }) => check === "split_brain").map(({ certificate }) => certificate.operations.slice(0, 2).map((id) => run.byId.get(id)));
+  const pairs = run.outcome.violations
+    .filter(({ check }) => check === "split_brain")
+    .map(({ certificate }) => certificate.operations.slice(0, 2).map((id) => run.byId.get(id)));
   const complete = pairs.filter((pair) => pair.length === 2 && pair.every(Boolean));
-  return complete.map((operations) => ({ operations, at: Math.max(...operations.map(({ end }) => end)) })).sort((a, b) => a.at - b.at);
+  return complete
+    .map((operations) => ({ operations, at: Math.max(...operations.map(({ end }) => end)) }))
+    .sort((a, b) => a.at - b.at);
 }
 
 /**
-* Maps messages to clients. A response that completes an operation belongs to that operation's client. Other messages
-* are matched by their send time and site. `receiptMessages` are the responses that acknowledge an operation.
-*/
+ * Maps messages to clients. A response that completes an operation belongs to that operation's client. Other messages
+ * are matched by their send time and site. `receiptMessages` are the responses that acknowledge an operation.
+ */
 function mapMessagesToClients(run, ofClient) {
-  const siteOf = new Map(run.sites.filter(({ client_host }) => client_host !== null).map((site) => [site.client_host, site]));
+  const siteOf = new Map(
+    run.sites.filter(({ client_host }) => client_host !== null).map((site) => [site.client_host, site]),
+  );
   const [clientOf, lastSent] = [matchResponsesToClients(run, siteOf), new Map()];
   const receiptMessages = new Set([...clientOf.keys()].filter(({ to }) => siteOf.has(to)));
   for (const message of run.messages) {
-    if (siteOf.has(message.to) && message.cause && !clientOf.has(message)) clientOf.set(message, clientOf.get(message.cause));
+    if (siteOf.has(message.to) && message.cause && !clientOf.has(message))
+      clientOf.set(message, clientOf.get(message.cause));
     const site = siteOf.get(message.from);
     if (!site || clientOf.has(message)) continue;
     // Choose an operation that has sent nothing yet, or else the one whose last attempt is oldest.
@@ -93,9 +103,9 @@ function mapMessagesToClients(run, ofClient) {
 }
 
 /**
-* Finds the responses that arrive exactly when an operation ends. Maps each such response, and the request that caused
-* it, to the operation's client.
-*/
+ * Finds the responses that arrive exactly when an operation ends. Maps each such response, and the request that caused
+ * it, to the operation's client.
+ */
 function matchResponsesToClients(run, siteOf) {
   const clientOf = new Map();
   const ending = new Map();
@@ -119,33 +129,47 @@ function matchResponsesToClients(run, siteOf) {
 
 /** Returns the directed links that are blocked at time `t`, and the resulting sides. */
 function partitionAt(run, t) {
-  const active = run.faults.filter((fault) => fault.links.length && fault.from <= t && t < fault.until && isBlockingAt(fault, t));
+  const active = run.faults.filter(
+    (fault) => fault.links.length && fault.from <= t && t < fault.until && isBlockingAt(fault, t),
+  );
   const key = active.map(({ index }) => index).join();
   const { sides } = run.scene;
   if (!sides.has(key)) {
     const links = active.flatMap((fault) => fault.links);
-    sides.set(key, { links, blockedLinks: new Set(links.map(([from, to]) => `${from} ${to}`)), sides: partitionSides({ links }, run.nodes) });
+    sides.set(key, {
+      links,
+      blockedLinks: new Set(links.map(([from, to]) => `${from} ${to}`)),
+      sides: partitionSides({ links }, run.nodes),
+    });
   }
   return sides.get(key);
 }
 
 /** Returns the role, term and downtime of every node at time `t`. */
 function nodesAt(run, t) {
-  return new Map(run.nodes.map((node) => {
-    const now = run.scene.roles.get(node).filter(({ from, until }) => from <= t && t < until);
-    const leaderSpans = now.filter(({ role }) => role === "leader");
-    const leaderFraction = leaderSpans.some(({ scope }) => scope === "all") ? 1 : leaderSpans.length / (run.scene.shards || 1);
-    const stop = run.downtimes.findLast((span) => span.node === node && span.from <= t && t < span.until);
-    return [node, {
-      node, leaderFraction,
-      since: Math.max(-Infinity, ...leaderSpans.map(({ from }) => from)),
-      isCandidate: now.some(({ role }) => role === "candidate"),
-      // A sharded node has a term for each shard.
-      term: now.length ? Math.max(...now.map(({ term }) => term)) : null,
-      lowestTerm: Math.min(...now.map(({ term }) => term)),
-      stop: stop?.kind ?? null,
-    }];
-  }));
+  return new Map(
+    run.nodes.map((node) => {
+      const now = run.scene.roles.get(node).filter(({ from, until }) => from <= t && t < until);
+      const leaderSpans = now.filter(({ role }) => role === "leader");
+      const leaderFraction = leaderSpans.some(({ scope }) => scope === "all")
+        ? 1
+        : leaderSpans.length / (run.scene.shards || 1);
+      const stop = run.downtimes.findLast((span) => span.node === node && span.from <= t && t < span.until);
+      return [
+        node,
+        {
+          node,
+          leaderFraction,
+          since: Math.max(-Infinity, ...leaderSpans.map(({ from }) => from)),
+          isCandidate: now.some(({ role }) => role === "candidate"),
+          // A sharded node has a term for each shard.
+          term: now.length ? Math.max(...now.map(({ term }) => term)) : null,
+          lowestTerm: Math.min(...now.map(({ term }) => term)),
+          stop: stop?.kind ?? null,
+        },
+      ];
+    }),
+  );
 }
 
 /** Returns the sides that cannot serve writes because they have no leader or no quorum. */
@@ -161,16 +185,32 @@ function unavailableSides(run, t, sides, states) {
 export function placeholderRun(system, sites, end, note) {
   let [node, client] = [0, 0];
   const numbered = sites.map(({ name, nodes, clients, standby }) => ({
-    name, standby,
+    name,
+    standby,
     nodes: Array.from({ length: nodes }, () => (node += 1)),
     clients: Array.from({ length: clients }, () => client++),
     client_host: null,
   }));
   const names = ["", ...Array.from({ length: node }, (_, index) => `n${index + 1}`)];
   return {
-    system, note, end, names, sites: numbered, nodes: names.slice(1).map((_, index) => index + 1), name: (host) => names[host],
-    outcome: { violations: [] }, overlaps: [], faults: [], messages: [],
-    operations: [], roles: [], downtimes: [], scopes: [], isRaft: false, byId: new Map(), clientName: () => null,
+    system,
+    note,
+    end,
+    names,
+    sites: numbered,
+    nodes: names.slice(1).map((_, index) => index + 1),
+    name: (host) => names[host],
+    outcome: { violations: [] },
+    overlaps: [],
+    faults: [],
+    messages: [],
+    operations: [],
+    roles: [],
+    downtimes: [],
+    scopes: [],
+    isRaft: false,
+    byId: new Map(),
+    clientName: () => null,
   };
 }
 
@@ -192,7 +232,12 @@ export function sceneAt(run, t, receiptMs) {
   if (run.note) return { ...scene, caption: [{ text: run.note, tone: "grey" }] };
   Object.assign(scene, run.scene.featured ? saleSceneAt(scene) : operationsAt(run, cluster.t, receiptMs));
   const claims = claimsOf(scene);
-  return { ...scene, notes: [...scene.notes, ...roleNotes(scene)], claims, caption: claims.map((claim) => renderClaim(claim, run)) };
+  return {
+    ...scene,
+    notes: [...scene.notes, ...roleNotes(scene)],
+    claims,
+    caption: claims.map((claim) => renderClaim(claim, run)),
+  };
 }
 
 /** Returns the clients that wait at time `t`, the recent receipts, and the pair of conflicting receipts, if any. */
@@ -200,41 +245,68 @@ function operationsAt({ scene }, t, receiptMs) {
   const waiting = [];
   for (const [client, operations] of scene.ofClient) {
     const open = operations[lowerBound(scene.starts.get(client), t + 1e-9) - 1];
-    if (open && open.end > t && t - open.start > WAIT_THRESHOLD_MS) waiting.push({ client, fraction: (t - open.start) / (open.end - open.start) });
+    if (open && open.end > t && t - open.start > WAIT_THRESHOLD_MS)
+      waiting.push({ client, fraction: (t - open.start) / (open.end - open.start) });
   }
   const receipts = scene.receipts.slice(lowerBound(scene.ends, t - receiptMs), lowerBound(scene.ends, t + 1e-9));
   const last = scene.conflicts.findLast(({ at }) => at <= t);
   const pair = last && t < last.at + Math.max(MIN_CONFLICT_DISPLAY_MS, receiptMs * 2) ? last : null;
-  const tickets = (pair?.operations ?? []).map((operation) => ({ client: operation.client, text: formatReceipt(operation), tone: "bad", since: pair.at }));
+  const tickets = (pair?.operations ?? []).map((operation) => ({
+    client: operation.client,
+    text: formatReceipt(operation),
+    tone: "bad",
+    since: pair.at,
+  }));
   return { waiting, receipts, pair, tickets };
 }
 
 /** Labels the primaries and the standby of a run that has a standby, unless they already have a note. */
 function roleNotes({ run, states, notes }) {
   if (run.scene.standby === null) return [];
-  const labelled = run.nodes.filter((node) => (states.get(node).leaderFraction > 0 || node === run.scene.standby) && !notes.some((note) => note.node === node));
-  return labelled.map((node) => ({ node, text: states.get(node).leaderFraction > 0 ? run.leaderLabel : "standby", tone: "" }));
+  const labelled = run.nodes.filter(
+    (node) =>
+      (states.get(node).leaderFraction > 0 || node === run.scene.standby) && !notes.some((note) => note.node === node),
+  );
+  return labelled.map((node) => ({
+    node,
+    text: states.get(node).leaderFraction > 0 ? run.leaderLabel : "standby",
+    tone: "",
+  }));
 }
 
 /** Returns the name of a run's system for use in a heading. */
-export const systemTitle = ({ system }) => (system === "raft" || system === "dual-primary" ? capitalizeSentence(system) : system);
+export const systemTitle = ({ system }) =>
+  system === "raft" || system === "dual-primary" ? capitalizeSentence(system) : system;
 
 /** Returns one sentence that explains to beginners how the system decides a sale, or "" if no explanation applies. */
-export const describeSaleRule = ({ system, scene }) => (!scene.featured ? "" : ["raft", "raft-paper"].includes(system) ? "A majority (quorum) must accept each sale."
-  : scene.standby !== null ? "If heartbeats stop, the next server takes over." : "");
+export const describeSaleRule = ({ system, scene }) =>
+  !scene.featured
+    ? ""
+    : ["raft", "raft-paper"].includes(system)
+      ? "A majority (quorum) must accept each sale."
+      : scene.standby !== null
+        ? "If heartbeats stop, the next server takes over."
+        : "";
 
 /** Returns a headline that summarizes the outcome of each run. `title` describes the scenario. */
 export function summarizeRuns(title, runs) {
   if (runs.some(({ note }) => note)) return title.replace(/\.?$/, ".");
   const isSale = runs.every(({ scene }) => scene.sale);
-  const clauses = runs.map((run) => `${systemTitle(run).replace(/^Dual\b/, (word) => word.toLowerCase())} ${isSale ? describeSaleOutcome(run) : describeOutcome(run)}`);
-  return isSale ? clauses.map((part) => `${capitalizeSentence(part)}.`).join(" ") : `${title.replace(/[.:]?$/, ":")} ${formatList(clauses)}.`;
+  const clauses = runs.map(
+    (run) =>
+      `${systemTitle(run).replace(/^Dual\b/, (word) => word.toLowerCase())} ${isSale ? describeSaleOutcome(run) : describeOutcome(run)}`,
+  );
+  return isSale
+    ? clauses.map((part) => `${capitalizeSentence(part)}.`).join(" ")
+    : `${title.replace(/[.:]?$/, ":")} ${formatList(clauses)}.`;
 }
 
 function describeSaleOutcome({ scene: { sale, featured } }) {
   if (!sale.doubleSales.length) return sale.purchases.some(isSold) ? "sold no seat twice" : "sold nothing";
   const isFeatured = ({ key }) => key === featured?.key;
-  const seats = [...sale.doubleSales].sort((a, b) => isFeatured(b) - isFeatured(a)).map(({ operations }) => operations[0].seat);
+  const seats = [...sale.doubleSales]
+    .sort((a, b) => isFeatured(b) - isFeatured(a))
+    .map(({ operations }) => operations[0].seat);
   const others = seats.splice(MAX_NAMED_SEATS).length;
   return `sold ${seats.length > 1 ? "seats" : "seat"} ${formatList(others ? [...seats, `${others} more`] : seats)} twice`;
 }
@@ -246,5 +318,7 @@ function describeOutcome({ outcome, minorityOutages, safetyViolations, stalls })
   if (stalls.length) return "was unavailable despite a connected majority";
   if (outcome.violations.length) return `failed the ${formatCheckName(outcome.violations[0].check)} check`;
   if (outcome.verdict === "inconclusive") return "was inconclusive";
-  return minorityOutages.some(({ acknowledged, sent }) => acknowledged < sent) ? "made a minority wait" : "passed every check";
+  return minorityOutages.some(({ acknowledged, sent }) => acknowledged < sent)
+    ? "made a minority wait"
+    : "passed every check";
 }

@@ -6,7 +6,15 @@ const REPLY_SUFFIX = "_reply";
 const ROUTINE_KINDS = new Set(["heartbeat", "append_entries"]);
 /** The kinds of event that indicate that a message changed its receiver's state. */
 const EFFECT_EVENTS = new Set([
-  "append", "truncate", "vote", "commit", "apply_entry", "apply", "role", "snapshot_installed", "purge",
+  "append",
+  "truncate",
+  "vote",
+  "commit",
+  "apply_entry",
+  "apply",
+  "role",
+  "snapshot_installed",
+  "purge",
 ]);
 
 /** Builds the model of one run. `page` is the embedded data, and `raw` is its entry for one system. */
@@ -45,21 +53,38 @@ export function buildRun(page, raw, index) {
   run.buyerOf = (value) => run.byId.get(value)?.buyer ?? value;
   for (const operation of operations) {
     const clientName = run.clientName(operation.client);
-    Object.assign(operation, { clientName, seat: run.seat(operation.key), buyer: page.scenario.sale && operation.op === "cas" ? clientName : null });
+    Object.assign(operation, {
+      clientName,
+      seat: run.seat(operation.key),
+      buyer: page.scenario.sale && operation.op === "cas" ? clientName : null,
+    });
   }
   run.nextOfClient = nextOfClient(operations);
   run.byRequestId = new Map(operations.map((operation) => [operation.requestId, operation]));
   run.messages = buildMessages(events, end);
   Object.assign(run, buildNodeTimelines(run));
   run.faults = buildFaults(page, raw, events, end);
-  run.overlaps = raw.overlaps.map(({ from_ns, until_ns, nodes, is_split_brain: isSplitBrain }) => ({ from: from_ns / 1e6, until: until_ns / 1e6, nodes, isSplitBrain }));
+  run.overlaps = raw.overlaps.map(({ from_ns, until_ns, nodes, is_split_brain: isSplitBrain }) => ({
+    from: from_ns / 1e6,
+    until: until_ns / 1e6,
+    nodes,
+    isSplitBrain,
+  }));
   run.tenures = findTenures(run.roles);
   run.leaderLabel = run.tenures[0]?.label ?? (run.system.includes("primary") ? "primary" : "leader");
   run.voterSets = findVoterSets(run);
-  run.safetyViolations = raw.outcome.violations.filter((_, at) => raw.safety_checks[at])
-    .map(({ check, certificate }) => ({ check, at: certificateTime(run, certificate) })).sort((a, b) => a.at - b.at);
-  run.stalls = raw.outcome.violations.filter(({ check }) => check === "connected_majority")
-    .map(({ certificate: { since_ns, at_ns, nodes, explanation: sentence } }) => ({ from: since_ns / 1e6, until: at_ns / 1e6, nodes, sentence }));
+  run.safetyViolations = raw.outcome.violations
+    .filter((_, at) => raw.safety_checks[at])
+    .map(({ check, certificate }) => ({ check, at: certificateTime(run, certificate) }))
+    .sort((a, b) => a.at - b.at);
+  run.stalls = raw.outcome.violations
+    .filter(({ check }) => check === "connected_majority")
+    .map(({ certificate: { since_ns, at_ns, nodes, explanation: sentence } }) => ({
+      from: since_ns / 1e6,
+      until: at_ns / 1e6,
+      nodes,
+      sentence,
+    }));
   run.evidence = indexEvidence(run);
   run.minorityOutages = findMinorityOutages(run);
   return run;
@@ -70,7 +95,10 @@ function createNamers({ names = { clients: [], keys: [] } }) {
   const clientName = (client) => names.clients[client] ?? `client ${client}`;
   const keyName = (key) => names.keys[key] ?? `k${key}`;
   // Checkers refer to clients and keys by number only.
-  const substituteNames = (sentence) => sentence.replace(/client (\d+)/g, (_, client) => clientName(client)).replace(/\bk(\d+)\b/g, (_, key) => keyName(key));
+  const substituteNames = (sentence) =>
+    sentence
+      .replace(/client (\d+)/g, (_, client) => clientName(client))
+      .replace(/\bk(\d+)\b/g, (_, key) => keyName(key));
   return { clientName, seat: keyName, substituteNames };
 }
 
@@ -103,10 +131,22 @@ export function buildMessages(events, end) {
       const causeHost = events.field(i, "cause.host");
       const cause = causeHost === null ? null : byKey.get(messageKey(causeHost, events.field(i, "cause.number")));
       const message = {
-        id: `m${host}.${number}`, from: host, to: events.field(i, "to"), kind: events.field(i, "class"),
+        id: `m${host}.${number}`,
+        from: host,
+        to: events.field(i, "to"),
+        kind: events.field(i, "class"),
         type: events.field(i, "label") ?? events.field(i, "class"),
-        sent: t, end: null, delivery: "open", reason: null, arrivals: [], delay: 0, held: false, copies: 1,
-        isRoutine: false, cause: cause ?? null, event: i,
+        sent: t,
+        end: null,
+        delivery: "open",
+        reason: null,
+        arrivals: [],
+        delay: 0,
+        held: false,
+        copies: 1,
+        isRoutine: false,
+        cause: cause ?? null,
+        event: i,
       };
       const isReply = message.kind.endsWith(REPLY_SUFFIX) && cause;
       if (isReply && cause.effectsBefore !== undefined && cause.effectsBefore === (effects[host] ?? 0)) {
@@ -127,7 +167,8 @@ export function buildMessages(events, end) {
       message.arrivals.push(t);
       if (message.delivery === "open") Object.assign(message, { delivery: "discarded", end: t });
     } else if (name === "drop") {
-      if (message.delivery === "open") Object.assign(message, { delivery: "dropped", end: t, reason: events.field(i, "reason") });
+      if (message.delivery === "open")
+        Object.assign(message, { delivery: "dropped", end: t, reason: events.field(i, "reason") });
     } else if (name === "delay") message.delay = events.field(i, "by_ns") / 1e6;
     else if (name === "hold") message.held = true;
     else if (name === "duplicate") message.copies = 2;
@@ -167,10 +208,20 @@ function buildNodeTimelines({ events, nodes, end }) {
     if (name === "role") {
       const scope = scopeOf(events, i);
       const [role, term] = [events.field(i, "role"), events.field(i, "term")];
-      begin(open, `${node} ${scope}`, roles, { node, scope, role, label: events.field(i, "label"), term, from: t, until: end, event: i });
+      begin(open, `${node} ${scope}`, roles, {
+        node,
+        scope,
+        role,
+        label: events.field(i, "label"),
+        term,
+        from: t,
+        until: end,
+        event: i,
+      });
       if (scope === "all") {
         const leader = role === "leader" ? node : null;
-        if (role === "leader" || role === "candidate") begin(believed, node, beliefs, { node, leader, term, from: t, until: end });
+        if (role === "leader" || role === "candidate")
+          begin(believed, node, beliefs, { node, leader, term, from: t, until: end });
       }
     } else if (name === "vote") {
       const [term, leader] = [events.field(i, "term"), events.field(i, "candidate")];
@@ -202,7 +253,10 @@ function buildNodeTimelines({ events, nodes, end }) {
 function findTenures(roles) {
   const tenures = roles.filter(({ role }) => role === "leader");
   return tenures.map((tenure) => {
-    const successor = tenures.find(({ scope, term, from, until }) => scope === tenure.scope && term > tenure.term && from < tenure.until && until > tenure.from);
+    const successor = tenures.find(
+      ({ scope, term, from, until }) =>
+        scope === tenure.scope && term > tenure.term && from < tenure.until && until > tenure.from,
+    );
     return { ...tenure, staleFrom: successor ? Math.max(successor.from, tenure.from) : Infinity };
   });
 }
@@ -225,7 +279,10 @@ export const isBlockingAt = ({ flaps }, t) => Boolean(flaps.findLast(([at]) => a
 
 function buildFaults(page, raw, events, end) {
   const faults = page.faults.map((fault, index) => ({
-    ...fault, index, from: fault.from_ns / 1e6, host: null,
+    ...fault,
+    index,
+    from: fault.from_ns / 1e6,
+    host: null,
     until: fault.until_ns === null ? end : Math.min(end, fault.until_ns / 1e6),
     flaps: fault.flaps.map(([t, isPartitioned]) => [t / 1e6, isPartitioned]),
   }));
@@ -240,9 +297,9 @@ function buildFaults(page, raw, events, end) {
 }
 
 /**
-* Maps each operation ID to the certificates that cite the operation. Each certificate is given as `{ check, at }`,
-* where `at` is an index into the run's violations.
-*/
+ * Maps each operation ID to the certificates that cite the operation. Each certificate is given as `{ check, at }`,
+ * where `at` is an index into the run's violations.
+ */
 function indexEvidence({ outcome }) {
   const evidence = new Map();
   outcome.violations.forEach(({ check, certificate }, at) => {
@@ -299,26 +356,49 @@ function findVoterSets({ events, nodes }) {
 export function missingQuorum(run, nodes, t) {
   if (!run.isRaft) return null;
   const known = run.voterSets.filter((set) => set.t <= t).map(({ voters }) => voters);
-  const counts = (known.length ? known : [run.nodes]).map((voters) => ({ votes: voters.filter((node) => nodes.includes(node)).length, voters: voters.length }));
+  const counts = (known.length ? known : [run.nodes]).map((voters) => ({
+    votes: voters.filter((node) => nodes.includes(node)).length,
+    voters: voters.length,
+  }));
   return counts.some(({ votes, voters }) => votes * 2 > voters) ? null : counts.at(-1);
 }
 
 /**
-* Returns one outage for each side of a partition that is not a quorum and has clients that can reach no other side. An
-* outage lists the side's nodes and the unacknowledged operations of those clients. It also counts how many operations
-* they sent during the partition, and how many of these were acknowledged before it ended.
+ * Returns one outage for each side of a partition that is not a quorum and has clients that can reach no other side. An
+ * outage lists the side's nodes and the unacknowledged operations of those clients. It also counts how many operations
+ * they sent during the partition, and how many of these were acknowledged before it ended.
  */
 function findMinorityOutages(run) {
   const { faults, nodes, operations, sites, siteOfClient } = run;
   // A flapping link is up for part of the time.
-  return faults.filter((fault) => fault.links.length && !fault.flaps.length).flatMap((fault) => partitionSides(fault, nodes).flatMap((minority) => {
-    const quorum = missingQuorum(run, minority, fault.from);
-    const isBlocked = (host, node) => fault.links.some(([from, to]) => from === host && to === node);
-    const isolatedSites = sites.filter(({ client_host: host }) => host !== null && nodes.every((node) => isBlocked(host, node) !== minority.includes(node)));
-    if (!quorum || !isolatedSites.length) return [];
-    const isolated = operations.filter(({ client, start, end }) => isolatedSites.includes(sites[siteOfClient.get(client)]) && start < fault.until && end > fault.from);
-    const sent = isolated.filter(({ start }) => start >= fault.from);
-    const acknowledged = sent.filter(({ status, end }) => status === "ok" && end < fault.until);
-    return [{ fault, minority, ...quorum, sites: isolatedSites.map(({ name }) => name), operations: isolated.filter(({ status }) => status !== "ok"), sent: sent.length, acknowledged: acknowledged.length }];
-  }));
+  return faults
+    .filter((fault) => fault.links.length && !fault.flaps.length)
+    .flatMap((fault) =>
+      partitionSides(fault, nodes).flatMap((minority) => {
+        const quorum = missingQuorum(run, minority, fault.from);
+        const isBlocked = (host, node) => fault.links.some(([from, to]) => from === host && to === node);
+        const isolatedSites = sites.filter(
+          ({ client_host: host }) =>
+            host !== null && nodes.every((node) => isBlocked(host, node) !== minority.includes(node)),
+        );
+        if (!quorum || !isolatedSites.length) return [];
+        const isolated = operations.filter(
+          ({ client, start, end }) =>
+            isolatedSites.includes(sites[siteOfClient.get(client)]) && start < fault.until && end > fault.from,
+        );
+        const sent = isolated.filter(({ start }) => start >= fault.from);
+        const acknowledged = sent.filter(({ status, end }) => status === "ok" && end < fault.until);
+        return [
+          {
+            fault,
+            minority,
+            ...quorum,
+            sites: isolatedSites.map(({ name }) => name),
+            operations: isolated.filter(({ status }) => status !== "ok"),
+            sent: sent.length,
+            acknowledged: acknowledged.length,
+          },
+        ];
+      }),
+    );
 }

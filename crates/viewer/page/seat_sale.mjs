@@ -23,21 +23,33 @@ export function indexSale(run, clientOf) {
     const copies = (carried.get(operation.requestId) ?? []).filter(({ message }) => message.sent <= operation.end);
     const replies = run.messages.filter(({ cause }) => cause && copies.some(({ message }) => message === cause));
     for (const message of [...copies.map((copy) => copy.message), ...replies]) messages.set(message, operation);
-    const localApply = applied.find(({ requestId, node }) => requestId === operation.requestId && node === operation.by);
-    const arrived = replies.filter(({ to, delivery }) => to === operation.by && delivery === "delivered").map(({ end }) => end);
-    if (run.isRaft && localApply) votes.set(operation, [localApply.receivedAt, ...arrived].sort((a, b) => a - b));
+    const localApply = applied.find(
+      ({ requestId, node }) => requestId === operation.requestId && node === operation.by,
+    );
+    const arrived = replies
+      .filter(({ to, delivery }) => to === operation.by && delivery === "delivered")
+      .map(({ end }) => end);
+    if (run.isRaft && localApply)
+      votes.set(
+        operation,
+        [localApply.receivedAt, ...arrived].sort((a, b) => a - b),
+      );
   }
   const doubleSales = findDoubleSales(run, purchases, applied);
   for (const { resolution } of doubleSales) {
-    const correction = resolution && (carried.get(resolution.winner.requestId) ?? []).find(({ node, t }) => node === resolution.node && t === resolution.t);
+    const correction =
+      resolution &&
+      (carried.get(resolution.winner.requestId) ?? []).find(
+        ({ node, t }) => node === resolution.node && t === resolution.t,
+      );
     if (correction) messages.set(correction.message, resolution.winner);
   }
   return { purchases, messages, votes, applied, doubleSales, acknowledged };
 }
 
 /**
-* Traces how requests were replicated. Returns the messages that carried each request, the commands that each node
-* applied (in order), and the time at which each request was acknowledged.
+ * Traces how requests were replicated. Returns the messages that carried each request, the commands that each node
+ * applied (in order), and the time at which each request was acknowledged.
  */
 function traceReplication(run) {
   const { events } = run;
@@ -62,7 +74,13 @@ function traceReplication(run) {
     else if (name === "apply") {
       const requestId = requestIdOf(events, i, "request_id");
       if (!run.isRaft) recordReceipt(node, requestId, t);
-      applied.push({ node, t, requestId, receivedAt: receivedAt.get(`${node} ${requestId}`) ?? t, key: run.byRequestId.get(requestId)?.key ?? null });
+      applied.push({
+        node,
+        t,
+        requestId,
+        receivedAt: receivedAt.get(`${node} ${requestId}`) ?? t,
+        key: run.byRequestId.get(requestId)?.key ?? null,
+      });
     }
   }
   return [carried, applied, acknowledged];
@@ -74,8 +92,11 @@ function mapRequestsToPurchases(run, purchases, clientOf) {
   for (const message of run.messages) {
     if (!message.kind.startsWith("request")) continue;
     const client = clientOf.get(message);
-    const operation = message.cause ? found.get(message.cause)
-      : purchases.findLast((purchase) => purchase.client === client && purchase.start <= message.sent && message.sent <= purchase.end);
+    const operation = message.cause
+      ? found.get(message.cause)
+      : purchases.findLast(
+          (purchase) => purchase.client === client && purchase.start <= message.sent && message.sent <= purchase.end,
+        );
     if (operation) found.set(message, operation);
   }
   return found;
@@ -87,17 +108,25 @@ export const isSold = ({ status, result }) => status === "ok" && result === "swa
 /** Returns the seats that were sold more than once. `resolution` records when one sale overwrote the other. */
 function findDoubleSales(run, purchases, applied) {
   const keys = [...new Set(purchases.map(({ key }) => key))];
-  return keys.flatMap((key) => {
-    const operations = purchases.filter((purchase) => purchase.key === key && isSold(purchase)).sort((a, b) => a.end - b.end);
-    if (operations.length < 2) return [];
-    // The last successful read shows the final owner.
-    const lastRead = run.operations.findLast((purchase) => purchase.key === key && purchase.op === "get" && purchase.status === "ok");
-    const winner = operations.find(({ value }) => value === lastRead?.found);
-    const loser = operations.find((purchase) => purchase !== winner);
-    const overwrite = winner && applied.find((entry) => entry.requestId === winner.requestId && entry.node === loser.by && entry.t > loser.end);
-    const resolution = winner ? { t: overwrite?.t ?? lastRead.end, node: loser.by, winner, loser } : null;
-    return [{ key, operations, at: operations[1].end, resolution }];
-  }).sort((a, b) => a.at - b.at);
+  return keys
+    .flatMap((key) => {
+      const operations = purchases
+        .filter((purchase) => purchase.key === key && isSold(purchase))
+        .sort((a, b) => a.end - b.end);
+      if (operations.length < 2) return [];
+      // The last successful read shows the final owner.
+      const lastRead = run.operations.findLast(
+        (purchase) => purchase.key === key && purchase.op === "get" && purchase.status === "ok",
+      );
+      const winner = operations.find(({ value }) => value === lastRead?.found);
+      const loser = operations.find((purchase) => purchase !== winner);
+      const overwrite =
+        winner &&
+        applied.find((entry) => entry.requestId === winner.requestId && entry.node === loser.by && entry.t > loser.end);
+      const resolution = winner ? { t: overwrite?.t ?? lastRead.end, node: loser.by, winner, loser } : null;
+      return [{ key, operations, at: operations[1].end, resolution }];
+    })
+    .sort((a, b) => a.at - b.at);
 }
 
 /** Returns the purchase that owns a seat in a node's store at time `t`, or null. */
@@ -109,9 +138,9 @@ function ownerAt(run, node, key, t) {
 }
 
 /**
-* Chooses the seat to feature. In order of preference, this is `seat`, the first seat that was sold twice, the first
-* seat requested during a fault, or the last seat requested. Other seats are hidden from the first request for the
-* featured seat until every system has a stable leader again. Returns null if any run has no sale.
+ * Chooses the seat to feature. In order of preference, this is `seat`, the first seat that was sold twice, the first
+ * seat requested during a fault, or the last seat requested. Other seats are hidden from the first request for the
+ * featured seat until every system has a stable leader again. Returns null if any run has no sale.
  */
 function chooseFeaturedSale(runs, seat) {
   if (!runs.length || !runs.every(({ scene }) => scene.sale)) return null;
@@ -125,19 +154,38 @@ function chooseFeaturedSale(runs, seat) {
   // One earlier sale shows normal operation.
   const before = purchases.findLast((purchase) => purchase.key !== key && purchase.start < seatPurchases[0].start);
   const faultEnds = faults.map(({ until }) => until).filter((until) => until < end);
-  const resolutions = runs.flatMap(({ scene }) => scene.sale.doubleSales.filter((purchase) => purchase.key === key && purchase.resolution).map((purchase) => purchase.resolution.t));
+  const resolutions = runs.flatMap(({ scene }) =>
+    scene.sale.doubleSales
+      .filter((purchase) => purchase.key === key && purchase.resolution)
+      .map((purchase) => purchase.resolution.t),
+  );
   const lastEventAt = Math.max(...seatPurchases.map((purchase) => purchase.end), ...faultEnds, ...resolutions);
   const hasStableLeader = (run, t) => run.tenures.some(({ from, until }) => from <= t && t + STABLE_LEADER_MS <= until);
-  const changes = runs.flatMap((run) => run.roles.map(({ from }) => from)).filter((t) => t > lastEventAt).sort((a, b) => a - b);
+  const changes = runs
+    .flatMap((run) => run.roles.map(({ from }) => from))
+    .filter((t) => t > lastEventAt)
+    .sort((a, b) => a - b);
   const stableAt = [lastEventAt, ...changes].find((t) => runs.every((run) => hasStableLeader(run, t))) ?? lastEventAt;
-  const first = purchases.filter((purchase) => purchase.key === before?.key && purchase.start === purchases.find((other) => other.key === before.key).start);
-  const intervals = [...first, ...seatPurchases].map((purchase) => ({ from: purchase.start, until: purchase.end - purchase.start > SALE_WAIT_THRESHOLD_MS ? purchase.start : purchase.end }));
-  return { key, purchases: seatPurchases, from: seatPurchases[0].start, until: Math.min(end, stableAt + STABLE_LEADER_MS), intervals: [...intervals, ...resolutions.map((t) => ({ from: t, until: t }))] };
+  const first = purchases.filter(
+    (purchase) =>
+      purchase.key === before?.key && purchase.start === purchases.find((other) => other.key === before.key).start,
+  );
+  const intervals = [...first, ...seatPurchases].map((purchase) => ({
+    from: purchase.start,
+    until: purchase.end - purchase.start > SALE_WAIT_THRESHOLD_MS ? purchase.start : purchase.end,
+  }));
+  return {
+    key,
+    purchases: seatPurchases,
+    from: seatPurchases[0].start,
+    until: Math.min(end, stableAt + STABLE_LEADER_MS),
+    intervals: [...intervals, ...resolutions.map((t) => ({ from: t, until: t }))],
+  };
 }
 
 /**
-* Chooses up to `max` of a site's clients to draw. Clients that bought the featured seat are preferred, followed by the
-* clients that requested that seat earliest.
+ * Chooses up to `max` of a site's clients to draw. Clients that bought the featured seat are preferred, followed by the
+ * clients that requested that seat earliest.
  */
 export function visibleClients({ scene }, { clients }, max) {
   if (!scene?.featured || clients.length <= max) return clients;
@@ -159,14 +207,25 @@ export function assignFeaturedSale(runs, seat) {
 }
 
 /** Returns the key of the seat that is on sale at time `t`. This is the next seat that a customer will request. */
-export function seatOnSaleAt([{ scene: { sale } }], t) {
+export function seatOnSaleAt(
+  [
+    {
+      scene: { sale },
+    },
+  ],
+  t,
+) {
   return (sale.purchases.find(({ start }) => start > t) ?? sale.purchases.at(-1)).key;
 }
 
 /** Returns whether a client is idle at time `t` and, in the whole run, never requests the seat on sale at that time. */
 export function isClientAvailable(runs, client, t) {
   const key = seatOnSaleAt(runs, t);
-  return !runs.some(({ scene }) => scene.sale.purchases.some((purchase) => purchase.client === client && (purchase.key === key || (purchase.start <= t && t < purchase.end))));
+  return !runs.some(({ scene }) =>
+    scene.sale.purchases.some(
+      (purchase) => purchase.client === client && (purchase.key === key || (purchase.start <= t && t < purchase.end)),
+    ),
+  );
 }
 
 /** Returns whether activity on seat `key` is shown at time `t`. */
@@ -204,13 +263,20 @@ export function saleSceneAt(scene) {
   // A customer who owns the seat keeps the receipt when requesting it again.
   const latest = new Map(customers.map((purchase) => [purchase.client, purchase]));
   for (const purchase of customers) if (isSold(purchase) && purchase.end <= t) latest.set(purchase.client, purchase);
-  const tickets = [...latest.values()].map((purchase) => ({ client: purchase.client, ...ticketOf(purchase, t, doubleSale, isResolved) }));
-  const notes = leaders.map((node) => ({ node, ...leaderNote(run, node, firstPurchase, t) })).filter(({ text }) => text);
+  const tickets = [...latest.values()].map((purchase) => ({
+    client: purchase.client,
+    ...ticketOf(purchase, t, doubleSale, isResolved),
+  }));
+  const notes = leaders
+    .map((node) => ({ node, ...leaderNote(run, node, firstPurchase, t) }))
+    .filter(({ text }) => text);
   // Only different owners are a conflict. A count of acknowledgements is not.
   const differ = new Set(leaders.map((node) => ownerAt(run, node, firstPurchase.key, t)).filter(Boolean)).size > 1;
   return {
-    saleClaims: seatClaims(scene, customers, doubleSale), tickets,
-    notes: notes.map((note) => ({ ...note, tone: differ ? "bad" : note.tone })), pair: isResolved ? null : doubleSale ?? null,
+    saleClaims: seatClaims(scene, customers, doubleSale),
+    tickets,
+    notes: notes.map((note) => ({ ...note, tone: differ ? "bad" : note.tone })),
+    pair: isResolved ? null : (doubleSale ?? null),
   };
 }
 
@@ -219,7 +285,8 @@ function seatClaims(scene, purchases, doubleSale) {
   const { run, t } = scene;
   const sold = purchases.filter((purchase) => isSold(purchase) && purchase.end <= t).sort((a, b) => a.end - b.end);
   const { winner, t: resolvedAt } = doubleSale?.resolution ?? {};
-  if (resolvedAt <= t && sold.includes(winner)) return [{ kind: "overwritten", winner, losers: sold.filter((purchase) => purchase !== winner) }];
+  if (resolvedAt <= t && sold.includes(winner))
+    return [{ kind: "overwritten", winner, losers: sold.filter((purchase) => purchase !== winner) }];
   if (doubleSale) return [{ kind: "oversold", purchases: sold }];
   const { key, until } = run.scene.featured;
   const isOver = purchases[0].key === key && t >= until - STABLE_LEADER_MS && purchases.every(({ end }) => end <= t);
@@ -229,7 +296,10 @@ function seatClaims(scene, purchases, doubleSale) {
   const purchase = purchases.reduce((a, b) => (lastChange(b) >= lastChange(a) ? b : a));
   if (t < purchase.end) {
     if (lastChange(purchase) === purchase.start) return [...receipts, { kind: "wants", purchase }];
-    return [...receipts, { kind: "waits", purchase, quorum: missingQuorumAt(scene, run.sites[run.siteOfClient.get(purchase.client)]) }];
+    return [
+      ...receipts,
+      { kind: "waits", purchase, quorum: missingQuorumAt(scene, run.sites[run.siteOfClient.get(purchase.client)]) },
+    ];
   }
   if (purchase.result === "mismatch") return [{ kind: "taken", purchase }];
   return sold[0]?.client === purchase.client ? receipts : [...receipts, { kind: "no_receipt", purchase }];
@@ -240,23 +310,34 @@ function ticketOf(purchase, t, doubleSale, isResolved) {
   if (t < end) return { text: `${seat}?`, tone: t - start > SALE_WAIT_THRESHOLD_MS ? "grey" : "", since: start };
   if (isSold(purchase)) {
     const isVoid = Boolean(isResolved) && purchase !== doubleSale.resolution.winner;
-    return { text: seat, tone: isVoid || (doubleSale && !isResolved) ? "bad" : "good", since: isVoid ? doubleSale.resolution.t : end, isVoid };
+    return {
+      text: seat,
+      tone: isVoid || (doubleSale && !isResolved) ? "bad" : "good",
+      since: isVoid ? doubleSale.resolution.t : end,
+      isVoid,
+    };
   }
   // Without a response the result is unknown: the purchase may still have been applied.
   return { text: result === "mismatch" ? "taken" : "no reply", tone: "grey", since: end };
 }
 
 /**
-* Returns the note shown beside a leader. While a sale is being replicated, the note shows the number of
-* acknowledgements. Otherwise, it shows the seat's owner.
-*/
+ * Returns the note shown beside a leader. While a sale is being replicated, the note shows the number of
+ * acknowledgements. Otherwise, it shows the seat's owner.
+ */
 function leaderNote(run, node, { key, seat }, t) {
   const { votes } = run.scene.sale;
-  const open = [...votes].find(([purchase, [first]]) => purchase.key === key && purchase.by === node && isSold(purchase) && first <= t && t < purchase.end);
+  const open = [...votes].find(
+    ([purchase, [first]]) =>
+      purchase.key === key && purchase.by === node && isSold(purchase) && first <= t && t < purchase.end,
+  );
   if (open) {
     const quorum = Math.floor(run.nodes.length / 2) + 1;
     const acks = Math.min(quorum, open[1].filter((at) => at <= t).length);
-    return { text: `${acks} of ${run.nodes.length}${acks === quorum ? " \u2713" : ""}`, tone: acks === quorum ? "good" : "" };
+    return {
+      text: `${acks} of ${run.nodes.length}${acks === quorum ? " \u2713" : ""}`,
+      tone: acks === quorum ? "good" : "",
+    };
   }
   const owner = ownerAt(run, node, key, t);
   return { text: owner && `${seat}: ${owner.clientName}`, tone: "" };

@@ -1,67 +1,163 @@
 // The contents of the timelines as tables, for screen readers, printing and exact values.
 import { explainMinorityOutage } from "#viewer/tour.mjs";
 import { buildElement } from "#viewer/inspector.mjs";
-import { formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
+import {
+  formatCheckName,
+  formatCount,
+  formatList,
+  formatOperation,
+  formatResult,
+  formatSeconds,
+} from "#viewer/format.mjs";
 
 /** Renders the tables of all runs into `container`. `onSelect` is called with the operation that the user clicks. */
 export function renderTables(container, runs, onSelect) {
   container.replaceChildren(
     collapsibleSection("Faults", faultsTable(runs[0])),
     ...runs.map((run) => collapsibleSection(`${run.system}: leaders over time`, rolesTable(run))),
-    ...runs.filter((run) => run.evidence.size).map((run) => collapsibleSection(`${run.system}: operations that witness a violation`, evidenceTable(run, onSelect))),
-    ...runs.flatMap((run) => run.minorityOutages.filter(({ operations }) => operations.length).map((outage) =>
-      collapsibleSection(`${run.system}: operations not served during the ${outage.fault.name} from ${formatSeconds(outage.fault.from)}`, minorityOutageTable(run, outage, onSelect)))),
+    ...runs
+      .filter((run) => run.evidence.size)
+      .map((run) =>
+        collapsibleSection(`${run.system}: operations that witness a violation`, evidenceTable(run, onSelect)),
+      ),
+    ...runs.flatMap((run) =>
+      run.minorityOutages
+        .filter(({ operations }) => operations.length)
+        .map((outage) =>
+          collapsibleSection(
+            `${run.system}: operations not served during the ${outage.fault.name} from ${formatSeconds(outage.fault.from)}`,
+            minorityOutageTable(run, outage, onSelect),
+          ),
+        ),
+    ),
   );
 }
 
-const collapsibleSection = (title, ...content) => buildElement("details", {}, buildElement("summary", {}, title), content);
-const headRow = (...names) => buildElement("thead", {}, buildElement("tr", {}, names.map((name) => buildElement("th", { scope: "col" }, name))));
-const tableRow = (...cells) => buildElement("tr", {}, cells.map((cell) => buildElement("td", {}, cell)));
-const scrollableTable = (header, rows) => buildElement("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "Table" }, buildElement("table", {}, header, buildElement("tbody", {}, rows)));
+const collapsibleSection = (title, ...content) =>
+  buildElement("details", {}, buildElement("summary", {}, title), content);
+const headRow = (...names) =>
+  buildElement(
+    "thead",
+    {},
+    buildElement(
+      "tr",
+      {},
+      names.map((name) => buildElement("th", { scope: "col" }, name)),
+    ),
+  );
+const tableRow = (...cells) =>
+  buildElement(
+    "tr",
+    {},
+    cells.map((cell) => buildElement("td", {}, cell)),
+  );
+const scrollableTable = (header, rows) =>
+  buildElement(
+    "div",
+    { class: "scroll", tabindex: "0", role: "region", "aria-label": "Table" },
+    buildElement("table", {}, header, buildElement("tbody", {}, rows)),
+  );
 
 function faultsTable(run) {
   if (!run.faults.length) return buildElement("p", {}, "No faults were injected.");
-  return scrollableTable(headRow("fault", "from", "until", "target"), run.faults.map((fault) =>
-    tableRow(fault.text.replace(/, from .*$/, ""), formatSeconds(fault.from), formatSeconds(fault.until), fault.host === null ? "" : run.name(fault.host))));
+  return scrollableTable(
+    headRow("fault", "from", "until", "target"),
+    run.faults.map((fault) =>
+      tableRow(
+        fault.text.replace(/, from .*$/, ""),
+        formatSeconds(fault.from),
+        formatSeconds(fault.until),
+        fault.host === null ? "" : run.name(fault.host),
+      ),
+    ),
+  );
 }
 
 function rolesTable(run) {
-  return scrollableTable(headRow("node", "keys", "term", "from", "until"), run.tenures.map((span) =>
-    tableRow(run.name(span.node), span.scope === "all" ? "all" : `${run.sites[span.scope]?.name ?? span.scope}'s`, String(span.term), formatSeconds(span.from), formatSeconds(span.until))));
+  return scrollableTable(
+    headRow("node", "keys", "term", "from", "until"),
+    run.tenures.map((span) =>
+      tableRow(
+        run.name(span.node),
+        span.scope === "all" ? "all" : `${run.sites[span.scope]?.name ?? span.scope}'s`,
+        String(span.term),
+        formatSeconds(span.from),
+        formatSeconds(span.until),
+      ),
+    ),
+  );
 }
 
-const operationButton = (operation, onSelect) => buildElement("button", { type: "button", class: "link", onclick: () => onSelect(operation) }, `#${operation.id}`);
+const operationButton = (operation, onSelect) =>
+  buildElement("button", { type: "button", class: "link", onclick: () => onSelect(operation) }, `#${operation.id}`);
 
 function operationRow(run, operation, onSelect, ...more) {
-  return tableRow(operationButton(operation, onSelect), operation.clientName, formatOperation(operation), formatSeconds(operation.start), formatSeconds(operation.end), formatResult(run, operation), ...more);
+  return tableRow(
+    operationButton(operation, onSelect),
+    operation.clientName,
+    formatOperation(operation),
+    formatSeconds(operation.start),
+    formatSeconds(operation.end),
+    formatResult(run, operation),
+    ...more,
+  );
 }
 
 function evidenceTable(run, onSelect) {
   const ids = [...run.evidence.keys()].sort((a, b) => a - b);
-  return scrollableTable(headRow("operation", "client", "request", "from", "until", "result", "violation"), ids.flatMap((id) => {
-    const operation = run.byId.get(id);
-    if (!operation) return [];
-    const checks = formatList([...new Set(run.evidence.get(id).map(({ check }) => formatCheckName(check)))]);
-    return [operationRow(run, operation, onSelect, checks)];
-  }));
+  return scrollableTable(
+    headRow("operation", "client", "request", "from", "until", "result", "violation"),
+    ids.flatMap((id) => {
+      const operation = run.byId.get(id);
+      if (!operation) return [];
+      const checks = formatList([...new Set(run.evidence.get(id).map(({ check }) => formatCheckName(check)))]);
+      return [operationRow(run, operation, onSelect, checks)];
+    }),
+  );
 }
 
 function minorityOutageTable(run, outage, onSelect) {
-  return buildElement("div", {}, buildElement("p", {}, explainMinorityOutage(run, outage)),
-    scrollableTable(headRow("operation", "client", "request", "from", "until", "result"), outage.operations.map((operation) => operationRow(run, operation, onSelect))));
+  return buildElement(
+    "div",
+    {},
+    buildElement("p", {}, explainMinorityOutage(run, outage)),
+    scrollableTable(
+      headRow("operation", "client", "request", "from", "until", "result"),
+      outage.operations.map((operation) => operationRow(run, operation, onSelect)),
+    ),
+  );
 }
 
 /** Returns notes that explain which operations a Raft minority could not serve, and why. */
 export function renderMinorityOutageNotes(run, onSelect) {
-  return run.minorityOutages.filter(({ sent }) => sent).map((outage) => {
-    const { operations } = outage;
-    const shown = operations.slice(0, 8);
-    const rest = operations.length - shown.length;
-    return buildElement("details", { class: "refusal", open: run.minorityOutages.filter(({ sent }) => sent).length < 2 },
-      buildElement("summary", {}, `Why ${formatList(outage.sites)} ${outage.sites.length > 1 ? "were" : "was"} not served from ${formatSeconds(outage.fault.from)}: no quorum with ${outage.votes} of ${outage.voters} voters`),
-      buildElement("p", {}, explainMinorityOutage(run, outage)),
-      operations.length ? buildElement("p", {}, `${formatCount(operations.length, "operation")} in flight on this side received no acknowledgement: `,
-        shown.flatMap((operation, i) => [i ? ", " : "", operationButton(operation, onSelect), ` ${formatOperation(operation)}`]),
-        rest > 0 ? ` and ${rest} more (in the tables below).` : ".") : null);
-  });
+  return run.minorityOutages
+    .filter(({ sent }) => sent)
+    .map((outage) => {
+      const { operations } = outage;
+      const shown = operations.slice(0, 8);
+      const rest = operations.length - shown.length;
+      return buildElement(
+        "details",
+        { class: "refusal", open: run.minorityOutages.filter(({ sent }) => sent).length < 2 },
+        buildElement(
+          "summary",
+          {},
+          `Why ${formatList(outage.sites)} ${outage.sites.length > 1 ? "were" : "was"} not served from ${formatSeconds(outage.fault.from)}: no quorum with ${outage.votes} of ${outage.voters} voters`,
+        ),
+        buildElement("p", {}, explainMinorityOutage(run, outage)),
+        operations.length
+          ? buildElement(
+              "p",
+              {},
+              `${formatCount(operations.length, "operation")} in flight on this side received no acknowledgement: `,
+              shown.flatMap((operation, i) => [
+                i ? ", " : "",
+                operationButton(operation, onSelect),
+                ` ${formatOperation(operation)}`,
+              ]),
+              rest > 0 ? ` and ${rest} more (in the tables below).` : ".",
+            )
+          : null,
+      );
+    });
 }

@@ -6,8 +6,27 @@ import { isOperationVisible } from "#viewer/view.mjs";
 import { formatOperation } from "#viewer/format.mjs";
 
 const COLOURS = [
-  "ink", "faint", "line", "grid", "well", "paper", "bad", "warn", "ok", "late", "fail", "dot", "density", "accent", "cut",
-  "read", "write", "request", "replicate", "vote", "heartbeat",
+  "ink",
+  "faint",
+  "line",
+  "grid",
+  "well",
+  "paper",
+  "bad",
+  "warn",
+  "ok",
+  "late",
+  "fail",
+  "dot",
+  "density",
+  "accent",
+  "cut",
+  "read",
+  "write",
+  "request",
+  "replicate",
+  "vote",
+  "heartbeat",
 ];
 /** Number of colours that terms cycle through. The term number is also drawn where it fits. */
 const TERM_COLOUR_COUNT = 6;
@@ -36,7 +55,8 @@ export function drawTimeline(context, run, view, rows, colours, stops) {
     drawOverlaps(context, run, rows, scale, colours);
   });
   const selected = view.operation === null ? null : run.byId.get(view.operation);
-  if (messages.arrows) drawArrows(context, messages.shown, rows, scale, colours, selected && evidenceMessageIds(run, selected));
+  if (messages.arrows)
+    drawArrows(context, messages.shown, rows, scale, colours, selected && evidenceMessageIds(run, selected));
   drawDensity(context, messages.shown, rows, scale, colours);
   withClip(context, rows, scale, () => {
     drawNodeAnnotations(context, run, rows, scale, colours);
@@ -98,7 +118,9 @@ function drawFaults(context, run, rows, scale, colours) {
     context.fillStyle = colours.ink;
     context.font = colours.label;
     context.textAlign = "left";
-    const text = truncateToWidth(context, fault.text.replace(/, from .*$/, ""), x1 - x0 - 8) || truncateToWidth(context, fault.name, x1 - x0 - 6);
+    const text =
+      truncateToWidth(context, fault.text.replace(/, from .*$/, ""), x1 - x0 - 8) ||
+      truncateToWidth(context, fault.name, x1 - x0 - 6);
     context.fillText(text, x0 + 5, y + 11);
   }
 }
@@ -181,8 +203,12 @@ function drawRoleBars(context, run, rows, scale, colours) {
       context.fillRect(box.x, y + height / 2 - 2, box.width, 3);
       context.globalAlpha = 1;
     }
-    const text = span.role === "follower" ? `T${span.term}` : span.scope === "all" ? `${span.label ?? span.role} T${span.term}`
-      : `${run.sites[span.scope]?.name ?? span.scope}'s keys T${span.term}`;
+    const text =
+      span.role === "follower"
+        ? `T${span.term}`
+        : span.scope === "all"
+          ? `${span.label ?? span.role} T${span.term}`
+          : `${run.sites[span.scope]?.name ?? span.scope}'s keys T${span.term}`;
     if (span.role !== "follower" && box.width > 34 && height >= 8) {
       context.font = height < 12 ? `600 9px ${colours.small.slice(5)}` : colours.label;
       context.textAlign = "left";
@@ -245,7 +271,8 @@ function drawOverlaps(context, run, rows, scale, colours) {
     const [label, colour] = span.isSplitBrain ? ["split-brain", colours.bad] : ["stale leader", colours.warn];
     drawGroupMarker(context, span, label, colour, rows, scale, colours);
   }
-  for (const span of run.stalls) drawGroupMarker(context, span, "connected but unavailable", colours.warn, rows, scale, colours);
+  for (const span of run.stalls)
+    drawGroupMarker(context, span, "connected but unavailable", colours.warn, rows, scale, colours);
 }
 
 /** Marks a group of nodes by drawing a bar under each node. The bars are joined at the start of the interval. */
@@ -276,7 +303,8 @@ function drawNodeAnnotations(context, run, rows, scale, colours) {
     for (const belief of run.beliefs.filter(({ node }) => node === row.host)) {
       const box = boxOf(belief, scale);
       if (!box || belief.leader === row.host || box.x < free) continue;
-      const text = belief.leader === null ? `T${belief.term} no leader` : `T${belief.term} follows ${run.name(belief.leader)}`;
+      const text =
+        belief.leader === null ? `T${belief.term} no leader` : `T${belief.term} follows ${run.name(belief.leader)}`;
       const width = context.measureText(text).width;
       if (box.width < Math.min(width, 40)) continue;
       const shown = truncateToWidth(context, text, box.width);
@@ -322,7 +350,8 @@ function drawOperations(context, run, view, rows, scale, colours, selected) {
     const unknown = operation.status === "info";
     if (unknown) drawOpenEnded(context, x, y, width, height, colours);
     else {
-      context.fillStyle = operation.status === "fail" ? colours.fail : operation.op === "get" ? colours.read : colours.write;
+      context.fillStyle =
+        operation.status === "fail" ? colours.fail : operation.op === "get" ? colours.read : colours.write;
       context.fillRect(x, y, width, height);
     }
     if (operation.status === "fail") {
@@ -385,7 +414,9 @@ function drawBarText(context, run, operation, x, y, width, scale, colours) {
 
 /** Returns the IDs of the messages in the certificates that cite an operation. */
 function evidenceMessageIds(run, operation) {
-  const messages = (run.evidence.get(operation.id) ?? []).flatMap(({ at }) => run.outcome.violations[at].certificate.messages ?? []);
+  const messages = (run.evidence.get(operation.id) ?? []).flatMap(
+    ({ at }) => run.outcome.violations[at].certificate.messages ?? [],
+  );
   return new Set(messages.map(({ host, number }) => `m${host}.${number}`));
 }
 
@@ -417,18 +448,24 @@ function drawOpenEnded(context, x, y, width, height, colours) {
 }
 
 /**
-* Returns the pairs of operations to join with a line: one pair for each split-brain certificate, and one for a lost
-* write if that write is selected.
-*/
+ * Returns the pairs of operations to join with a line: one pair for each split-brain certificate, and one for a lost
+ * write if that write is selected.
+ */
 function findConnectors(run, view, rows, scale) {
   return run.outcome.violations.flatMap(({ check, certificate }, at) => {
     const ids = certificate.operations ?? [];
     const selected = view.operation !== null && ids.includes(view.operation);
-    if (ids.length < 2 || !run.safetyChecks[at] || !(check === "split_brain" || (selected && check === "lost_write"))) return [];
-    const operations = ids.slice(0, 2).map((id) => run.byId.get(id)).filter(Boolean);
+    if (ids.length < 2 || !run.safetyChecks[at] || !(check === "split_brain" || (selected && check === "lost_write")))
+      return [];
+    const operations = ids
+      .slice(0, 2)
+      .map((id) => run.byId.get(id))
+      .filter(Boolean);
     if (operations.length < 2 || operations.every(({ end }) => end < scale.from || end > scale.until)) return [];
     const [a, b] = operations.map((operation) => ({
-      x: scale.x(operation.end), y: rows.laneOf.get(operation.client) + (rows.lanes.pitch - 3) / 2, operation,
+      x: scale.x(operation.end),
+      y: rows.laneOf.get(operation.client) + (rows.lanes.pitch - 3) / 2,
+      operation,
     }));
     return [{ a, b, check, chosen: selected }];
   });
@@ -460,7 +497,10 @@ function drawCallouts(context, connectors, view, rows, scale, colours) {
   const callouts = [];
   for (const { a, b, check, chosen: selected } of connectors) {
     if (!selected && (view.operation !== null || scale.until - scale.from >= 4000)) continue;
-    const text = check === "lost_write" ? `lost: ${formatOperation(a.operation)}` : `${formatOperation(a.operation)}  ✗  ${formatOperation(b.operation)}`;
+    const text =
+      check === "lost_write"
+        ? `lost: ${formatOperation(a.operation)}`
+        : `${formatOperation(a.operation)}  ✗  ${formatOperation(b.operation)}`;
     drawCallout(context, text, Math.max(a.x, b.x), Math.min(a.y, b.y), rows, scale, colours, callouts);
   }
 }
@@ -490,7 +530,9 @@ function drawCallout(context, text, x, y, rows, scale, colours, callouts) {
 /** Draws the numbered tour stops on the axis. */
 function drawTourStops(context, run, view, rows, scale, colours, stops) {
   let free = -Infinity;
-  const shown = stops.filter((stop) => stop.t >= scale.from && stop.t <= scale.until && (stop.system === null || stop.system === run.index));
+  const shown = stops.filter(
+    (stop) => stop.t >= scale.from && stop.t <= scale.until && (stop.system === null || stop.system === run.index),
+  );
   for (const stop of shown.sort((a, b) => a.t - b.t || a.number - b.number)) {
     const x = scale.x(stop.t);
     // Shift numbers that would overlap to the right.
@@ -521,7 +563,10 @@ function drawTourStops(context, run, view, rows, scale, colours, stops) {
 
 /** Draws a line at the current time, and a thinner one at the time under the pointer. */
 function drawTimeCursors(context, view, rows, scale, colours) {
-  for (const [t, width] of [[view.hover, 1], [view.t, 2]]) {
+  for (const [t, width] of [
+    [view.hover, 1],
+    [view.t, 2],
+  ]) {
     if (t === null || t < scale.from || t > scale.until) continue;
     context.fillStyle = width === 1 ? colours.faint : colours.accent;
     context.fillRect(Math.round(scale.x(t)) - width / 2, 18, width, rows.height - 18);
@@ -540,7 +585,9 @@ export function hitTestTimeline(run, view, rows, frame, x, y) {
   if (y >= faults.y && y < faults.y + faults.height) {
     const t = scale.t(x);
     const lane = Math.floor((y - faults.y) / 18);
-    const fault = run.faults.find((candidate) => faults.laneOf.get(candidate.index) === lane && candidate.from <= t && t <= candidate.until);
+    const fault = run.faults.find(
+      (candidate) => faults.laneOf.get(candidate.index) === lane && candidate.from <= t && t <= candidate.until,
+    );
     return fault ? { fault } : null;
   }
   const message = messages.arrows ? messageAt(messages.shown, rows, scale, x, y) : null;

@@ -44,8 +44,8 @@ export function layoutTimeline(run, { width, shards, charts }) {
 }
 
 /**
-* Orders the hosts by site, with each site's clients on the outer side. A partition between two sites can then be drawn
-* as a line between adjacent rows.
+ * Orders the hosts by site, with each site's clients on the outer side. A partition between two sites can then be drawn
+ * as a line between adjacent rows.
  */
 function hostsInOrder(run) {
   return run.sites.flatMap(({ nodes, client_host }, index) => {
@@ -73,10 +73,13 @@ export function createTimeScale(view, rows) {
   const span = rows.width - rows.gutter - 10;
   const perMs = span / (view.until - view.from);
   return {
-    left, right: left + span, perMs,
+    left,
+    right: left + span,
+    perMs,
     x: (t) => left + (t - view.from) * perMs,
     t: (x) => view.from + (x - left) / perMs,
-    from: view.from, until: view.until,
+    from: view.from,
+    until: view.until,
   };
 }
 
@@ -94,12 +97,14 @@ export function axisTicks(scale, spacing = 70) {
   while (step < minStep) step *= String(step).startsWith("2") ? 2.5 : 2;
   const ticks = [];
   for (let t = Math.ceil(scale.from / step) * step; t <= scale.until; t += step) ticks.push(t);
-  return ticks.length < MIN_TICKS && spacing > MIN_TICK_SPACING ? axisTicks(scale, Math.max(MIN_TICK_SPACING, spacing - 8)) : { step, ticks };
+  return ticks.length < MIN_TICKS && spacing > MIN_TICK_SPACING
+    ? axisTicks(scale, Math.max(MIN_TICK_SPACING, spacing - 8))
+    : { step, ticks };
 }
 
 /**
-* Returns the tick labels and their positions. Labels are kept within the axis. A label that would overlap another is
-* left empty.
+ * Returns the tick labels and their positions. Labels are kept within the axis. A label that would overlap another is
+ * left empty.
  */
 export function axisLabels(scale, measure) {
   const { step, ticks } = axisTicks(scale);
@@ -116,8 +121,8 @@ export function axisLabels(scale, measure) {
 }
 
 /**
-* Returns the items that overlap `from..until`. `starts` holds the items' start times in ascending order, and `longest`
-* is an upper bound on the duration of an item.
+ * Returns the items that overlap `from..until`. `starts` holds the items' start times in ascending order, and `longest`
+ * is an upper bound on the duration of an item.
  */
 export function itemsInRange(items, starts, longest, from, until, end) {
   const found = [];

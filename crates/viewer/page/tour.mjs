@@ -1,6 +1,14 @@
 // The guided tour: a short sequence of stops that explains what happened in the runs.
 import { certificateTime } from "#viewer/run_model.mjs";
-import { capitalizeSentence, formatCheckName, formatCount, formatList, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
+import {
+  capitalizeSentence,
+  formatCheckName,
+  formatCount,
+  formatList,
+  formatOperation,
+  formatResult,
+  formatSeconds,
+} from "#viewer/format.mjs";
 
 /**
  * Returns the stops of the tour as `{ title, text, system, t, from, until, operations, nodes }`. `system` is the index
@@ -26,7 +34,8 @@ export function buildTour(page, runs) {
 function mainFault(runs) {
   const faults = runs[0]?.faults ?? [];
   const partitions = faults.filter((fault) => fault.is_partition && fault.links.length);
-  const longest = (list) => list.reduce((best, fault) => (!best || fault.until - fault.from > best.until - best.from ? fault : best), null);
+  const longest = (list) =>
+    list.reduce((best, fault) => (!best || fault.until - fault.from > best.until - best.from ? fault : best), null);
   return longest(partitions) ?? longest(faults);
 }
 
@@ -37,7 +46,11 @@ const withMargin = (from, until, fraction = 0.25) => {
 
 function faultStop(runs, fault) {
   // A role such as `@leader` can refer to a different node in each system.
-  const hosts = runs.flatMap(({ faults, name, system }) => (faults[fault.index].host === null ? [] : `${name(faults[fault.index].host)}${runs.length > 1 ? ` in ${system}` : ""}`));
+  const hosts = runs.flatMap(({ faults, name, system }) =>
+    faults[fault.index].host === null
+      ? []
+      : `${name(faults[fault.index].host)}${runs.length > 1 ? ` in ${system}` : ""}`,
+  );
   const host = hosts.length ? ` (${fault.target} is ${formatList(hosts)})` : "";
   const more = runs[0].faults.length - 1;
   const others = more ? ` It is the longest of ${runs[0].faults.length} faults.` : "";
@@ -45,7 +58,9 @@ function faultStop(runs, fault) {
   return {
     title: fault.is_partition ? "The partition" : "The fault",
     text: `${capitalizeSentence(fault.text)}${host}.${others}${same}`,
-    system: null, t: fault.from, ...withMargin(fault.from, fault.until, 0.15),
+    system: null,
+    t: fault.from,
+    ...withMargin(fault.from, fault.until, 0.15),
   };
 }
 
@@ -55,9 +70,13 @@ function splitBrainStop(run) {
   const overlap = overlaps.reduce((best, span) => (span.until - span.from > best.until - best.from ? span : best));
   return {
     title: overlap.nodes.length === 2 ? "Two leaders" : `${overlap.nodes.length} leaders`,
-    text: `From ${formatSeconds(overlap.from)} to ${formatSeconds(overlap.until)} ${formatList(overlap.nodes.map(run.name))} act as ${run.leaderLabel} for `
-      + "overlapping keys (split-brain). A red bar joins their role bars.",
-    system: run.index, t: overlap.from, ...withMargin(overlap.from, overlap.until, 0.15), nodes: overlap.nodes,
+    text:
+      `From ${formatSeconds(overlap.from)} to ${formatSeconds(overlap.until)} ${formatList(overlap.nodes.map(run.name))} act as ${run.leaderLabel} for ` +
+      "overlapping keys (split-brain). A red bar joins their role bars.",
+    system: run.index,
+    t: overlap.from,
+    ...withMargin(overlap.from, overlap.until, 0.15),
+    nodes: overlap.nodes,
   };
 }
 
@@ -74,7 +93,9 @@ function conflictStop(run) {
   return {
     title: split ? "Conflicting operations" : `The violation: ${formatCheckName(check)}`,
     text: `${capitalizeSentence(run.substituteNames(certificate.explanation).replace(/\.$/, ""))}.${split ? " A line joins the two acknowledgements in the clients' rows." : ""}`,
-    system: run.index, ...windowOf(certificateTime(run, certificate), operations), operations: certificate.operations ?? [],
+    system: run.index,
+    ...windowOf(certificateTime(run, certificate), operations),
+    operations: certificate.operations ?? [],
     nodes: certificate.nodes ?? [],
   };
 }
@@ -86,7 +107,10 @@ const operationsOf = (run, certificate) => (certificate.operations ?? []).map((i
 /** Returns the time `t` and a time range that contains it and `operations`. */
 function windowOf(t, operations) {
   const times = operations.flatMap(({ start, end }) => [start, end]).concat(t);
-  const [first, last] = times.reduce(([first, last], t) => [Math.min(first, t), Math.max(last, t)], [Infinity, -Infinity]);
+  const [first, last] = times.reduce(
+    ([first, last], t) => [Math.min(first, t), Math.max(last, t)],
+    [Infinity, -Infinity],
+  );
   return { t, ...withMargin(first, last, 0.35) };
 }
 
@@ -103,7 +127,9 @@ function lostWriteStop(run) {
   return {
     title: "A lost write",
     text: `${capitalizeSentence(run.substituteNames(certificate.explanation))}.${lost.length > 1 ? ` In total, ${formatCount(lost.length, "acknowledged write")} were lost.` : ""}`,
-    system: run.index, ...windowOf(certificateTime(run, certificate), operations), operations: certificate.operations ?? [],
+    system: run.index,
+    ...windowOf(certificateTime(run, certificate), operations),
+    operations: certificate.operations ?? [],
     nodes: certificate.nodes ?? [],
   };
 }
@@ -112,51 +138,80 @@ function stallStop(run, { from, until, nodes, sentence }) {
   return {
     title: `${run.system} is unavailable`,
     text: `${sentence}. An ochre bar joins these nodes.`,
-    system: run.index, t: from, ...withMargin(from, until, 0.1), nodes,
+    system: run.index,
+    t: from,
+    ...withMargin(from, until, 0.1),
+    nodes,
   };
 }
 
 function minorityOutageStop(run, runs) {
-  const outage = run.minorityOutages.filter(({ sent }) => sent).reduce((best, found) => (!best || found.sent > best.sent ? found : best), null);
+  const outage = run.minorityOutages
+    .filter(({ sent }) => sent)
+    .reduce((best, found) => (!best || found.sent > best.sent ? found : best), null);
   if (!outage) return null;
   const first = outage.operations[0];
-  const example = first ? ` For example, #${first.id}, ${formatOperation(first)} of ${first.clientName}: ${formatResult(run, first)}.` : "";
+  const example = first
+    ? ` For example, #${first.id}, ${formatOperation(first)} of ${first.clientName}: ${formatResult(run, first)}.`
+    : "";
   const { fault } = outage;
   return {
     title: `Why ${runs.filter(({ isRaft }) => isRaft).length > 1 ? run.system : "Raft"} was unavailable`,
     text: `${explainMinorityOutage(run, outage)}${example}`,
-    system: run.index, t: first?.start ?? fault.from, ...withMargin(fault.from, Math.min(fault.until, fault.from + 2600), 0.1),
-    operations: outage.operations.map(({ id }) => id), nodes: outage.minority,
+    system: run.index,
+    t: first?.start ?? fault.from,
+    ...withMargin(fault.from, Math.min(fault.until, fault.from + 2600), 0.1),
+    operations: outage.operations.map(({ id }) => id),
+    nodes: outage.minority,
   };
 }
 
 /** Returns an explanation of why the clients of a minority were not served. */
 export function explainMinorityOutage(run, { minority, voters, votes, sites, sent, acknowledged, fault }) {
-  return `${formatList(sites.map(capitalizeSentence))} can reach only ${formatList(minority.map(run.name))} during the ${fault.name}. `
-    + `That is ${votes} of ${voters} voters, and a commit needs a quorum (a majority) of ${Math.floor(voters / 2) + 1}, as does an election. `
-    + `The clients there sent ${formatCount(sent, "operation")} in that time, with ${acknowledged} acknowledged before the fault ended.`
-    + (run.safetyViolations.length ? "" : " The clients waited, but none received an incorrect response.");
+  return (
+    `${formatList(sites.map(capitalizeSentence))} can reach only ${formatList(minority.map(run.name))} during the ${fault.name}. ` +
+    `That is ${votes} of ${voters} voters, and a commit needs a quorum (a majority) of ${Math.floor(voters / 2) + 1}, as does an election. ` +
+    `The clients there sent ${formatCount(sent, "operation")} in that time, with ${acknowledged} acknowledged before the fault ended.` +
+    (run.safetyViolations.length ? "" : " The clients waited, but none received an incorrect response.")
+  );
 }
 
 /** Returns the stop for the first leader change after the fault starts. */
 function electionStop(run, fault) {
   const leaders = run.tenures.filter(({ scope }) => scope === "all");
-  const change = leaders.find((span, i) => i > 0 && span.node !== leaders[i - 1].node && (!fault || span.from >= fault.from));
+  const change = leaders.find(
+    (span, i) => i > 0 && span.node !== leaders[i - 1].node && (!fault || span.from >= fault.from),
+  );
   if (!change) return null;
   return {
     title: run.index === 0 && run.isRaft ? "Leader change" : `Leader change in ${run.system}`,
-    text: `${run.system}: at ${formatSeconds(change.from)} ${run.name(change.node)} becomes leader in term ${change.term}${run.isRaft ? ", elected by a majority" : ""}. `
-      + "The colour of a role bar shows the term.",
-    system: run.index, t: change.from, ...withMargin(change.from - 400, change.from + 200), nodes: [change.node],
+    text:
+      `${run.system}: at ${formatSeconds(change.from)} ${run.name(change.node)} becomes leader in term ${change.term}${run.isRaft ? ", elected by a majority" : ""}. ` +
+      "The colour of a role bar shows the term.",
+    system: run.index,
+    t: change.from,
+    ...withMargin(change.from - 400, change.from + 200),
+    nodes: [change.node],
   };
 }
 
 function recoveryStop(runs, fault) {
   const lines = runs.map(({ system, outcome }) => {
-    const recovery = outcome.recovered_ms === null ? "did not recover at every site in time" : "served every client at the end of the run";
-    const lost = outcome.lost_acked_writes ? `, and ${formatCount(outcome.lost_acked_writes, "acknowledged write")} had been lost` : ", and no acknowledged write was lost";
+    const recovery =
+      outcome.recovered_ms === null
+        ? "did not recover at every site in time"
+        : "served every client at the end of the run";
+    const lost = outcome.lost_acked_writes
+      ? `, and ${formatCount(outcome.lost_acked_writes, "acknowledged write")} had been lost`
+      : ", and no acknowledged write was lost";
     return `${system} ${recovery}${lost}.`;
   });
   const last = runs[0].faults.reduce((last, { until }) => Math.max(last, until), fault.until);
-  return { title: "After the last fault", text: lines.join(" "), system: null, t: last, ...withMargin(last - 200, last + 800) };
+  return {
+    title: "After the last fault",
+    text: lines.join(" "),
+    system: null,
+    t: last,
+    ...withMargin(last - 200, last + 800),
+  };
 }

@@ -72,7 +72,12 @@ export function toHash(view) {
 
 /** Parses a URL fragment into changes to a view. Invalid parameters are ignored. */
 export function fromHash(hash) {
-  const params = Object.fromEntries(hash.replace(/^#/, "").split("&").map((part) => part.split("=")));
+  const params = Object.fromEntries(
+    hash
+      .replace(/^#/, "")
+      .split("&")
+      .map((part) => part.split("=")),
+  );
   const changes = {};
   const time = Number(params.t) * 1000;
   if (params.t && Number.isFinite(time)) changes.t = time;
@@ -80,7 +85,8 @@ export function fromHash(hash) {
   if (node) changes.node = Number(node[1]);
   if (/^\d+$/.test(params.op ?? "")) changes.operation = Number(params.op);
   const zoom = /^([\d.]+)-([\d.]+)$/.exec(params.zoom ?? "");
-  if (zoom && Number(zoom[1]) < Number(zoom[2])) Object.assign(changes, { from: Number(zoom[1]) * 1000, until: Number(zoom[2]) * 1000 });
+  if (zoom && Number(zoom[1]) < Number(zoom[2]))
+    Object.assign(changes, { from: Number(zoom[1]) * 1000, until: Number(zoom[2]) * 1000 });
   return changes;
 }
 
@@ -101,5 +107,10 @@ export function fromRaftLink(hash) {
   const params = new URLSearchParams(hash.replace(/^#/, ""));
   if (params.get("view") !== "raft") return null;
   const { t, node } = fromHash(hash);
-  return { system: params.get("system"), t, node, step: /^\d+$/.test(params.get("step")) ? Number(params.get("step")) : undefined };
+  return {
+    system: params.get("system"),
+    t,
+    node,
+    step: /^\d+$/.test(params.get("step")) ? Number(params.get("step")) : undefined,
+  };
 }

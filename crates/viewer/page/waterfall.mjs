@@ -3,7 +3,12 @@ import { createElement, createSvgElement } from "#viewer/elements.mjs";
 
 /** Labels of the span categories. Each key is also the CSS class that sets the category's colour. */
 export const SPAN_CATEGORIES = {
-  distance: "propagation", queueing: "queueing", processing: "processing", transfer: "transmission", lost: "lost time", idle: "at the client",
+  distance: "propagation",
+  queueing: "queueing",
+  processing: "processing",
+  transfer: "transmission",
+  lost: "lost time",
+  idle: "at the client",
 };
 
 /** Decodes the requests of a run and their spans. Times are in microseconds since the start of the run. */
@@ -21,12 +26,16 @@ export function decodeRequests({ span_kinds: spanKinds, rows }) {
 }
 
 /** Returns the latency of a request in microseconds. An unfinished request is measured to the end of its last span. */
-export const latencyOf = ({ at, ended, spans }) => (ended ?? at + spans.reduce((sum, { duration }) => sum + duration, 0)) - at;
+export const latencyOf = ({ at, ended, spans }) =>
+  (ended ?? at + spans.reduce((sum, { duration }) => sum + duration, 0)) - at;
 
 /** Returns `[category, duration]` pairs in the order of `SPAN_CATEGORIES`, omitting categories that took no time. */
 export function timeByCategory({ spans }) {
-  const total = (category) => spans.filter((span) => span.category === category).reduce((sum, { duration }) => sum + duration, 0);
-  return Object.keys(SPAN_CATEGORIES).map((category) => [category, total(category)]).filter(([, duration]) => duration > 0);
+  const total = (category) =>
+    spans.filter((span) => span.category === category).reduce((sum, { duration }) => sum + duration, 0);
+  return Object.keys(SPAN_CATEGORIES)
+    .map((category) => [category, total(category)])
+    .filter(([, duration]) => duration > 0);
 }
 
 /** Formats a duration in microseconds as milliseconds or seconds, with three significant digits. */
@@ -41,11 +50,38 @@ export function formatMicros(us) {
 export function renderWaterfall(request, name = `Request ${request.number + 1}`) {
   const latency = latencyOf(request);
   const totals = timeByCategory(request);
-  const end = request.ended === null ? "was still in flight at the end of the run" : request.served ? "was served" : "was not served";
-  const heading = createElement("p", {}, createElement("b", { textContent: `${name}, issued at ${formatMicros(request.at)}, took ${formatMicros(latency)} and ${end}.` }));
-  const sum = createElement("ul", { className: "sums" }, ...totals.map(([category, duration]) => createElement("li", {},
-    renderSwatch(category), ` ${SPAN_CATEGORIES[category]} `, createElement("b", { textContent: formatMicros(duration) }))));
-  const stripe = createSvgElement("svg", { class: "stripe", viewBox: "0 0 1000 12", preserveAspectRatio: "none", "aria-hidden": "true" });
+  const end =
+    request.ended === null
+      ? "was still in flight at the end of the run"
+      : request.served
+        ? "was served"
+        : "was not served";
+  const heading = createElement(
+    "p",
+    {},
+    createElement("b", {
+      textContent: `${name}, issued at ${formatMicros(request.at)}, took ${formatMicros(latency)} and ${end}.`,
+    }),
+  );
+  const sum = createElement(
+    "ul",
+    { className: "sums" },
+    ...totals.map(([category, duration]) =>
+      createElement(
+        "li",
+        {},
+        renderSwatch(category),
+        ` ${SPAN_CATEGORIES[category]} `,
+        createElement("b", { textContent: formatMicros(duration) }),
+      ),
+    ),
+  );
+  const stripe = createSvgElement("svg", {
+    class: "stripe",
+    viewBox: "0 0 1000 12",
+    preserveAspectRatio: "none",
+    "aria-hidden": "true",
+  });
   let at = 0;
   for (const [category, duration] of totals) {
     const width = latency ? (1000 * duration) / latency : 0;
@@ -55,11 +91,29 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
   const rows = request.spans.map((span) => {
     const svg = createSvgElement("svg", { viewBox: "0 0 1000 10", preserveAspectRatio: "none", "aria-hidden": "true" });
     const from = latency ? (1000 * (span.from - request.at)) / latency : 0;
-    svg.append(createSvgElement("rect", { class: "ground", width: 1000, height: 10 }),
-      createSvgElement("rect", { class: span.category, x: Math.min(from, 996), width: Math.max(4, latency ? (1000 * span.duration) / latency : 4), height: 10 }));
-    return createElement("li", {}, createElement("span", {}, renderSwatch(span.category), ` ${span.description}`), svg, createElement("span", { className: "took", textContent: formatMicros(span.duration) }));
+    svg.append(
+      createSvgElement("rect", { class: "ground", width: 1000, height: 10 }),
+      createSvgElement("rect", {
+        class: span.category,
+        x: Math.min(from, 996),
+        width: Math.max(4, latency ? (1000 * span.duration) / latency : 4),
+        height: 10,
+      }),
+    );
+    return createElement(
+      "li",
+      {},
+      createElement("span", {}, renderSwatch(span.category), ` ${span.description}`),
+      svg,
+      createElement("span", { className: "took", textContent: formatMicros(span.duration) }),
+    );
   });
-  return [heading, stripe, sum, createElement("ol", { className: "spans", tabIndex: 0, ariaLabel: "Spans of the request" }, ...rows)];
+  return [
+    heading,
+    stripe,
+    sum,
+    createElement("ol", { className: "spans", tabIndex: 0, ariaLabel: "Spans of the request" }, ...rows),
+  ];
 }
 
 function renderSwatch(category) {

@@ -83,17 +83,17 @@ export class Node {
     if (this.#timers.delete(timer)) this.#out.push(JSON.stringify({ timer }));
   }
 
- /** Writes a key to disk, or removes it if `value` is null. The change is not durable until `sync` is called. */
+  /** Writes a key to disk, or removes it if `value` is null. The change is not durable until `sync` is called. */
   save(key, value) {
     this.#out.push(JSON.stringify({ save: key, value }));
   }
 
- /** Makes all previous saves durable. Messages that the handler sends afterwards wait for the sync to finish. */
+  /** Makes all previous saves durable. Messages that the handler sends afterwards wait for the sync to finish. */
   sync() {
     this.#out.push('{"sync":true}');
   }
 
- /** Reports the node's role, such as "leader" or "follower". The viewer shows it, and faults can target it. */
+  /** Reports the node's role, such as "leader" or "follower". The viewer shows it, and faults can target it. */
   role(role, term = 0) {
     this.#out.push(JSON.stringify({ role, term }));
   }
@@ -169,7 +169,8 @@ export class Node {
     const handler = this.#handlers.get(message.body.type);
     try {
       if (handler) handler(message);
-      else if (message.body.in_reply_to === undefined) throw new NodeError(NodeError.NOT_SUPPORTED, `unsupported message type: ${message.body.type}`);
+      else if (message.body.in_reply_to === undefined)
+        throw new NodeError(NodeError.NOT_SUPPORTED, `unsupported message type: ${message.body.type}`);
     } catch (error) {
       if (!(error instanceof NodeError)) throw error;
       this.reply(message, error.body);

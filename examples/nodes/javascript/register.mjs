@@ -10,7 +10,8 @@ const isFirst = () => node.id === node.ids[0];
 
 function onPrimary(handler) {
   return (message) => {
-    if (!isFirst()) throw new NodeError(NodeError.TEMPORARILY_UNAVAILABLE, "not the first node", { leader: node.ids[0] });
+    if (!isFirst())
+      throw new NodeError(NodeError.TEMPORARILY_UNAVAILABLE, "not the first node", { leader: node.ids[0] });
     handler(message, String(message.body.key), message.body);
   };
 }
@@ -37,18 +38,27 @@ function put(key, value) {
 
 node.onInit(() => node.role(isFirst() ? "primary" : "backup"));
 
-node.on("read", onPrimary((message, key) => node.reply(message, { type: "read_ok", value: node.disk[key] ?? null })));
+node.on(
+  "read",
+  onPrimary((message, key) => node.reply(message, { type: "read_ok", value: node.disk[key] ?? null })),
+);
 
-node.on("write", deduplicated((key, body) => {
-  put(key, body.value);
-  return { type: "write_ok" };
-}));
+node.on(
+  "write",
+  deduplicated((key, body) => {
+    put(key, body.value);
+    return { type: "write_ok" };
+  }),
+);
 
-node.on("cas", deduplicated((key, body) => {
-  const found = node.disk[key] ?? null;
-  if (found !== body.from) return new NodeError(NodeError.PRECONDITION_FAILED, `found ${found}`, { found }).body;
-  put(key, body.to);
-  return { type: "cas_ok" };
-}));
+node.on(
+  "cas",
+  deduplicated((key, body) => {
+    const found = node.disk[key] ?? null;
+    if (found !== body.from) return new NodeError(NodeError.PRECONDITION_FAILED, `found ${found}`, { found }).body;
+    put(key, body.to);
+    return { type: "cas_ok" };
+  }),
+);
 
 node.run();

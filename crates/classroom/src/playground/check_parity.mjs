@@ -18,15 +18,26 @@ const module = isMainThread ? await WebAssembly.compile(fs.readFileSync(wasm)) :
 const sendRequest = async (request) => JSON.parse(await callEngine(module, JSON.stringify(request)));
 
 function runCommand(args, kind) {
-  const { error, stdout } = spawnSync(command, [...args, "--seed", String(SEED), "--format", "json"], { encoding: "utf8", maxBuffer: 1 << 28 });
+  const { error, stdout } = spawnSync(command, [...args, "--seed", String(SEED), "--format", "json"], {
+    encoding: "utf8",
+    maxBuffer: 1 << 28,
+  });
   if (error) throw error;
-  return stdout.trim().split("\n").map((line) => JSON.parse(line)).filter((line) => line.kind === kind);
+  return stdout
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line))
+    .filter((line) => line.kind === kind);
 }
 
 /** Functions that run a job on both engines. Each returns `[label, WebAssembly digest, native digest]` triples. */
 const comparisons = {
   async scenario(name) {
-    const { outcomes } = await sendRequest({ request: "run", config: { scenario: name, seed: SEED }, systems: SYSTEMS });
+    const { outcomes } = await sendRequest({
+      request: "run",
+      config: { scenario: name, seed: SEED },
+      systems: SYSTEMS,
+    });
     const compared = runCommand(["compare", name, "--sim", "fast", "--systems", SYSTEMS.join()], "outcome");
     return compared.map(({ system, digest }, index) => [`${name} under ${system}`, outcomes[index].digest, digest]);
   },
@@ -40,7 +51,10 @@ const comparisons = {
   async case(name) {
     const choices = { requested_evidence: [1], cause: "a", fix: "a" };
     const { outcome } = await sendRequest({ request: "case", case: name, seed: SEED, ...choices });
-    const [{ digest }] = runCommand(["lesson", name, "--ask", "1", "--cause", choices.cause, "--fix", choices.fix], "fix");
+    const [{ digest }] = runCommand(
+      ["lesson", name, "--ask", "1", "--cause", choices.cause, "--fix", choices.fix],
+      "fix",
+    );
     return [[`the case ${name}`, outcome.digest, digest]];
   },
 };
@@ -61,16 +75,17 @@ async function listJobs() {
 async function runJobs(jobs) {
   const results = [];
   let next = 0;
-  const work = () => new Promise((resolve, reject) => {
-    const worker = new Worker(new URL(import.meta.url), { workerData: { argv: process.argv.slice(2), module } });
-    const sendNextJob = () => worker.postMessage(next < jobs.length ? { at: next, job: jobs[next++] } : null);
-    worker.on("message", ({ at, pairs }) => {
-      results[at] = pairs;
+  const work = () =>
+    new Promise((resolve, reject) => {
+      const worker = new Worker(new URL(import.meta.url), { workerData: { argv: process.argv.slice(2), module } });
+      const sendNextJob = () => worker.postMessage(next < jobs.length ? { at: next, job: jobs[next++] } : null);
+      worker.on("message", ({ at, pairs }) => {
+        results[at] = pairs;
+        sendNextJob();
+      });
+      worker.on("error", reject).on("exit", resolve);
       sendNextJob();
     });
-    worker.on("error", reject).on("exit", resolve);
-    sendNextJob();
-  });
   await Promise.all(Array.from({ length: os.availableParallelism() }, work));
   return results.flat();
 }

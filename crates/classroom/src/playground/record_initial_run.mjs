@@ -11,7 +11,9 @@ const { callEngine } = await import(new URL("wasm.mjs", pathToFileURL(wasm)));
 const module = await WebAssembly.compile(fs.readFileSync(wasm));
 const sendRequest = async (request) => JSON.parse(await callEngine(module, JSON.stringify(request)));
 
-const { scenarios: [{ scenario, systems, title }] } = await sendRequest({ request: "catalogue" });
+const {
+  scenarios: [{ scenario, systems, title }],
+} = await sendRequest({ request: "catalogue" });
 const config = { seed: SEED, scenario };
 const response = await sendRequest({ request: "run", config, systems });
 if (response.kind !== "ran") throw new Error(response.message);

@@ -24,11 +24,26 @@ function scaleMax(values, unit) {
 
 /** Renders the data of a chart as an accessible table. */
 export function renderEvidenceTable({ title, table: { header, rows } }) {
-  const head = createElement("tr", {}, ...header.map((text) => createElement("th", { scope: "col", textContent: text })));
-  const body = rows.map((row) => createElement("tr", {}, ...row.map((text, at) => (at === 0
-    ? createElement("th", { scope: "row", textContent: text })
-    : createElement("td", { textContent: text })))));
-  return scrollRegion(title, createElement("table", {}, createElement("thead", {}, head), createElement("tbody", {}, ...body)));
+  const head = createElement(
+    "tr",
+    {},
+    ...header.map((text) => createElement("th", { scope: "col", textContent: text })),
+  );
+  const body = rows.map((row) =>
+    createElement(
+      "tr",
+      {},
+      ...row.map((text, at) =>
+        at === 0
+          ? createElement("th", { scope: "row", textContent: text })
+          : createElement("td", { textContent: text }),
+      ),
+    ),
+  );
+  return scrollRegion(
+    title,
+    createElement("table", {}, createElement("thead", {}, head), createElement("tbody", {}, ...body)),
+  );
 }
 
 /** Wraps wide content in a region that scrolls independently, also by keyboard. */
@@ -41,12 +56,25 @@ function scrollRegion(label, content) {
 
 /** Renders one table of evidence as a figure, with bars for its numeric columns. */
 export function renderEvidenceChart(evidence) {
-  const figure = createElement("figure", { className: "chart" }, createElement("figcaption", { textContent: `${evidence.title}.` }));
+  const figure = createElement(
+    "figure",
+    { className: "chart" },
+    createElement("figcaption", { textContent: `${evidence.title}.` }),
+  );
   if (evidence.series.length === 0) {
     figure.append(renderEvidenceTable(evidence));
   } else if (evidence.is_timeline) {
-    const charts = createElement("div", { className: "many" }, ...evidence.series.map((series) => renderTimeSeries(series, evidence)));
-    const details = createElement("details", {}, createElement("summary", { textContent: "Show as a table" }), renderEvidenceTable(evidence));
+    const charts = createElement(
+      "div",
+      { className: "many" },
+      ...evidence.series.map((series) => renderTimeSeries(series, evidence)),
+    );
+    const details = createElement(
+      "details",
+      {},
+      createElement("summary", { textContent: "Show as a table" }),
+      renderEvidenceTable(evidence),
+    );
     figure.append(charts, details);
   } else {
     figure.append(renderBarTable(evidence));
@@ -65,18 +93,36 @@ function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
   const step = (right - left) / labels.length;
   const y = (value) => lower - ((lower - upper) * value) / max;
   const title = `${name}${unit ? `, ${unit}` : ""}`;
-  const svg = createSvgElement("svg", { viewBox: `0 0 ${CHART_WIDTH} ${CHART_HEIGHT}`, role: "img", "aria-label": `${title}, by ${xAxis}: see the table` });
+  const svg = createSvgElement("svg", {
+    viewBox: `0 0 ${CHART_WIDTH} ${CHART_HEIGHT}`,
+    role: "img",
+    "aria-label": `${title}, by ${xAxis}: see the table`,
+  });
   svg.append(createSvgElement("line", { class: "axis", x1: left, x2: right, y1: lower + 0.5, y2: lower + 0.5 }));
   const skip = Math.ceil(labels.length / 10);
   values.forEach((value, at) => {
     const middle = left + (at + 0.5) * step;
     if (value !== null) {
       const height = Math.max(lower - y(value), value === 0 ? 0 : 1);
-      svg.append(createSvgElement("rect", { class: "bar", x: middle - step * 0.36, width: step * 0.72, y: lower - height, height }));
+      svg.append(
+        createSvgElement("rect", {
+          class: "bar",
+          x: middle - step * 0.36,
+          width: step * 0.72,
+          y: lower - height,
+          height,
+        }),
+      );
     }
     const label = value === null ? "\u2013" : formatCompact(value);
     if (at % skip === 0) {
-      svg.append(createSvgElement("text", { class: value === null ? "none" : "value", x: middle, y: (value === null ? lower : y(value)) - 4 }, label));
+      svg.append(
+        createSvgElement(
+          "text",
+          { class: value === null ? "none" : "value", x: middle, y: (value === null ? lower : y(value)) - 4 },
+          label,
+        ),
+      );
       svg.append(createSvgElement("text", { class: "tick", x: middle, y: CHART_HEIGHT - 4 }, labels[at]));
     }
   });
@@ -85,7 +131,12 @@ function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
 
 /** Renders a table with an inline bar in each numeric cell. */
 function renderBarTable(evidence) {
-  const { title, labels, series, table: { header, rows } } = evidence;
+  const {
+    title,
+    labels,
+    series,
+    table: { header, rows },
+  } = evidence;
   const column = new Map(series.map((item) => [header.indexOf(item.name, 1), item]));
   const max = new Map(series.map((item) => [item, scaleMax(valuesInUnit(series, item.unit), item.unit)]));
   const cell = (row, at) => {
@@ -94,18 +145,44 @@ function renderBarTable(evidence) {
     if (item) td.append(renderInlineBar((item.values[row] ?? 0) / max.get(item)));
     return td;
   };
-  const head = createElement("tr", {}, ...header.map((text) => createElement("th", { scope: "col", textContent: text })));
-  const body = labels.map((label, row) => createElement("tr", {}, createElement("th", { scope: "row", textContent: label }),
-    ...header.slice(1).map((_, at) => cell(row, at + 1))));
-  return scrollRegion(title, createElement("table", { className: "barred" }, createElement("thead", {}, head), createElement("tbody", {}, ...body)));
+  const head = createElement(
+    "tr",
+    {},
+    ...header.map((text) => createElement("th", { scope: "col", textContent: text })),
+  );
+  const body = labels.map((label, row) =>
+    createElement(
+      "tr",
+      {},
+      createElement("th", { scope: "row", textContent: label }),
+      ...header.slice(1).map((_, at) => cell(row, at + 1)),
+    ),
+  );
+  return scrollRegion(
+    title,
+    createElement(
+      "table",
+      { className: "barred" },
+      createElement("thead", {}, head),
+      createElement("tbody", {}, ...body),
+    ),
+  );
 }
 
 /** Returns all values in one unit. They share a scale so that columns can be compared. */
 const valuesInUnit = (series, unit) => series.filter((item) => item.unit === unit).flatMap((item) => item.values);
 
 function renderInlineBar(fraction) {
-  const svg = createSvgElement("svg", { class: "inline", viewBox: "0 0 100 6", preserveAspectRatio: "none", "aria-hidden": "true" });
-  svg.append(createSvgElement("rect", { class: "ground", width: 100, height: 6 }), createSvgElement("rect", { class: "bar", width: Math.max(0, Math.min(100, 100 * fraction)), height: 6 }));
+  const svg = createSvgElement("svg", {
+    class: "inline",
+    viewBox: "0 0 100 6",
+    preserveAspectRatio: "none",
+    "aria-hidden": "true",
+  });
+  svg.append(
+    createSvgElement("rect", { class: "ground", width: 100, height: 6 }),
+    createSvgElement("rect", { class: "bar", width: Math.max(0, Math.min(100, 100 * fraction)), height: 6 }),
+  );
   return svg;
 }
 
@@ -120,10 +197,33 @@ export function renderClaims(all, variants, studentPredictions = []) {
     const group = all.filter((claim) => claim.name === name);
     const unit = group[0].unit;
     const predictions = studentPredictions.filter(({ claim }) => claim === name);
-    const max = scaleMax([...group.flatMap(({ predicted, tolerance, measured }) => [predicted + tolerance, measured]), ...predictions.map(({ value }) => value)], unit);
-    const lines = variants.flatMap((variant) => group.filter((claim) => claim.variant === variant.name)
-      .map((claim) => renderClaimRow(claim, variant, max, predictions.find((item) => item.variant === variant.name))));
-    block.append(createElement("section", { className: "claim" }, createElement("h4", { textContent: group[0].statement ?? name }), ...lines));
+    const max = scaleMax(
+      [
+        ...group.flatMap(({ predicted, tolerance, measured }) => [predicted + tolerance, measured]),
+        ...predictions.map(({ value }) => value),
+      ],
+      unit,
+    );
+    const lines = variants.flatMap((variant) =>
+      group
+        .filter((claim) => claim.variant === variant.name)
+        .map((claim) =>
+          renderClaimRow(
+            claim,
+            variant,
+            max,
+            predictions.find((item) => item.variant === variant.name),
+          ),
+        ),
+    );
+    block.append(
+      createElement(
+        "section",
+        { className: "claim" },
+        createElement("h4", { textContent: group[0].statement ?? name }),
+        ...lines,
+      ),
+    );
   }
   return block;
 }
@@ -135,11 +235,22 @@ function renderClaimsLegend(hasStudentPredictions) {
     return svg;
   };
   const items = [
-    [symbol(createSvgElement("rect", { class: "band", width: 24, height: 14 }), createSvgElement("line", { class: "predicted", x1: 12, x2: 12, y1: 0, y2: 14 })), "predicted from the parameters, with tolerance"],
+    [
+      symbol(
+        createSvgElement("rect", { class: "band", width: 24, height: 14 }),
+        createSvgElement("line", { class: "predicted", x1: 12, x2: 12, y1: 0, y2: 14 }),
+      ),
+      "predicted from the parameters, with tolerance",
+    ],
     [symbol(createSvgElement("rect", { class: "bar", y: 4, width: 24, height: 6 })), "measured"],
   ];
-  if (hasStudentPredictions) items.push([symbol(createSvgElement("path", { class: "own", d: "M12 1 18 7 12 13 6 7z" })), "your prediction"]);
-  return createElement("ul", { className: "legend" }, ...items.map(([svg, text]) => createElement("li", {}, svg, ` ${text}`)));
+  if (hasStudentPredictions)
+    items.push([symbol(createSvgElement("path", { class: "own", d: "M12 1 18 7 12 13 6 7z" })), "your prediction"]);
+  return createElement(
+    "ul",
+    { className: "legend" },
+    ...items.map(([svg, text]) => createElement("li", {}, svg, ` ${text}`)),
+  );
 }
 
 function renderClaimRow(claim, variant, max, prediction) {
@@ -150,13 +261,28 @@ function renderClaimRow(claim, variant, max, prediction) {
   const [from, until] = [x(predicted - tolerance), x(predicted + tolerance)];
   svg.append(createSvgElement("rect", { class: "ground", width: CHART_WIDTH, y: 7, height: 6 }));
   svg.append(createSvgElement("rect", { class: "band", x: from, width: Math.max(until - from, 1), y: 1, height: 18 }));
-  if (measured !== null) svg.append(createSvgElement("rect", { class: "bar", width: Math.max(x(measured), 1), y: 7, height: 6 }));
+  if (measured !== null)
+    svg.append(createSvgElement("rect", { class: "bar", width: Math.max(x(measured), 1), y: 7, height: 6 }));
   svg.append(createSvgElement("line", { class: "predicted", x1: x(predicted), x2: x(predicted), y1: 1, y2: 19 }));
-  if (prediction) svg.append(createSvgElement("path", { class: "own", transform: `translate(${x(prediction.value)} 10)`, d: "M0 -7 6 0 0 7 -6 0z" }));
+  if (prediction)
+    svg.append(
+      createSvgElement("path", {
+        class: "own",
+        transform: `translate(${x(prediction.value)} 10)`,
+        d: "M0 -7 6 0 0 7 -6 0z",
+      }),
+    );
   const found = measured === null ? "nothing was measured" : `measured ${format(measured)}`;
   const text = `predicted ${format(predicted)}, ${found}${prediction ? `, you predicted ${formatQuantity(prediction.value, unit)}` : ""}`;
-  const verdict = createElement("b", { className: holds ? "good" : "bad", textContent: holds ? "holds" : "does not hold" });
-  return createElement("div", { className: `variant${variant.naive ? " naive" : ""}` },
+  const verdict = createElement("b", {
+    className: holds ? "good" : "bad",
+    textContent: holds ? "holds" : "does not hold",
+  });
+  return createElement(
+    "div",
+    { className: `variant${variant.naive ? " naive" : ""}` },
     createElement("p", {}, createElement("b", { textContent: variant.name }), `: ${text} \u2013 `, verdict),
-    svg, createElement("p", { className: "faint", textContent: explanation }));
+    svg,
+    createElement("p", { className: "faint", textContent: explanation }),
+  );
 }

@@ -7,9 +7,17 @@ import { renderRequestChart } from "#report/request_chart.mjs";
 async function start() {
   const report = JSON.parse(await inflate(document.getElementById("data").textContent));
   document.getElementById("claims").replaceChildren(renderClaims(report.claims, report.variants));
-  document.getElementById("lives").replaceChildren(...report.variants.map((variant) => renderRequestChart(variant, report.until_us)));
-  const evidence = report.variants.map(({ name, description, evidence: tables }) => createElement("details", {},
-    createElement("summary", { textContent: `${name}: ${description}` }), ...tables.map(renderEvidenceChart)));
+  document
+    .getElementById("lives")
+    .replaceChildren(...report.variants.map((variant) => renderRequestChart(variant, report.until_us)));
+  const evidence = report.variants.map(({ name, description, evidence: tables }) =>
+    createElement(
+      "details",
+      {},
+      createElement("summary", { textContent: `${name}: ${description}` }),
+      ...tables.map(renderEvidenceChart),
+    ),
+  );
   if (evidence.length > 0) evidence[0].open = true;
   document.getElementById("evidence").replaceChildren(...evidence);
   document.documentElement.dataset.ready = "true";

@@ -36,9 +36,17 @@ export function renderRequestChart(run, until) {
     details.replaceChildren(...renderWaterfall(all[selected]));
   };
   number.onchange = () => select(Number(number.value) - 1);
-  const button = (text, getIndex) => createElement("button", { type: "button", textContent: text, onclick: () => select(getIndex()) });
-  const controls = createElement("p", { className: "row" }, createElement("label", {}, "Request ", number, ` of ${all.length}`),
-    button("Earlier", () => selected - 1), button("Later", () => selected + 1), button("Slowest", () => slowest(all)), button("Median", () => median(all)));
+  const button = (text, getIndex) =>
+    createElement("button", { type: "button", textContent: text, onclick: () => select(getIndex()) });
+  const controls = createElement(
+    "p",
+    { className: "row" },
+    createElement("label", {}, "Request ", number, ` of ${all.length}`),
+    button("Earlier", () => selected - 1),
+    button("Later", () => selected + 1),
+    button("Slowest", () => slowest(all)),
+    button("Median", () => median(all)),
+  );
   const draw = () => drawRequests(svg, all, all[selected], until);
   svg.onclick = (event) => {
     const box = svg.getBoundingClientRect();
@@ -62,7 +70,10 @@ export function createRequestScale(all, until, width) {
   const high = Math.max(low + 1, Math.ceil(Math.log10(latencies.reduce((max, us) => Math.max(max, us), 10))));
   const right = Math.max(PLOT_LEFT + 40, width - 8);
   const x = (us) => PLOT_LEFT + ((right - PLOT_LEFT) * us) / until;
-  const y = (us) => LATENCY_PLOT_HEIGHT - 22 - ((LATENCY_PLOT_HEIGHT - 34) * (Math.log10(Math.max(us, 10 ** low)) - low)) / (high - low);
+  const y = (us) =>
+    LATENCY_PLOT_HEIGHT -
+    22 -
+    ((LATENCY_PLOT_HEIGHT - 34) * (Math.log10(Math.max(us, 10 ** low)) - low)) / (high - low);
   return { x, y, low, high, right };
 }
 
@@ -82,25 +93,53 @@ function drawRequests(svg, all, selected, until) {
   const served = all.filter(isServed).length;
   svg.setAttribute("viewBox", `0 0 ${width} ${LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT}`);
   svg.setAttribute("height", LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT);
-  svg.setAttribute("aria-label", `${all.length} requests over ${formatMicros(until)}, ${served} of them served. Each dot shows the issue time and the latency of a request. Use the buttons below to select one.`);
+  svg.setAttribute(
+    "aria-label",
+    `${all.length} requests over ${formatMicros(until)}, ${served} of them served. Each dot shows the issue time and the latency of a request. Use the buttons below to select one.`,
+  );
   svg.replaceChildren();
   for (let power = low; power <= high; power += 1) {
-    svg.append(createSvgElement("line", { class: "grid", x1: PLOT_LEFT, x2: right, y1: y(10 ** power), y2: y(10 ** power) }),
-      createSvgElement("text", { class: "left", x: PLOT_LEFT - 6, y: y(10 ** power) + 4 }, formatMicros(10 ** power)));
+    svg.append(
+      createSvgElement("line", { class: "grid", x1: PLOT_LEFT, x2: right, y1: y(10 ** power), y2: y(10 ** power) }),
+      createSvgElement("text", { class: "left", x: PLOT_LEFT - 6, y: y(10 ** power) + 4 }, formatMicros(10 ** power)),
+    );
   }
   // Draw one dot per pixel position, because a run may have a million requests.
-  const dots = (subset) => [...new Set(subset.map((request) => `M${Math.round(x(request.at))} ${Math.round(y(latencyOf(request)))}h0`))].join("");
-  svg.append(createSvgElement("path", { class: "dots", d: dots(all.filter(isServed)) }), createSvgElement("path", { class: "dots unserved", d: dots(all.filter((request) => !isServed(request))) }));
-  if (selected) svg.append(createSvgElement("circle", { class: "chosen", cx: x(selected.at), cy: y(latencyOf(selected)), r: 6 }));
+  const dots = (subset) =>
+    [...new Set(subset.map((request) => `M${Math.round(x(request.at))} ${Math.round(y(latencyOf(request)))}h0`))].join(
+      "",
+    );
+  svg.append(
+    createSvgElement("path", { class: "dots", d: dots(all.filter(isServed)) }),
+    createSvgElement("path", { class: "dots unserved", d: dots(all.filter((request) => !isServed(request))) }),
+  );
+  if (selected)
+    svg.append(createSvgElement("circle", { class: "chosen", cx: x(selected.at), cy: y(latencyOf(selected)), r: 6 }));
   const [base, step] = [LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT - 18, (right - PLOT_LEFT) / bins];
   counts.forEach((count, bin) => {
     const high = ((LOAD_PLOT_HEIGHT - 22) * count.served) / max;
     const more = ((LOAD_PLOT_HEIGHT - 22) * count.unserved) / max;
     const at = { x: PLOT_LEFT + bin * step, width: Math.max(1, step - 1) };
-    svg.append(createSvgElement("rect", { class: "served", ...at, y: base - high, height: high }), createSvgElement("rect", { class: "unserved", ...at, y: base - high - more, height: more }));
+    svg.append(
+      createSvgElement("rect", { class: "served", ...at, y: base - high, height: high }),
+      createSvgElement("rect", { class: "unserved", ...at, y: base - high - more, height: more }),
+    );
   });
-  svg.append(createSvgElement("text", { class: "left", x: PLOT_LEFT - 6, y: base - LOAD_PLOT_HEIGHT + 30 }, "offered"), createSvgElement("line", { class: "axis", x1: PLOT_LEFT, x2: right, y1: base + 0.5, y2: base + 0.5 }));
+  svg.append(
+    createSvgElement("text", { class: "left", x: PLOT_LEFT - 6, y: base - LOAD_PLOT_HEIGHT + 30 }, "offered"),
+    createSvgElement("line", { class: "axis", x1: PLOT_LEFT, x2: right, y1: base + 0.5, y2: base + 0.5 }),
+  );
   for (let tick = 0; tick <= 4; tick += 1) {
-    svg.append(createSvgElement("text", { class: tick === 4 ? "left" : tick === 0 ? "right" : "", x: x((until * tick) / 4), y: LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT - 4 }, formatMicros((until * tick) / 4)));
+    svg.append(
+      createSvgElement(
+        "text",
+        {
+          class: tick === 4 ? "left" : tick === 0 ? "right" : "",
+          x: x((until * tick) / 4),
+          y: LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT - 4,
+        },
+        formatMicros((until * tick) / 4),
+      ),
+    );
   }
 }

@@ -13,7 +13,12 @@ export const staticSiteDir = path.join(root, "target/playground");
 /** The path of the `schism` executable. */
 export const schismBinary = path.resolve(root, process.env.CARGO_TARGET_DIR ?? "target", "debug/schism");
 
-const CONTENT_TYPES = { ".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".json": "application/json" };
+const CONTENT_TYPES = {
+  ".html": "text/html",
+  ".css": "text/css",
+  ".js": "text/javascript",
+  ".json": "application/json",
+};
 
 const SITE_PATH = "/course/schism/";
 
@@ -31,8 +36,12 @@ async function serveFiles() {
 
 /** Starts `cargo run -- playground`. With `--class`, `phones` is the URL for players. */
 export async function servePlayground(...options) {
-  const server = spawn(schismBinary, ["playground", "--port", "0", "--format", "json", ...options], { stdio: ["ignore", "pipe", "inherit"] });
-  const { address, phones } = await new Promise((resolve) => server.stdout.once("data", (line) => resolve(JSON.parse(line))));
+  const server = spawn(schismBinary, ["playground", "--port", "0", "--format", "json", ...options], {
+    stdio: ["ignore", "pipe", "inherit"],
+  });
+  const { address, phones } = await new Promise((resolve) =>
+    server.stdout.once("data", (line) => resolve(JSON.parse(line))),
+  );
   return { address: `${address}/`, phones, stop: () => server.kill() };
 }
 
@@ -57,11 +66,12 @@ export function setUpPlayground() {
 }
 
 /**
-* Registers a playground test for one engine, or for both if ENGINES is `all`. One engine is usually enough, because
-* the page sends the same requests to both and the build checks that their responses match.
-*/
+ * Registers a playground test for one engine, or for both if ENGINES is `all`. One engine is usually enough, because
+ * the page sends the same requests to both and the build checks that their responses match.
+ */
 export function testWithEngine(engine, name, body) {
-  for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine]) test(`${each}: ${name}`, (t) => body(each, t));
+  for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine])
+    test(`${each}: ${name}`, (t) => body(each, t));
 }
 
 /** Launches headless Chromium. */
@@ -69,15 +79,26 @@ export function launchBrowser() {
   return chromium.launch({
     executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
     args: [
-      "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-      "--disable-component-update", "--disable-sync", "--font-render-hinting=none",
+      "--headless",
+      "--no-sandbox",
+      "--disable-gpu",
+      "--disable-quic",
+      "--no-first-run",
+      "--disable-background-networking",
+      "--disable-component-update",
+      "--disable-sync",
+      "--font-render-hinting=none",
     ],
   });
 }
 
 /** Opens a URL in a new context and waits until the page is ready. Also returns its errors and network requests. */
 export async function visit(browser, address, options = {}) {
-  const context = await browser.newContext({ viewport: { width: 1600, height: 1000 }, colorScheme: "light", ...options });
+  const context = await browser.newContext({
+    viewport: { width: 1600, height: 1000 },
+    colorScheme: "light",
+    ...options,
+  });
   const page = await context.newPage();
   const [errors, requests] = [[], []];
   page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
@@ -91,21 +112,27 @@ export async function visit(browser, address, options = {}) {
 const axe = fs.readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 
 /**
-* Returns the WCAG A and AA violations in a page, together with the offending elements. If `context` is given, axe
-* checks only that part of the page.
-*/
+ * Returns the WCAG A and AA violations in a page, together with the offending elements. If `context` is given, axe
+ * checks only that part of the page.
+ */
 export async function accessibilityViolations(page, context) {
   await page.evaluate(axe);
   // Collecting the passing checks too would take much longer.
   const options = { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"], resultTypes: ["violations"] };
-  const found = await page.evaluate(([context, options]) => globalThis.axe.run(context ?? document, options), [context, options]);
-  return found.violations.map(({ id, nodes }) => [id, ...nodes.map(({ html, failureSummary }) => `${html} ${failureSummary}`)]);
+  const found = await page.evaluate(
+    ([context, options]) => globalThis.axe.run(context ?? document, options),
+    [context, options],
+  );
+  return found.violations.map(({ id, nodes }) => [
+    id,
+    ...nodes.map(({ html, failureSummary }) => `${html} ${failureSummary}`),
+  ]);
 }
 
 /**
-* Polls `predicate` in the page until it is true, even if the page navigates. Playwright's `waitForFunction` cannot
-* be used, because it evaluates a string and the content security policy forbids that.
-*/
+ * Polls `predicate` in the page until it is true, even if the page navigates. Playwright's `waitForFunction` cannot
+ * be used, because it evaluates a string and the content security policy forbids that.
+ */
 export async function waitUntil(page, predicate, argument, timeout = 30_000) {
   const deadline = performance.now() + timeout;
   const ignoreNavigation = (error) => {
@@ -121,6 +148,8 @@ export async function waitUntil(page, predicate, argument, timeout = 30_000) {
 export async function openFile(browser, file, { hash = "", ...options } = {}) {
   const startTime = performance.now();
   const visited = await visit(browser, `file://${file}${hash}`, options);
-  await visited.page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+  await visited.page.evaluate(
+    () => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))),
+  );
   return { ...visited, duration: performance.now() - startTime };
 }

@@ -11,18 +11,24 @@ before(async () => (browser = await launchBrowser()));
 after(() => browser?.close());
 
 const openSplitBrain = (options) => openFile(browser, pagePath("split-brain"), options);
-const viewOf = (page) => page.evaluate(() => {
-  const { from, until, t, node, operation, stop, routine } = schism.view;
-  return { from, until, t, node, operation, stop, routine };
-});
+const viewOf = (page) =>
+  page.evaluate(() => {
+    const { from, until, t, node, operation, stop, routine } = schism.view;
+    return { from, until, t, node, operation, stop, routine };
+  });
 /** Waits for two animation frames, by which time pending changes are drawn. */
-const waitForRedraw = (page) => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
-const pixels = (page, pane) => page.evaluate((index) => document.querySelectorAll(".stage canvas")[index].toDataURL(), pane);
+const waitForRedraw = (page) =>
+  page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+const pixels = (page, pane) =>
+  page.evaluate((index) => document.querySelectorAll(".stage canvas")[index].toDataURL(), pane);
 
 test("the viewer opens from disk without errors or network requests", async () => {
   const { context, errors, requests } = await openSplitBrain();
   assert.deepEqual(errors, []);
-  assert.deepEqual(requests.filter((url) => !url.startsWith("file:") && !url.startsWith("blob:") && !url.startsWith("data:")), []);
+  assert.deepEqual(
+    requests.filter((url) => !url.startsWith("file:") && !url.startsWith("blob:") && !url.startsWith("data:")),
+    [],
+  );
   assert.equal(requests.length, 1);
   await context.close();
 });
@@ -36,7 +42,10 @@ test("the verdicts match the command's output", async () => {
     assert.match(await card.locator(".badge").textContent(), new RegExp(`${outcome.verdict}, as expected`));
     assert.equal(await card.locator(".digest code").getAttribute("title"), outcome.digest);
     const witness = outcome.violations.find(({ check }) => check === "split_brain");
-    if (witness) assert.ok((await card.locator("blockquote").textContent()).includes(witness.certificate.explanation.replace(/\.$/, "")));
+    if (witness)
+      assert.ok(
+        (await card.locator("blockquote").textContent()).includes(witness.certificate.explanation.replace(/\.$/, "")),
+      );
   }
   assert.equal(outcomes.length, 2);
   assert.equal(await page.locator("#command").textContent(), "cargo run -- compare split-brain --seed 7 --sim turmoil");
@@ -45,7 +54,13 @@ test("the verdicts match the command's output", async () => {
 
 test("the tour visits the partition, the split-brain, the conflict, the lost write and the minority outage", async () => {
   const { page, context } = await openSplitBrain();
-  const expected = [/Partition east \| west/, /n1 and n3 act as primary for overlapping keys/, /neither knew of the other's operation/, /was lost/, /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3/];
+  const expected = [
+    /Partition east \| west/,
+    /n1 and n3 act as primary for overlapping keys/,
+    /neither knew of the other's operation/,
+    /was lost/,
+    /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3/,
+  ];
   for (const [index, pattern] of expected.entries()) {
     await page.keyboard.press("n");
     assert.match(await page.locator("#stop-text").textContent(), pattern);
@@ -77,7 +92,11 @@ test("a click sets the time and updates the inspector", async () => {
   await page.mouse.click(box.x + box.width * 0.7, box.y + 60);
   const { t } = await viewOf(page);
   assert.ok(t > 8200 && t < 8600, `${t}`);
-  await waitUntil(page, (text) => [...document.querySelectorAll(".panel h3")].every((title) => title.textContent === text), `State at ${(t / 1000).toFixed(3)} s`);
+  await waitUntil(
+    page,
+    (text) => [...document.querySelectorAll(".panel h3")].every((title) => title.textContent === text),
+    `State at ${(t / 1000).toFixed(3)} s`,
+  );
   await context.close();
 });
 
@@ -121,7 +140,10 @@ test("selecting an operation shows its waterfall", async () => {
   await waitUntil(page, () => document.querySelectorAll(".life:not(:empty)").length === 2);
   const [raft, pair] = await page.locator(".life").allTextContents();
   assert.match(raft, /^#257 of client 3, cas k3 250->257, issued at 6\.74 s, took 1\.68 s and was served\./);
-  assert.match(raft, /queued behind the client's previous operation.*request to n5.*waits for (replication|confirmation).*response from n5/);
+  assert.match(
+    raft,
+    /queued behind the client's previous operation.*request to n5.*waits for (replication|confirmation).*response from n5/,
+  );
   assert.match(pair, /request to n3.*n3 processes the request.*response from n3/);
   await page.keyboard.press("Escape");
   await waitUntil(page, () => document.querySelectorAll(".life:not(:empty)").length === 0);
@@ -130,7 +152,15 @@ test("selecting an operation shows its waterfall", async () => {
 
 test("the URL fragment and the view stay in sync", async () => {
   const { page, context } = await openSplitBrain({ hash: "#t=8.45&node=n4&op=341&zoom=8.2-8.9" });
-  assert.deepEqual(await viewOf(page), { from: 8200, until: 8900, t: 8450, node: 4, operation: 341, stop: null, routine: false });
+  assert.deepEqual(await viewOf(page), {
+    from: 8200,
+    until: 8900,
+    t: 8450,
+    node: 4,
+    operation: 341,
+    stop: null,
+    routine: false,
+  });
   await page.keyboard.press("-");
   await waitUntil(page, () => !location.hash.includes("zoom=8.2-8.9"));
   assert.match(await page.evaluate(() => location.hash), /^#t=8.45&node=n4&op=341&zoom=/);
@@ -165,7 +195,10 @@ test("every control has a keyboard shortcut", async () => {
 test("filters hide messages and report how many", async () => {
   const { page, context } = await openSplitBrain({ hash: "#t=5&zoom=4.8-5.2" });
   const counts = page.locator(".counts").first();
-  assert.match(await counts.textContent(), /shown as arrows\. \d+ heartbeats and AppendEntries that had no effect are collapsed\./);
+  assert.match(
+    await counts.textContent(),
+    /shown as arrows\. \d+ heartbeats and AppendEntries that had no effect are collapsed\./,
+  );
   await page.locator(".menu summary").click();
   await page.locator('[data-kind="append_entries"]').uncheck();
   await waitForRedraw(page);
@@ -211,7 +244,10 @@ test("the viewer fits a narrow screen and prints", async () => {
     dispatchEvent(new Event("beforeprint"));
     const canvas = document.querySelector(".stage canvas");
     const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
-    return { ink: data.filter((value, i) => i % 4 === 3 && value > 0).length, closed: document.querySelectorAll("#tables details:not([open])").length };
+    return {
+      ink: data.filter((value, i) => i % 4 === 3 && value > 0).length,
+      closed: document.querySelectorAll("#tables details:not([open])").length,
+    };
   });
   assert.ok(inked.ink > 5000, `${inked.ink} pixels`);
   assert.equal(inked.closed, 0);
@@ -222,22 +258,33 @@ test("the viewer fits a narrow screen and prints", async () => {
 });
 
 /** Returns the visible range between the tour and the scrubber, and the extent of a timeline, in viewport pixels. */
-const visibleArea = (page, system) => page.evaluate((name) => {
-  const [tour, scrubber, stage] = [".tour", ".scrubber", `.pane[data-system="${name}"] .stage`].map((item) => document.querySelector(item).getBoundingClientRect());
-  return { from: Math.max(0, tour.bottom), until: scrubber.top, top: stage.top, bottom: stage.bottom };
-}, system);
+const visibleArea = (page, system) =>
+  page.evaluate((name) => {
+    const [tour, scrubber, stage] = [".tour", ".scrubber", `.pane[data-system="${name}"] .stage`].map((item) =>
+      document.querySelector(item).getBoundingClientRect(),
+    );
+    return { from: Math.max(0, tour.bottom), until: scrubber.top, top: stage.top, bottom: stage.bottom };
+  }, system);
 
 /** Starts recording all text drawn on canvases, with bounding boxes, in `globalThis.writing`. */
-const recordCanvasText = (page) => page.evaluate(() => {
-  globalThis.writing = [];
-  const { fillText } = CanvasRenderingContext2D.prototype;
-  CanvasRenderingContext2D.prototype.fillText = function write(text, x, y) {
-    const width = this.measureText(text).width;
-    const left = { left: x, right: x - width, center: x - width / 2 }[this.textAlign] ?? x;
-    writing.push({ text, pane: this.canvas.closest(".pane")?.dataset.system, left, right: left + width, top: y - 9, bottom: y + 2 });
-    fillText.call(this, text, x, y);
-  };
-});
+const recordCanvasText = (page) =>
+  page.evaluate(() => {
+    globalThis.writing = [];
+    const { fillText } = CanvasRenderingContext2D.prototype;
+    CanvasRenderingContext2D.prototype.fillText = function write(text, x, y) {
+      const width = this.measureText(text).width;
+      const left = { left: x, right: x - width, center: x - width / 2 }[this.textAlign] ?? x;
+      writing.push({
+        text,
+        pane: this.canvas.closest(".pane")?.dataset.system,
+        left,
+        right: left + width,
+        top: y - 9,
+        bottom: y + 2,
+      });
+      fillText.call(this, text, x, y);
+    };
+  });
 
 test("on a narrow screen, each tour stop shows its pane and its text", async () => {
   for (const colorScheme of ["light", "dark"]) {
@@ -249,7 +296,10 @@ test("on a narrow screen, each tour stop shows its pane and its text", async () 
       assert.match(await page.locator("#stop-text").textContent(), new RegExp(`^${system}\\. `));
       const { from, until: bottom, top } = await visibleArea(page, system);
       assert.ok(from > 60 && from < 844 / 2, `the tour ends at ${from}`);
-      assert.ok(top >= from && top < from + 80 && bottom - top > 300, `${system}'s timeline starts at ${top}, below ${from}`);
+      assert.ok(
+        top >= from && top < from + 80 && bottom - top > 300,
+        `${system}'s timeline starts at ${top}, below ${from}`,
+      );
       const current = await page.locator('#stops [aria-current="step"]').boundingBox();
       assert.ok(current.x >= 0 && current.x + Math.min(current.width, 200) <= 390, "the stop's number is visible");
     }
@@ -259,14 +309,21 @@ test("on a narrow screen, each tour stop shows its pane and its text", async () 
 });
 
 test("the timeline starts within one screen of the summary, and the legend is open if there is room", async () => {
-  for (const [width, height, open] of [[1280, 800, false], [390, 844, false], [1600, 1300, true]]) {
+  for (const [width, height, open] of [
+    [1280, 800, false],
+    [390, 844, false],
+    [1600, 1300, true],
+  ]) {
     const { page, context } = await openSplitBrain({ viewport: { width, height } });
     await page.evaluate(() => document.querySelector(".top").scrollIntoView());
     assert.equal(await page.evaluate(() => document.querySelector(".legend").open), open, `${width} x ${height}`);
     const { top, until: bottom } = await visibleArea(page, "raft");
     if (width > 640) assert.ok(bottom - top > 150, `${bottom - top} pixels of the timeline are visible`);
     // A closed legend is above the first timeline, not beside it.
-    const [legend, pane] = [await page.locator(".legend").boundingBox(), await page.locator(".pane").first().boundingBox()];
+    const [legend, pane] = [
+      await page.locator(".legend").boundingBox(),
+      await page.locator(".pane").first().boundingBox(),
+    ];
     assert.ok(legend.y + legend.height <= pane.y && Math.abs(legend.x - pane.x) < 2);
     await context.close();
   }
@@ -303,18 +360,28 @@ test("a failure of Raft opens with the rule, steps and logs that the terminal sh
 
 test("a failing run opens with its certificate and the history of its key, and a passing run does not", async () => {
   const { page, context, errors } = await openFile(browser, pagePath("violation"));
-  const certificates = readJsonLines("violation").at(-1).violations.map(({ certificate }) => certificate);
+  const certificates = readJsonLines("violation")
+    .at(-1)
+    .violations.map(({ certificate }) => certificate);
   const textsOf = (selector) => page.locator(`#certificate ${selector}`).allTextContents();
   for (const index of [0, certificates.length - 1]) {
     if (index) await page.locator("#certificate select").selectOption({ index });
     const { explanation, operations } = certificates[index];
     assert.deepEqual(await textsOf(".explanation"), [explanation]);
     assert.deepEqual((await textsOf(".cited button")).sort(), operations.map((id) => `#${id}`).sort());
-    assert.ok((await page.locator("#certificate :is(.evidence, .cited)").first().boundingBox()).y < page.viewportSize().height);
+    assert.ok(
+      (await page.locator("#certificate :is(.evidence, .cited)").first().boundingBox()).y < page.viewportSize().height,
+    );
   }
   while ((await textsOf(".gap")).length) await page.locator("#certificate .gap button").first().click();
-  const onKey = await page.evaluate((id) => schism.runs[0].operations.filter(({ key }) => key === schism.runs[0].byId.get(id).key).map(({ id }) => id), certificates.at(-1).operations[0]);
-  assert.deepEqual(await textsOf("td button"), onKey.map((id) => `#${id}`));
+  const onKey = await page.evaluate(
+    (id) => schism.runs[0].operations.filter(({ key }) => key === schism.runs[0].byId.get(id).key).map(({ id }) => id),
+    certificates.at(-1).operations[0],
+  );
+  assert.deepEqual(
+    await textsOf("td button"),
+    onKey.map((id) => `#${id}`),
+  );
   await page.locator("#certificate td button").first().click();
   assert.deepEqual([(await viewOf(page)).operation, errors], [onKey[0], []]);
   await context.close();
@@ -324,15 +391,23 @@ test("a failing run opens with its certificate and the history of its key, and a
 });
 
 test("a search result is scrolled into view", async () => {
-  for (const viewport of [{ width: 1280, height: 800 }, { width: 390, height: 844 }]) {
+  for (const viewport of [
+    { width: 1280, height: 800 },
+    { width: 390, height: 844 },
+  ]) {
     const { page, context } = await openSplitBrain({ viewport });
     for (const text of ["#341", "n5", "m4.17"]) {
       await page.locator("#search").fill(text);
-      const [, system] = / ([\w-]+): /.exec(await page.locator("#results li").last().textContent()) ?? assert.fail(`${text}: nothing found`);
+      const [, system] =
+        / ([\w-]+): /.exec(await page.locator("#results li").last().textContent()) ??
+        assert.fail(`${text}: nothing found`);
       await page.locator("#results button").last().click();
       await waitForRedraw(page);
       const { from, until: bottom, top, bottom: end } = await visibleArea(page, system);
-      assert.ok(top < bottom - 40 && end > from + 40, `${text}: the timeline spans ${top} to ${end}, visible range ${from} to ${bottom}`);
+      assert.ok(
+        top < bottom - 40 && end > from + 40,
+        `${text}: the timeline spans ${top} to ${end}, visible range ${from} to ${bottom}`,
+      );
       assert.equal(await page.locator("#results").isVisible(), false, "the result list is closed");
       if (text !== "#341") continue;
       // The row of the operation's client must be visible too.
@@ -341,7 +416,10 @@ test("a search result is scrolled into view", async () => {
         const clients = run.sites.flatMap((site) => site.clients);
         return clients.indexOf(run.byId.get(341).client);
       }, system);
-      const rows = await page.evaluate((name) => document.querySelector(`.pane[data-system="${name}"] canvas`).getBoundingClientRect().bottom, system);
+      const rows = await page.evaluate(
+        (name) => document.querySelector(`.pane[data-system="${name}"] canvas`).getBoundingClientRect().bottom,
+        system,
+      );
       const charts = 4 * 48;
       const y = rows - charts - 14 - (6 - row) * 15;
       assert.ok(y > from && y < bottom, `the client's row is at ${y}, visible range ${from} to ${bottom}`);
@@ -354,7 +432,14 @@ test("the time axis has at least three labels at every zoom level", async () => 
   for (const width of [390, 1280]) {
     const { page, context } = await openSplitBrain({ viewport: { width, height: 800 } });
     await recordCanvasText(page);
-    for (const [zoom, min] of [["8.45-8.454", 3], ["8.4-8.51", 3], ["8.36-8.77", 3], ["3-4.05", 3], ["5-15", 3], ["0-26", 3]]) {
+    for (const [zoom, min] of [
+      ["8.45-8.454", 3],
+      ["8.4-8.51", 3],
+      ["8.36-8.77", 3],
+      ["3-4.05", 3],
+      ["5-15", 3],
+      ["0-26", 3],
+    ]) {
       // Simulate the race with the timer that rewrites the URL shortly after every view change.
       await page.evaluate((hash) => {
         const before = location.hash;
@@ -365,7 +450,9 @@ test("the time axis has at least three labels at every zoom level", async () => 
       // A busy machine may render several frames before it fires `hashchange`.
       await waitUntil(page, (zoom) => `${schism.view.from / 1000}-${schism.view.until / 1000}` === zoom, zoom);
       await waitForRedraw(page);
-      const times = await page.evaluate(() => writing.filter(({ text, pane }) => pane === "raft" && /^[\d.]+ s$/.test(text)).slice(-12));
+      const times = await page.evaluate(() =>
+        writing.filter(({ text, pane }) => pane === "raft" && /^[\d.]+ s$/.test(text)).slice(-12),
+      );
       const texts = [...new Set(times.map(({ text }) => text))];
       assert.ok(texts.length >= min, `${zoom} s at ${width}: ${texts}`);
     }
@@ -382,10 +469,21 @@ test("the conflict label does not overlap other text", async () => {
     const all = (await page.evaluate(() => writing)).filter(({ pane }) => pane === "dual-primary");
     const last = all.findLastIndex(({ text }) => text.includes("✗"));
     assert.match(all[last].text, /^put k0=300 {2}✗ {2}put k0=221$/);
-    const callout = { left: all[last].left - 5, right: all[last].right + 5, top: all[last].top - 3, bottom: all[last].bottom + 3 };
+    const callout = {
+      left: all[last].left - 5,
+      right: all[last].right + 5,
+      top: all[last].top - 3,
+      bottom: all[last].bottom + 3,
+    };
     // The text drawn earlier in the same frame, starting from the fault label.
-    const frame = all.slice(all.findLastIndex(({ text }, index) => index < last && text.includes("partition")), last);
-    const covered = frame.filter(({ left, right, top, bottom }) => left < callout.right && callout.left < right && top < callout.bottom && callout.top < bottom);
+    const frame = all.slice(
+      all.findLastIndex(({ text }, index) => index < last && text.includes("partition")),
+      last,
+    );
+    const covered = frame.filter(
+      ({ left, right, top, bottom }) =>
+        left < callout.right && callout.left < right && top < callout.bottom && callout.top < bottom,
+    );
     assert.deepEqual(covered, [], `${width}`);
     assert.ok(frame.length > 10);
     await context.close();
@@ -394,14 +492,20 @@ test("the conflict label does not overlap other text", async () => {
 
 test("a log entry shows its own command", async () => {
   const { page, context } = await openSplitBrain({ hash: "#t=8.45" });
-  const titles = await page.locator('.pane[data-system="raft"] td.entry').evaluateAll((cells) => cells.map(({ title }) => title));
+  const titles = await page
+    .locator('.pane[data-system="raft"] td.entry')
+    .evaluateAll((cells) => cells.map(({ title }) => title));
   assert.ok(titles.filter((title) => /: #\d+ (put|cas|delete|get) k\d/.test(title)).length > 10, titles.join("\n"));
   assert.ok(titles.every((title) => !/neighbour|\?$/.test(title)));
   await context.close();
 });
 
 test("the content security policy blocks injected scripts and network requests", async () => {
-  const name = ['<img src=x onerror="globalThis.harmed = 1">', '<script>globalThis.harmed = 1</script>', '<script src="data:text/javascript,globalThis.harmed = 1"></script>'].join("");
+  const name = [
+    '<img src=x onerror="globalThis.harmed = 1">',
+    "<script>globalThis.harmed = 1</script>",
+    '<script src="data:text/javascript,globalThis.harmed = 1"></script>',
+  ].join("");
   const file = path.join(pagesDir, "hostile.html");
   // Simulate a missing escape by inserting the name as markup.
   const html = fs.readFileSync(pagePath("split-brain"), "utf8").replace(/<h1>[^<]*<\/h1>/, `<h1>${name}</h1>`);
@@ -410,11 +514,20 @@ test("the content security policy blocks injected scripts and network requests",
   const { page, context, errors } = await openFile(browser, file);
   await page.keyboard.press("3");
   await waitUntil(page, () => schism.view.stop === 2);
-  const reached = await page.evaluate(() => fetch("https://example.com/").then(() => true, () => false));
+  const reached = await page.evaluate(() =>
+    fetch("https://example.com/").then(
+      () => true,
+      () => false,
+    ),
+  );
   assert.equal(reached, false);
   assert.equal(await page.evaluate(() => globalThis.harmed), undefined);
-  const refused = (pattern) => errors.filter((error) => /Content Security Policy/.test(error) && pattern.test(error)).length;
-  assert.ok(refused(/inline script/) >= 1 && refused(/inline event handler/) >= 1 && refused(/connect/i) >= 1, errors.join("\n"));
+  const refused = (pattern) =>
+    errors.filter((error) => /Content Security Policy/.test(error) && pattern.test(error)).length;
+  assert.ok(
+    refused(/inline script/) >= 1 && refused(/inline event handler/) >= 1 && refused(/connect/i) >= 1,
+    errors.join("\n"),
+  );
   await context.close();
 });
 
@@ -429,7 +542,10 @@ test("the tour, search, theme, tables and printing do not violate the content se
   assert.deepEqual(errors, []);
   // Colours set through the `style` property are applied.
   await page.evaluate(() => schism.view.go(8450));
-  const term = await page.locator("td.entry").first().evaluate((cell) => getComputedStyle(cell).getPropertyValue("--term"));
+  const term = await page
+    .locator("td.entry")
+    .first()
+    .evaluate((cell) => getComputedStyle(cell).getPropertyValue("--term"));
   assert.match(term, /^#/);
   await context.close();
 });
@@ -448,7 +564,9 @@ test("a one-minute chaos run opens and can be zoomed", async () => {
     }
     return times.sort((a, b) => a - b);
   });
-  console.log(`chaos: ${Math.round(fs.statSync(file).size / 1024)} KiB, open in ${Math.round(duration)} ms, two frames in ${Math.round(frames[10])} ms (median)`);
+  console.log(
+    `chaos: ${Math.round(fs.statSync(file).size / 1024)} KiB, open in ${Math.round(duration)} ms, two frames in ${Math.round(frames[10])} ms (median)`,
+  );
   assert.match(await page.locator(".counts").textContent(), /^[\d,]+ messages in view/);
   assert.deepEqual(errors, []);
   await context.close();

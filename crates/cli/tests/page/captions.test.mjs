@@ -11,13 +11,24 @@ import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 import { readPageData } from "./pages.mjs";
 
-const namesIn = (directory) => fs.readdirSync(path.resolve(import.meta.dirname, directory)).filter((name) => name.endsWith(".toml")).map((name) => name.replace(".toml", ""));
+const namesIn = (directory) =>
+  fs
+    .readdirSync(path.resolve(import.meta.dirname, directory))
+    .filter((name) => name.endsWith(".toml"))
+    .map((name) => name.replace(".toml", ""));
 const SCENARIOS = [...namesIn("../../../../sims"), ...namesIn("sale_faults").map((name) => `sale-${name}`)];
 
 /** The state of a run according to its events. */
 class Oracle {
   constructor(page, raw) {
-    Object.assign(this, { page, raw, t: 0, next: 0, events: decodeEvents(raw.events), operations: decodeOperations(raw.operations) });
+    Object.assign(this, {
+      page,
+      raw,
+      t: 0,
+      next: 0,
+      events: decodeEvents(raw.events),
+      operations: decodeOperations(raw.operations),
+    });
     this.nodes = Array.from({ length: raw.nodes }, (_, index) => index + 1);
     this.isRaft = this.events.names.includes("append");
     this.isSafe = !raw.safety_checks.includes(true);
@@ -31,16 +42,25 @@ class Oracle {
   changeTimes() {
     const { events } = this;
     const kinds = ["role", "crash", "start", "pause", "resume", "fault_start", "fault_end", "members"];
-    const changes = [...events.t.filter((_, i) => kinds.includes(events.name(i))), ...this.page.faults.flatMap(({ flaps }) => flaps.map(([ns]) => ns / 1e6))];
-    const operations = this.operations.flatMap(({ start, end }) => (this.page.scenario.sale ? [start, start + 301, end] : [end]));
+    const changes = [
+      ...events.t.filter((_, i) => kinds.includes(events.name(i))),
+      ...this.page.faults.flatMap(({ flaps }) => flaps.map(([ns]) => ns / 1e6)),
+    ];
+    const operations = this.operations.flatMap(({ start, end }) =>
+      this.page.scenario.sale ? [start, start + 301, end] : [end],
+    );
     const end = events.t.at(-1);
-    return Float64Array.from(new Set([...changes.flatMap((t) => [t - 0.01, t]), ...operations, end - 0.01])).filter((t) => t >= 0 && t < end).sort();
+    return Float64Array.from(new Set([...changes.flatMap((t) => [t - 0.01, t]), ...operations, end - 0.01]))
+      .filter((t) => t >= 0 && t < end)
+      .sort();
   }
 
   advanceTo(t) {
     for (this.t = t; this.events.t[this.next] <= t; this.next++) this.apply(this.next);
     const isDown = (index) => this.page.faults[index].flaps.findLast(([ns]) => ns / 1e6 <= t)?.[1] !== 0;
-    const links = [...this.faults].filter(isDown).flatMap((index) => (this.raw.resolved.find(({ fault }) => fault === index) ?? this.page.faults[index]).links);
+    const links = [...this.faults]
+      .filter(isDown)
+      .flatMap((index) => (this.raw.resolved.find(({ fault }) => fault === index) ?? this.page.faults[index]).links);
     this.blocked = new Set(links.map(String));
     this.leaders = this.roles.filter(({ role }) => role === "leader");
   }
@@ -49,11 +69,20 @@ class Oracle {
     const [name, node, t] = [this.events.name(i), this.events.host[i], this.events.t[i]];
     const field = (key) => this.events.field(i, key);
     if (name === "role") {
-      const role = { node, role: field("role"), shard: field("scope.shard"), term: field("term"), t, replacedAt: Infinity };
+      const role = {
+        node,
+        role: field("role"),
+        shard: field("scope.shard"),
+        term: field("term"),
+        t,
+        replacedAt: Infinity,
+      };
       this.roles = [...this.roles.filter((old) => old.node !== node || old.shard !== role.shard), role];
       if (role.role !== "leader") return;
       this.elected.push(role);
-      for (const rival of this.roles.filter((other) => other.role === "leader" && other.shard === role.shard && other.term !== role.term)) {
+      for (const rival of this.roles.filter(
+        (other) => other.role === "leader" && other.shard === role.shard && other.term !== role.term,
+      )) {
         const older = rival.term < role.term ? rival : role;
         older.replacedAt = Math.min(older.replacedAt, t);
       }
@@ -73,11 +102,14 @@ class Oracle {
   isRunning = (node) => !this.down.has(node) && !this.paused.has(node);
   isLinked = (a, b) => !this.blocked.has(`${a},${b}`) && !this.blocked.has(`${b},${a}`);
   leads = (node) => this.leaders.some((leader) => leader.node === node);
-  certificates = (check) => this.raw.outcome.violations.filter((violation) => violation.check === check).map(({ certificate }) => certificate);
+  certificates = (check) =>
+    this.raw.outcome.violations.filter((violation) => violation.check === check).map(({ certificate }) => certificate);
   voters = () => (this.voterSets.length ? this.voterSets : [this.nodes]);
-  isQuorum = (nodes) => this.voters().some((voters) => voters.filter((node) => nodes.includes(node)).length * 2 > voters.length);
+  isQuorum = (nodes) =>
+    this.voters().some((voters) => voters.filter((node) => nodes.includes(node)).length * 2 > voters.length);
   isSold = ({ result, end }) => result === "swapped" && end <= this.t;
-  receiptsFor = (key) => this.operations.filter((operation) => operation.key === key && this.isSold(operation)).map(({ id }) => id);
+  receiptsFor = (key) =>
+    this.operations.filter((operation) => operation.key === key && this.isSold(operation)).map(({ id }) => id);
   isPending = ({ start, end }) => start <= this.t && this.t < end;
 
   /** Returns the nodes that `node` can reach, directly or through others. */
@@ -89,7 +121,10 @@ class Oracle {
 
   /** Returns whether the clients of a site can reach a side whose running nodes are a quorum. */
   reachesQuorum({ client_host: host }) {
-    return this.nodes.some((node) => this.isRunning(node) && this.isLinked(host, node) && this.isQuorum(this.sideOf(node).filter(this.isRunning)));
+    return this.nodes.some(
+      (node) =>
+        this.isRunning(node) && this.isLinked(host, node) && this.isQuorum(this.sideOf(node).filter(this.isRunning)),
+    );
   }
 }
 
@@ -97,63 +132,133 @@ const isSame = (a, b) => String(a.toSorted()) === String([...new Set(b)].sort())
 const idsOf = (operations) => operations.map(({ id }) => id);
 const nodesOf = (roles) => roles.map(({ node }) => node);
 const currentLeaders = (oracle) => oracle.leaders.filter(({ replacedAt }) => replacedAt === Infinity);
-const isOnlyLeader = (oracle, { node, term }) => isSame([node], nodesOf(currentLeaders(oracle))) && currentLeaders(oracle).some((leader) => leader.term === term);
-const peersOf = (oracle, node) => oracle.nodes.filter((peer) => peer === node || (oracle.isRunning(peer) && oracle.isLinked(node, peer)));
+const isOnlyLeader = (oracle, { node, term }) =>
+  isSame([node], nodesOf(currentLeaders(oracle))) && currentLeaders(oracle).some((leader) => leader.term === term);
+const peersOf = (oracle, node) =>
+  oracle.nodes.filter((peer) => peer === node || (oracle.isRunning(peer) && oracle.isLinked(node, peer)));
 const standbyOf = (oracle) => oracle.page.scenario.sites.find(({ standby }) => standby).nodes[0];
 
 /** For each kind of claim, whether it is true in the oracle's state. */
 const IS_TRUE = {
-  conflict: (oracle, { operations }) => operations.every(({ end }) => end <= oracle.t) && oracle.certificates("split_brain").some((found) => isSame(found.operations, idsOf(operations))),
-  lost_writes: (oracle, { count }) => count === oracle.certificates("lost_write").filter(({ at_ns }) => at_ns / 1e6 <= oracle.t).length,
+  conflict: (oracle, { operations }) =>
+    operations.every(({ end }) => end <= oracle.t) &&
+    oracle.certificates("split_brain").some((found) => isSame(found.operations, idsOf(operations))),
+  lost_writes: (oracle, { count }) =>
+    count === oracle.certificates("lost_write").filter(({ at_ns }) => at_ns / 1e6 <= oracle.t).length,
   violation: (oracle, { check, at }) => at <= oracle.t && oracle.certificates(check).length > 0,
   takeover: (oracle, { node }) => node === standbyOf(oracle) && oracle.leads(node),
-  local_takeover: (oracle, claim) => isOnlyLeader(oracle, claim) && claim.standby === standbyOf(oracle)
-    && oracle.page.scenario.sites.some(({ name, nodes }) => name === claim.site && nodes.indexOf(claim.node) > 0 && !nodes.includes(claim.standby)),
-  split_brain: (oracle, { nodes }) => isSame(nodes, nodesOf(oracle.leaders.filter((a) => oracle.leaders.some((b) => a !== b && a.shard === b.shard))))
-    && (oracle.raw.outcome.two_writers_s > 0 || oracle.certificates("split_brain").length > 0),
-  leader: (oracle, claim) => isOnlyLeader(oracle, claim) && (!oracle.isRaft || oracle.isQuorum(peersOf(oracle, claim.node))) && (!claim.isNew || oracle.elected.length > 1),
+  local_takeover: (oracle, claim) =>
+    isOnlyLeader(oracle, claim) &&
+    claim.standby === standbyOf(oracle) &&
+    oracle.page.scenario.sites.some(
+      ({ name, nodes }) => name === claim.site && nodes.indexOf(claim.node) > 0 && !nodes.includes(claim.standby),
+    ),
+  split_brain: (oracle, { nodes }) =>
+    isSame(nodes, nodesOf(oracle.leaders.filter((a) => oracle.leaders.some((b) => a !== b && a.shard === b.shard)))) &&
+    (oracle.raw.outcome.two_writers_s > 0 || oracle.certificates("split_brain").length > 0),
+  leader: (oracle, claim) =>
+    isOnlyLeader(oracle, claim) &&
+    (!oracle.isRaft || oracle.isQuorum(peersOf(oracle, claim.node))) &&
+    (!claim.isNew || oracle.elected.length > 1),
   leaders: (oracle, { nodes }) => isSame(nodes, nodesOf(currentLeaders(oracle))),
-  leader_without_quorum: (oracle, claim) => isOnlyLeader(oracle, claim) && !oracle.isQuorum(peersOf(oracle, claim.node))
-    && oracle.voters().some((voters) => voters.length === claim.voters && peersOf(oracle, claim.node).filter((peer) => voters.includes(peer)).length === claim.votes),
-  leader_down: (oracle, { node, term }) => oracle.down.has(node) && oracle.elected.some((leader) => leader.node === node && leader.term === term && leader.hasCrashed),
-  election: (oracle, { nodes, term }) => nodes.every((node) => oracle.isRunning(node) && oracle.roles.some((role) => role.node === node && role.role === "candidate" && role.term === term)),
+  leader_without_quorum: (oracle, claim) =>
+    isOnlyLeader(oracle, claim) &&
+    !oracle.isQuorum(peersOf(oracle, claim.node)) &&
+    oracle
+      .voters()
+      .some(
+        (voters) =>
+          voters.length === claim.voters &&
+          peersOf(oracle, claim.node).filter((peer) => voters.includes(peer)).length === claim.votes,
+      ),
+  leader_down: (oracle, { node, term }) =>
+    oracle.down.has(node) &&
+    oracle.elected.some((leader) => leader.node === node && leader.term === term && leader.hasCrashed),
+  election: (oracle, { nodes, term }) =>
+    nodes.every(
+      (node) =>
+        oracle.isRunning(node) &&
+        oracle.roles.some((role) => role.node === node && role.role === "candidate" && role.term === term),
+    ),
   no_leader: (oracle) => !oracle.leaders.length,
-  leaderless_majority: (oracle, { nodes }) => oracle.isQuorum(nodes) && !nodes.some(oracle.leads) && isSame(nodes, oracle.sideOf(nodes[0]).filter(oracle.isRunning)),
+  leaderless_majority: (oracle, { nodes }) =>
+    oracle.isQuorum(nodes) &&
+    !nodes.some(oracle.leads) &&
+    isSame(nodes, oracle.sideOf(nodes[0]).filter(oracle.isRunning)),
   stale_leaders: (oracle, { nodes, term, acknowledged }) => {
     const stale = oracle.leaders.filter(({ replacedAt }) => replacedAt < Infinity);
-    const served = oracle.operations.filter(({ status, by, start, end }) => status === "ok" && end <= oracle.t && stale.some(({ node, replacedAt }) => node === by && start > replacedAt));
-    return isSame(nodes, nodesOf(stale)) && stale.some((leader) => leader.term === term) && (acknowledged ?? served.length) === served.length;
+    const served = oracle.operations.filter(
+      ({ status, by, start, end }) =>
+        status === "ok" && end <= oracle.t && stale.some(({ node, replacedAt }) => node === by && start > replacedAt),
+    );
+    return (
+      isSame(nodes, nodesOf(stale)) &&
+      stale.some((leader) => leader.term === term) &&
+      (acknowledged ?? served.length) === served.length
+    );
   },
-  stall: (oracle, { nodes }) => oracle.isQuorum(nodes) && nodes.every((a) => oracle.isRunning(a) && nodes.every((b) => oracle.isLinked(a, b))) && oracle.certificates("connected_majority").length > 0,
-  standby_isolated: (oracle, { node }) => node === standbyOf(oracle) && oracle.leaders.every((leader) => oracle.blocked.has(`${leader.node},${node}`)),
-  no_quorum: (oracle, { sites }) => oracle.isRaft && !oracle.page.scenario.sites.some((site) => sites.includes(site.name) && oracle.reachesQuorum(site)),
+  stall: (oracle, { nodes }) =>
+    oracle.isQuorum(nodes) &&
+    nodes.every((a) => oracle.isRunning(a) && nodes.every((b) => oracle.isLinked(a, b))) &&
+    oracle.certificates("connected_majority").length > 0,
+  standby_isolated: (oracle, { node }) =>
+    node === standbyOf(oracle) && oracle.leaders.every((leader) => oracle.blocked.has(`${leader.node},${node}`)),
+  no_quorum: (oracle, { sites }) =>
+    oracle.isRaft &&
+    !oracle.page.scenario.sites.some((site) => sites.includes(site.name) && oracle.reachesQuorum(site)),
   down: (oracle, { nodes }) => nodes.every((node) => oracle.down.has(node)),
   paused: (oracle, { nodes }) => isSame(nodes, oracle.paused),
   partition: (oracle) => oracle.sideOf(1).length < oracle.nodes.length,
-  links_down: (oracle, { count }) => count * 2 === oracle.nodes.flatMap((a) => oracle.nodes.filter((b) => !oracle.isLinked(a, b))).length,
-  client_links_down: (oracle) => oracle.page.scenario.sites.some(({ client_host: host }) => oracle.nodes.some((node) => !oracle.isLinked(host, node))),
+  links_down: (oracle, { count }) =>
+    count * 2 === oracle.nodes.flatMap((a) => oracle.nodes.filter((b) => !oracle.isLinked(a, b))).length,
+  client_links_down: (oracle) =>
+    oracle.page.scenario.sites.some(({ client_host: host }) =>
+      oracle.nodes.some((node) => !oracle.isLinked(host, node)),
+    ),
   running: (oracle) => oracle.nodes.every(oracle.isRunning),
   quorum_rule: (oracle, { voters }) => oracle.isRaft && voters === oracle.nodes.length,
   standby_rule: (oracle) => !oracle.leads(standbyOf(oracle)),
   wants: (oracle, { purchase }) => oracle.isPending(purchase),
-  waits: (oracle, { purchase, quorum }) => oracle.isPending(purchase) && !(quorum && oracle.reachesQuorum(oracle.page.scenario.sites.find(({ clients }) => clients.includes(purchase.client)))),
+  waits: (oracle, { purchase, quorum }) =>
+    oracle.isPending(purchase) &&
+    !(
+      quorum &&
+      oracle.reachesQuorum(oracle.page.scenario.sites.find(({ clients }) => clients.includes(purchase.client)))
+    ),
   receipt: (oracle, { purchase }) => oracle.isSold(purchase),
-  no_receipt: (oracle, { purchase }) => purchase.end <= oracle.t && !oracle.operations.some((other) => other.client === purchase.client && other.key === purchase.key && oracle.isSold(other)),
+  no_receipt: (oracle, { purchase }) =>
+    purchase.end <= oracle.t &&
+    !oracle.operations.some(
+      (other) => other.client === purchase.client && other.key === purchase.key && oracle.isSold(other),
+    ),
   taken: (oracle, { purchase }) => purchase.result === "mismatch" && purchase.end <= oracle.t,
   sold_once: (oracle, { purchase }) => isSame([purchase.id], oracle.receiptsFor(purchase.key)),
-  oversold: (oracle, { purchases }) => purchases.length > 1 && isSame(idsOf(purchases), oracle.receiptsFor(purchases[0].key)),
-  overwritten: (oracle, { winner, losers }) => losers.length > 0 && isSame(idsOf([winner, ...losers]), oracle.receiptsFor(winner.key))
-    && oracle.operations.findLast(({ op, key, status }) => op === "get" && key === winner.key && status === "ok").found === winner.value,
+  oversold: (oracle, { purchases }) =>
+    purchases.length > 1 && isSame(idsOf(purchases), oracle.receiptsFor(purchases[0].key)),
+  overwritten: (oracle, { winner, losers }) =>
+    losers.length > 0 &&
+    isSame(idsOf([winner, ...losers]), oracle.receiptsFor(winner.key)) &&
+    oracle.operations.findLast(({ op, key, status }) => op === "get" && key === winner.key && status === "ok").found ===
+      winner.value,
 };
 
 /** Checks the rendered caption, and that it omits nothing essential. */
 function checkText(oracle, caption, context) {
   const text = caption.map((sentence) => sentence.text).join(" ");
   assert.match(text, /^[A-Zn\d].*\.$/, context);
-  assert.doesNotMatch(text, /undefined|null|NaN|Infinity|n\d, n\d.* both|and n\d (is|has|requests)\b|(^|\. )n\d (are|have|request)\b|\b1 \w+ \w+s were/, context);
-  for (const [, votes, voters] of text.matchAll(/(\d+) of (\d+) \w+ (?:is|are) not a quorum/g)) assert.ok(votes * 2 <= voters, context);
+  assert.doesNotMatch(
+    text,
+    /undefined|null|NaN|Infinity|n\d, n\d.* both|and n\d (is|has|requests)\b|(^|\. )n\d (are|have|request)\b|\b1 \w+ \w+s were/,
+    context,
+  );
+  for (const [, votes, voters] of text.matchAll(/(\d+) of (\d+) \w+ (?:is|are) not a quorum/g))
+    assert.ok(votes * 2 <= voters, context);
   if (/partitioned/.test(text)) assert.ok(IS_TRUE.partition(oracle), context);
-  if (oracle.isSafe && oracle.isRaft) assert.ok(caption.every(({ tone }) => tone !== "bad"), context);
+  if (oracle.isSafe && oracle.isRaft)
+    assert.ok(
+      caption.every(({ tone }) => tone !== "bad"),
+      context,
+    );
   const hasLeaderCrashed = oracle.isRaft && !oracle.leaders.length && oracle.elected.at(-1)?.hasCrashed;
   if (hasLeaderCrashed && !/sold once/.test(text)) assert.match(text, /election|term \d/i, context);
 }
@@ -162,7 +267,8 @@ function checkText(oracle, caption, context) {
 function checkDeniedWrites(oracle, deniedSince, claims, context) {
   for (const [name, since] of deniedSince) {
     const { clients } = oracle.page.scenario.sites.find((site) => site.name === name);
-    const isWritten = ({ op, client, status, start, end }) => end === oracle.t && start >= since && op !== "get" && status === "ok" && clients.includes(client);
+    const isWritten = ({ op, client, status, start, end }) =>
+      end === oracle.t && start >= since && op !== "get" && status === "ok" && clients.includes(client);
     assert.ok(!oracle.operations.some(isWritten), context);
   }
   const sites = claims.find(({ kind }) => kind === "no_quorum")?.sites ?? [];
@@ -190,11 +296,18 @@ for (const name of SCENARIOS) {
         }
         deniedSince = checkDeniedWrites(oracle, deniedSince, claims, context);
       }
-      assert.deepEqual(sceneAt(run, run.end, 40).caption, sceneAt(run, run.end - 0.01, 40).caption, "the last frame shows the final state");
+      assert.deepEqual(
+        sceneAt(run, run.end, 40).caption,
+        sceneAt(run, run.end - 0.01, 40).caption,
+        "the last frame shows the final state",
+      );
     }
   });
 }
 
 test("the scenarios produce every kind of claim", () => {
-  assert.deepEqual(Object.keys(IS_TRUE).filter((kind) => !checkedKinds.has(kind)), []);
+  assert.deepEqual(
+    Object.keys(IS_TRUE).filter((kind) => !checkedKinds.has(kind)),
+    [],
+  );
 });

@@ -16,7 +16,10 @@ const phones = [];
 before(async () => {
   browser = await launchBrowser();
   server = await servePlayground("--class", "--address", "127.0.0.1");
-  teacher = await visit(browser, `${server.address}class`, { viewport: { width: 1280, height: 720 }, acceptDownloads: true });
+  teacher = await visit(browser, `${server.address}class`, {
+    viewport: { width: 1280, height: 720 },
+    acceptDownloads: true,
+  });
 });
 after(async () => {
   await browser?.close();
@@ -28,10 +31,11 @@ const waitForButton = (button) => waitUntil(teacher.page, (id) => !document.getE
 const receiptsOf = (phone) => phone.page.locator("#receipts li").allTextContents();
 
 /** Runs in a phone's page and buys each seat on sale after a random delay. */
-const buyRandomly = () => setInterval(() => {
-  const buy = document.getElementById("buy");
-  if (!buy.hidden && Math.random() < 0.3) buy.click();
-}, 50);
+const buyRandomly = () =>
+  setInterval(() => {
+    const buy = document.getElementById("buy");
+    if (!buy.hidden && Math.random() < 0.3) buy.click();
+  }, 50);
 
 test("one person can play with bots and the keyboard, and crash a server", async () => {
   const { page, errors } = teacher;
@@ -53,15 +57,17 @@ test("one person can play with bots and the keyboard, and crash a server", async
 });
 
 test("phones join with unique names, and markup in a name is escaped", async () => {
-  await Promise.all(Array.from({ length: PHONES }, async (_, number) => {
-    const phone = await visit(browser, server.phones, { viewport: { width: 390, height: 800 }, hasTouch: true });
-    phones.push(phone);
-    if (!number) assert.deepEqual(await accessibilityViolations(phone.page), []);
-    await phone.page.fill("#name", number ? "Eva" : "<b>Zoë</b>");
-    await phone.page.click("#join button");
-    await phone.page.waitForSelector("#counter:not([hidden])");
-    await phone.page.evaluate(buyRandomly);
-  }));
+  await Promise.all(
+    Array.from({ length: PHONES }, async (_, number) => {
+      const phone = await visit(browser, server.phones, { viewport: { width: 390, height: 800 }, hasTouch: true });
+      phones.push(phone);
+      if (!number) assert.deepEqual(await accessibilityViolations(phone.page), []);
+      await phone.page.fill("#name", number ? "Eva" : "<b>Zoë</b>");
+      await phone.page.click("#join button");
+      await phone.page.waitForSelector("#counter:not([hidden])");
+      await phone.page.evaluate(buyRandomly);
+    }),
+  );
   await waitUntil(teacher.page, (count) => document.querySelectorAll(".people li").length === count, PHONES);
   const names = await teacher.page.locator(".people li").allTextContents();
   assert.equal(new Set(names).size, PHONES);
@@ -75,12 +81,21 @@ test("in every round a partition makes dual-primary sell a seat twice, and the R
   for (let game = 1; game <= GAMES; game += 1) {
     await page.click("#begin");
     await page.click("#cable:enabled");
-    await waitUntil(page, () => /was sold twice: .* both hold a receipt/.test(document.getElementById("twice").textContent), null, 60_000);
+    await waitUntil(
+      page,
+      () => /was sold twice: .* both hold a receipt/.test(document.getElementById("twice").textContent),
+      null,
+      60_000,
+    );
     const [phone] = phones;
     const receipts = await receiptsOf(phone);
     await phone.page.reload();
     await phone.page.waitForSelector("#counter:not([hidden])");
-    assert.deepEqual((await receiptsOf(phone)).slice(0, receipts.length), receipts, "a reloaded phone keeps its receipts");
+    assert.deepEqual(
+      (await receiptsOf(phone)).slice(0, receipts.length),
+      receipts,
+      "a reloaded phone keeps its receipts",
+    );
     await phone.page.evaluate(buyRandomly);
     // The rest of the round is simulated immediately.
     await page.click("#end");
@@ -94,8 +109,12 @@ test("in every round a partition makes dual-primary sell a seat twice, and the R
     await page.click("#raft");
     await waitUntil(page, () => !document.getElementById("why").hidden, null, 60_000);
     assert.match(await page.locator("#why").textContent(), /The partition left a quorum on one side/);
-    assert.equal(await page.locator("td.good:nth-child(5)").count() > 0, true, "Raft sells at least one seat");
-    assert.deepEqual(await page.locator("td.bad:nth-child(6):not(:empty)").allTextContents(), [], "Raft loses no sold seat");
+    assert.equal((await page.locator("td.good:nth-child(5)").count()) > 0, true, "Raft sells at least one seat");
+    assert.deepEqual(
+      await page.locator("td.bad:nth-child(6):not(:empty)").allTextContents(),
+      [],
+      "Raft loses no sold seat",
+    );
     assert.equal(await page.locator("h1").textContent(), `Sold twice: ${lost.length} against 0`);
     if (game === 1) await checkSharedLinks(page);
     await page.click("#clear");
@@ -134,18 +153,33 @@ test("the results of a full class fit on 1280 x 720, with totals and a note for 
   ];
   const { view } = await (await fetch(`${server.address}class/news`)).json();
   for (const seats of [14, 29]) {
-    const sheet = Array.from({ length: seats }, (_, seat) => ({ seat: `${seat}A`, runs: rows[seat] ?? [soldTwice, result(ana, [ana], others)] }));
+    const sheet = Array.from({ length: seats }, (_, seat) => ({
+      seat: `${seat}A`,
+      runs: rows[seat] ?? [soldTwice, result(ana, [ana], others)],
+    }));
     const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
     const json = { name: "1", view: { ...view, phase: "compared", max_severity: "no_majority", sheet } };
     await page.route("**/news*", (route) => route.request().url().endsWith("?") && route.fulfill({ json }));
     await page.goto(`${server.address}class`);
     await page.getByText(`Sold twice: ${seats - 2} against 0`).waitFor();
     const texts = (selector) => page.locator(selector).allTextContents();
-    assert.deepEqual(await texts("tfoot td"), [`${seats - 1} sold`, `${seats - 1}`, "1", `${seats - 1} sold`, "0", `${4 + 31 * (seats - 4)}`]);
+    assert.deepEqual(await texts("tfoot td"), [
+      `${seats - 1} sold`,
+      `${seats - 1}`,
+      "1",
+      `${seats - 1} sold`,
+      "0",
+      `${4 + 31 * (seats - 4)}`,
+    ]);
     assert.deepEqual((await texts("tbody td:nth-child(5)")).slice(0, 5), [`${cem}*`, `${cem}†`, "unsold", ana, ana]);
     assert.match(await page.locator("#why").textContent(), /\* .*reached the leader first.*† .*did not respond/);
-    const overflowing = await page.locator("html, #sheet, td").evaluateAll((all) =>
-      all.filter((item) => item.scrollWidth > item.clientWidth || item.scrollHeight > item.clientHeight).map((item) => item.id || item.tagName));
+    const overflowing = await page
+      .locator("html, #sheet, td")
+      .evaluateAll((all) =>
+        all
+          .filter((item) => item.scrollWidth > item.clientWidth || item.scrollHeight > item.clientHeight)
+          .map((item) => item.id || item.tagName),
+      );
     assert.deepEqual(overflowing, seats === 14 ? [] : ["sheet"], "only the table of a long sale scrolls");
     assert.deepEqual(await accessibilityViolations(page), []);
     await page.close();

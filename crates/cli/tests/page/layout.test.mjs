@@ -16,15 +16,23 @@ const SCREENS = {
 /** The overlap in pixels that rounding can cause. */
 const TOLERANCE = 1;
 
-const saveScreenshot = (page, name) => page.screenshot({ path: path.join(pagesDir, "screenshots", `${name}-${page.viewportSize().width}.png`) });
+const saveScreenshot = (page, name) =>
+  page.screenshot({ path: path.join(pagesDir, "screenshots", `${name}-${page.viewportSize().width}.png`) });
 
 function overlaps(a, b) {
   const overlap = (start, size) => Math.min(a[start] + a[size], b[start] + b[size]) - Math.max(a[start], b[start]);
   return overlap("x", "width") > TOLERANCE && overlap("y", "height") > TOLERANCE;
 }
 
-const overlappingPairs = (boxes) => boxes.flatMap((a, at) => boxes.slice(at + 1).filter((b) => overlaps(a, b)).map((b) => `${a.text} / ${b.text}`));
-const isWithin = ({ x, y, width, height }, area) => Math.min(x, y, area.width - x - width, area.height - y - height) >= -TOLERANCE;
+const overlappingPairs = (boxes) =>
+  boxes.flatMap((a, at) =>
+    boxes
+      .slice(at + 1)
+      .filter((b) => overlaps(a, b))
+      .map((b) => `${a.text} / ${b.text}`),
+  );
+const isWithin = ({ x, y, width, height }, area) =>
+  Math.min(x, y, area.width - x - width, area.height - y - height) >= -TOLERANCE;
 
 /** Asserts that each locator matches something, and that all matches are on the screen without overlapping. */
 async function assertShareScreen(page, ...locators) {
@@ -32,21 +40,35 @@ async function assertShareScreen(page, ...locators) {
   for (const locator of locators) {
     const matches = await locator.all();
     assert.ok(matches.length, `nothing matches ${locator}`);
-    boxes.push(...await Promise.all(matches.map(async (match) => ({ ...await match.boundingBox(), text: String(match) }))));
+    boxes.push(
+      ...(await Promise.all(matches.map(async (match) => ({ ...(await match.boundingBox()), text: String(match) })))),
+    );
   }
-  assert.deepEqual(boxes.filter((box) => !isWithin(box, page.viewportSize())), [], "off the screen");
+  assert.deepEqual(
+    boxes.filter((box) => !isWithin(box, page.viewportSize())),
+    [],
+    "off the screen",
+  );
   assert.deepEqual(overlappingPairs(boxes), []);
 }
 
 /** Runs in the page. Makes each canvas keep the boxes of the texts of its latest frame in `labels`. */
 function recordCanvasLabels() {
-  const { prototype, prototype: { clearRect, fillText } } = CanvasRenderingContext2D;
+  const {
+    prototype,
+    prototype: { clearRect, fillText },
+  } = CanvasRenderingContext2D;
   prototype.clearRect = function (...area) {
     this.canvas.labels = new Map();
     clearRect.apply(this, area);
   };
   prototype.fillText = function (text, x, y, maxWidth) {
-    const { actualBoundingBoxLeft: left, actualBoundingBoxAscent: ascent, actualBoundingBoxDescent: descent, width } = this.measureText(text);
+    const {
+      actualBoundingBoxLeft: left,
+      actualBoundingBoxAscent: ascent,
+      actualBoundingBoxDescent: descent,
+      width,
+    } = this.measureText(text);
     // A leader's name is painted twice, in two colours.
     this.canvas.labels.set(`${text} ${x} ${y}`, { text, x: x - left, y: y - ascent, width, height: ascent + descent });
     fillText.call(this, text, x, y, maxWidth);
@@ -58,15 +80,33 @@ async function assertRingsAreReadable(page, times) {
   for (const ms of times) {
     await page.locator("#time").fill(String(ms));
     await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
-    const rings = await page.locator(".ground").evaluateAll((all) => all.map((ground) => ({
-      area: { width: ground.clientWidth, height: ground.clientHeight },
-      labels: [...ground.querySelector("canvas").labels.values()],
-      nodes: [...ground.querySelectorAll('[title^="node "]')].map((node) => ({ text: node.title, x: node.offsetLeft, y: node.offsetTop, width: node.offsetWidth, height: node.offsetHeight })),
-    })));
-    assert.deepEqual(rings.map(({ labels, nodes }) => [labels.length > 10, nodes.length]), [[true, 5], [true, 5]]);
+    const rings = await page.locator(".ground").evaluateAll((all) =>
+      all.map((ground) => ({
+        area: { width: ground.clientWidth, height: ground.clientHeight },
+        labels: [...ground.querySelector("canvas").labels.values()],
+        nodes: [...ground.querySelectorAll('[title^="node "]')].map((node) => ({
+          text: node.title,
+          x: node.offsetLeft,
+          y: node.offsetTop,
+          width: node.offsetWidth,
+          height: node.offsetHeight,
+        })),
+      })),
+    );
+    assert.deepEqual(
+      rings.map(({ labels, nodes }) => [labels.length > 10, nodes.length]),
+      [
+        [true, 5],
+        [true, 5],
+      ],
+    );
     for (const { area, labels, nodes } of rings) {
       const outsideNodes = labels.filter(({ text }) => !/^(n|term (\d+–)?)\d+$/.test(text));
-      const defects = [...overlappingPairs(labels), ...overlappingPairs([...outsideNodes, ...nodes]), ...labels.filter((label) => !isWithin(label, area))];
+      const defects = [
+        ...overlappingPairs(labels),
+        ...overlappingPairs([...outsideNodes, ...nodes]),
+        ...labels.filter((label) => !isWithin(label, area)),
+      ];
       assert.deepEqual({ ms, defects }, { ms, defects: [] });
     }
   }
@@ -91,33 +131,48 @@ for (const screen of Object.keys(SCREENS)) {
     await page.click("#crash-leader");
     await page.getByRole("button", { name: "Pause" }).waitFor();
     await assertRingsAreReadable(page, [5000, 6000, 9600, 18_000, 7300]);
-    assert.match(await page.locator('[data-system="dual-primary"] .caption').textContent(), /^n2 has taken over: .* before the standby, n4/);
+    assert.match(
+      await page.locator('[data-system="dual-primary"] .caption').textContent(),
+      /^n2 has taken over: .* before the standby, n4/,
+    );
     await saveScreenshot(page, "fork");
     await assertShareScreen(page, parts);
   });
 
-  testWithEngine("wasm", `Explore Raft shows the logs, the nodes and their actions on a ${screen}`, async (engine, t) => {
-    const page = await open(t, engine, screen, "#raft");
-    await page.click(".raft-forward");
-    await page.click('[data-key="node 3"]');
-    await saveScreenshot(page, "explore");
-    await assertShareScreen(page, page.locator(".raft-sentence, .raft-logs, .raft-node, .raft-rpc, .raft-controls"), page.locator(".raft-panel button"));
-  });
+  testWithEngine(
+    "wasm",
+    `Explore Raft shows the logs, the nodes and their actions on a ${screen}`,
+    async (engine, t) => {
+      const page = await open(t, engine, screen, "#raft");
+      await page.click(".raft-forward");
+      await page.click('[data-key="node 3"]');
+      await saveScreenshot(page, "explore");
+      await assertShareScreen(
+        page,
+        page.locator(".raft-sentence, .raft-logs, .raft-node, .raft-rpc, .raft-controls"),
+        page.locator(".raft-panel button"),
+      );
+    },
+  );
 
-  testWithEngine("wasm", `each paragraph of the first lesson is beside its diagram on a ${screen}`, async (engine, t) => {
-    const page = await open(t, engine, screen, "#lesson=raft-intro");
-    const frame = page.frameLocator(".replay iframe");
-    await frame.locator(".raft-sentence").waitFor();
-    await saveScreenshot(page, "intro-1");
-    for (let paragraph = 2; paragraph <= 7; paragraph++) {
-      await page.getByRole("button", { name: "Continue" }).click();
-      await saveScreenshot(page, `intro-${paragraph}`);
-      await assertShareScreen(page, page.locator(".guide"), frame.locator(".raft-logs, .raft-node"));
-    }
-    for (const question of await page.locator("fieldset").all()) await question.getByRole("radio").first().check();
-    await page.getByRole("button", { name: "Predict, then run" }).click();
-    await page.getByText(/^Results: /).waitFor();
-  });
+  testWithEngine(
+    "wasm",
+    `each paragraph of the first lesson is beside its diagram on a ${screen}`,
+    async (engine, t) => {
+      const page = await open(t, engine, screen, "#lesson=raft-intro");
+      const frame = page.frameLocator(".replay iframe");
+      await frame.locator(".raft-sentence").waitFor();
+      await saveScreenshot(page, "intro-1");
+      for (let paragraph = 2; paragraph <= 7; paragraph++) {
+        await page.getByRole("button", { name: "Continue" }).click();
+        await saveScreenshot(page, `intro-${paragraph}`);
+        await assertShareScreen(page, page.locator(".guide"), frame.locator(".raft-logs, .raft-node"));
+      }
+      for (const question of await page.locator("fieldset").all()) await question.getByRole("radio").first().check();
+      await page.getByRole("button", { name: "Predict, then run" }).click();
+      await page.getByText(/^Results: /).waitFor();
+    },
+  );
 
   testWithEngine("wasm", `the lesson on log repair shows all logs and nodes on a ${screen}`, async (engine, t) => {
     const page = await open(t, engine, screen, "#lesson=raft-log-repair");
@@ -127,7 +182,11 @@ for (const screen of Object.keys(SCREENS)) {
     await page.locator(".replay").evaluate((replay) => replay.scrollIntoView());
     await saveScreenshot(page, "log-repair");
     await assertShareScreen(page, diagram);
-    assert.equal(await frame.locator(".raft-logs").evaluate((logs) => logs.scrollWidth - logs.clientWidth), 0, "no entry is scrolled out of view");
+    assert.equal(
+      await frame.locator(".raft-logs").evaluate((logs) => logs.scrollWidth - logs.clientWidth),
+      0,
+      "no entry is scrolled out of view",
+    );
     for (const question of screen === "projector" ? await page.locator("fieldset").all() : []) {
       await question.evaluate((element) => element.scrollIntoView({ block: "nearest" }));
       await assertShareScreen(page, question, diagram);
@@ -146,11 +205,18 @@ test("the game's buttons and results stay on the projector with 100 players", as
   const backgrounds = [await backgroundOf(pressed), await backgroundOf(page.locator("#bots"))];
   for (let count = await page.locator(".people li").count(); count < 100; count++) {
     const name = ["Anastasia-Marie", "Ben", "Chiara", "Muhammad"][count % 4];
-    await fetch(`${server.phones}/join`, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ name }) });
+    await fetch(`${server.phones}/join`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ name }),
+    });
   }
   const assertFits = async (name, ...selectors) => {
     await saveScreenshot(page, name);
-    await assertShareScreen(page, ...["h1", "footer > :visible", ...selectors].map((selector) => page.locator(selector)));
+    await assertShareScreen(
+      page,
+      ...["h1", "footer > :visible", ...selectors].map((selector) => page.locator(selector)),
+    );
   };
   await page.getByText("Players: 100").waitFor();
   await assertFits("game-joining", "#qr", ".people");
@@ -167,8 +233,10 @@ test("the game's buttons and results stay on the projector with 100 players", as
 
 testWithEngine("wasm", "the sale of a class with long names is readable on a phone", async (engine, t) => {
   const names = Array.from({ length: 12 }, (_, number) => `Anastasia-Marie ${number}`);
-  const toml = fs.readFileSync(new URL("../../../../sims/seat-14c.toml", import.meta.url), "utf8")
-    .replaceAll("clients = 3", "clients = 6").replace(/clients = \[.*/, `clients = ${JSON.stringify(names)}`);
+  const toml = fs
+    .readFileSync(new URL("../../../../sims/seat-14c.toml", import.meta.url), "utf8")
+    .replaceAll("clients = 3", "clients = 6")
+    .replace(/clients = \[.*/, `clients = ${JSON.stringify(names)}`);
   const page = await open(t, engine, "phone", await encodeShareLink({ toml, seed: 7 }, ["dual-primary", "raft"]));
   await page.waitForSelector("#crash-leader:enabled");
   await page.evaluate(recordCanvasLabels);

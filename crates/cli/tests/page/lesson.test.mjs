@@ -5,7 +5,16 @@ import fs from "node:fs";
 import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
-import { buildLessonRequest, isLessonHash, parseCaseHash, parseLessonHash, sliderToValue, toCaseHash, toLessonHash, valueToSlider } from "../../../classroom/src/playground/page/lesson_url.mjs";
+import {
+  buildLessonRequest,
+  isLessonHash,
+  parseCaseHash,
+  parseLessonHash,
+  sliderToValue,
+  toCaseHash,
+  toLessonHash,
+  valueToSlider,
+} from "../../../classroom/src/playground/page/lesson_url.mjs";
 import { accessibilityViolations, schismBinary, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
 
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lesson-"));
@@ -20,66 +29,103 @@ const reveal = async (page) => {
 };
 
 test("lesson and case parameters round-trip through the URL fragment", () => {
-  assert.ok(isLessonHash("#lessons") && isLessonHash("#lesson=retry-storm") && !isLessonHash("#lessonless") && !isLessonHash("#split-brain"));
+  assert.ok(
+    isLessonHash("#lessons") &&
+      isLessonHash("#lesson=retry-storm") &&
+      !isLessonHash("#lessonless") &&
+      !isLessonHash("#split-brain"),
+  );
   const params = { lesson: "retry-storm", student: "s.1-2" };
   assert.deepEqual(parseLessonHash(toLessonHash(params)), { ...params, seed: null });
   const progress = { case: "dns-is-slow", requested_evidence: [2, 6], seed: "9", cause: "c" };
   assert.ok(isLessonHash(toCaseHash(progress)) && parseCaseHash("#lesson=dns-outage") === null);
   assert.deepEqual(parseCaseHash(toCaseHash(progress)), progress);
   assert.deepEqual(parseCaseHash("#case=dns-is-slow"), { case: "dns-is-slow", requested_evidence: [] });
-  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9"), "lesson"), { request: "lesson", lesson: "dns-outage", seed: "9" });
-  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9&student=ada"), "lesson"), { request: "lesson", lesson: "dns-outage", student: "ada" });
+  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9"), "lesson"), {
+    request: "lesson",
+    lesson: "dns-outage",
+    seed: "9",
+  });
+  assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9&student=ada"), "lesson"), {
+    request: "lesson",
+    lesson: "dns-outage",
+    student: "ada",
+  });
 });
 
 test("slider positions and values round-trip on linear and logarithmic scales", () => {
-  assert.deepEqual([0, 500, 1000].map((position) => sliderToValue("%", position)), [0, 50, 100]);
+  assert.deepEqual(
+    [0, 500, 1000].map((position) => sliderToValue("%", position)),
+    [0, 50, 100],
+  );
   for (const unit of ["%", "ms", ""]) {
-    for (const position of [0, 130, 500, 999, 1000]) assert.ok(Math.abs(valueToSlider(unit, sliderToValue(unit, position)) - position) <= 4, `${unit} ${position}`);
+    for (const position of [0, 130, 500, 999, 1000])
+      assert.ok(Math.abs(valueToSlider(unit, sliderToValue(unit, position)) - position) <= 4, `${unit} ${position}`);
   }
   assert.ok(sliderToValue("ms", 0) === 0.1 && sliderToValue("ms", 1000) === 100_000);
 });
 
-testWithEngine("wasm", "a student predicts, sees the results, and saves an answer that grading accepts", async (engine) => {
-  const { page, context, errors, requests } = await open(engine, "#lesson=retry-storm&student=ada");
-  assert.match(await page.locator("main").innerText(), /The stall is over/);
-  assert.ok((await page.locator(".many svg").count()) >= 6, "the evidence is drawn");
-  // No results are shown, and nothing runs, until every question is answered.
-  assert.equal(await page.locator("#outcome").isVisible(), false);
-  assert.doesNotMatch(await page.locator("main").innerText(), /trigger, not the cause|metastable/);
-  await page.getByLabel(/A retry budget/).check();
-  await page.getByLabel(/After random delays/).check();
-  const letters = await page.locator("input[type=radio]:checked").evaluateAll((all) => all.map(({ value }) => value).join());
-  await page.click(SUBMIT_BUTTON);
-  assert.match(await page.locator("[role=alert]").innerText(), /question 1 first/);
-  await page.getByRole("spinbutton").fill("150");
-  await page.click(SUBMIT_BUTTON);
-  await page.getByText(/is out of range/).waitFor({ timeout: 60_000 });
-  await page.getByRole("spinbutton").fill("0");
-  await reveal(page);
-  assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
-  await page.click("#claims summary");
-  assert.match(await page.locator("#outcome").innerText(), /predicted 0\.0 %, measured 0\.0 %, you predicted 0\.0 %/);
-  const [download] = await Promise.all([page.waitForEvent("download"), page.click("#handin")]);
-  assert.equal(download.suggestedFilename(), "ada-retry-storm.json");
-  const dir = fs.mkdtempSync(path.join(scratch, `${engine}-`));
-  const saved = path.join(dir, download.suggestedFilename());
-  await download.saveAs(saved);
-  const graded = spawnSync(schismBinary, ["lesson", "grade", dir, "--format", "json"], { encoding: "utf8" });
-  const [grade] = graded.stdout.trim().split("\n").map((line) => JSON.parse(line));
-  assert.deepEqual([grade.state, grade.student, grade.score, grade.max_score], ["ok", "ada", 3, 3], graded.stdout + graded.stderr);
-  // The command writes an identical file for the same answer.
-  const cliDir = fs.mkdtempSync(path.join(scratch, "own-"));
-  spawnSync(schismBinary, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", cliDir]);
-  assert.equal(fs.readFileSync(path.join(cliDir, "ada-retry-storm.json"), "utf8"), fs.readFileSync(saved, "utf8"));
-  assert.deepEqual(errors, []);
-  const foreign = (url) => !url.startsWith(fixture.addressOf(engine)) && !url.startsWith("blob:") && !url.startsWith("data:");
-  assert.deepEqual(requests.filter(foreign), []);
-  await context.close();
-});
+testWithEngine(
+  "wasm",
+  "a student predicts, sees the results, and saves an answer that grading accepts",
+  async (engine) => {
+    const { page, context, errors, requests } = await open(engine, "#lesson=retry-storm&student=ada");
+    assert.match(await page.locator("main").innerText(), /The stall is over/);
+    assert.ok((await page.locator(".many svg").count()) >= 6, "the evidence is drawn");
+    // No results are shown, and nothing runs, until every question is answered.
+    assert.equal(await page.locator("#outcome").isVisible(), false);
+    assert.doesNotMatch(await page.locator("main").innerText(), /trigger, not the cause|metastable/);
+    await page.getByLabel(/A retry budget/).check();
+    await page.getByLabel(/After random delays/).check();
+    const letters = await page
+      .locator("input[type=radio]:checked")
+      .evaluateAll((all) => all.map(({ value }) => value).join());
+    await page.click(SUBMIT_BUTTON);
+    assert.match(await page.locator("[role=alert]").innerText(), /question 1 first/);
+    await page.getByRole("spinbutton").fill("150");
+    await page.click(SUBMIT_BUTTON);
+    await page.getByText(/is out of range/).waitFor({ timeout: 60_000 });
+    await page.getByRole("spinbutton").fill("0");
+    await reveal(page);
+    assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
+    await page.click("#claims summary");
+    assert.match(await page.locator("#outcome").innerText(), /predicted 0\.0 %, measured 0\.0 %, you predicted 0\.0 %/);
+    const [download] = await Promise.all([page.waitForEvent("download"), page.click("#handin")]);
+    assert.equal(download.suggestedFilename(), "ada-retry-storm.json");
+    const dir = fs.mkdtempSync(path.join(scratch, `${engine}-`));
+    const saved = path.join(dir, download.suggestedFilename());
+    await download.saveAs(saved);
+    const graded = spawnSync(schismBinary, ["lesson", "grade", dir, "--format", "json"], { encoding: "utf8" });
+    const [grade] = graded.stdout
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line));
+    assert.deepEqual(
+      [grade.state, grade.student, grade.score, grade.max_score],
+      ["ok", "ada", 3, 3],
+      graded.stdout + graded.stderr,
+    );
+    // The command writes an identical file for the same answer.
+    const cliDir = fs.mkdtempSync(path.join(scratch, "own-"));
+    spawnSync(schismBinary, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", cliDir]);
+    assert.equal(fs.readFileSync(path.join(cliDir, "ada-retry-storm.json"), "utf8"), fs.readFileSync(saved, "utf8"));
+    assert.deepEqual(errors, []);
+    const foreign = (url) =>
+      !url.startsWith(fixture.addressOf(engine)) && !url.startsWith("blob:") && !url.startsWith("data:");
+    assert.deepEqual(requests.filter(foreign), []);
+    await context.close();
+  },
+);
 
 testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel screen", async (engine) => {
-  const { page, context, errors } = await open(engine, "#lesson=retry-storm", { viewport: { width: 390, height: 844 } });
-  const focused = () => page.evaluate(() => { const { tagName, type, name } = document.activeElement; return [tagName, type, name].join(" "); });
+  const { page, context, errors } = await open(engine, "#lesson=retry-storm", {
+    viewport: { width: 390, height: 844 },
+  });
+  const focused = () =>
+    page.evaluate(() => {
+      const { tagName, type, name } = document.activeElement;
+      return [tagName, type, name].join(" ");
+    });
   const tabTo = async (prefix) => {
     for (let press = 0; press < 60; press += 1) {
       await page.keyboard.press("Tab");
@@ -92,9 +138,13 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
   assert.equal(await page.getByRole("spinbutton").inputValue(), "0");
   assert.equal(await page.getByRole("slider").getAttribute("aria-valuetext"), "0 %");
   const chosen = () => page.evaluate(() => document.activeElement.closest("label").textContent);
-  for (const [question, right] of [["question-1", "A retry budget"], ["question-2", "After random delays"]]) {
+  for (const [question, right] of [
+    ["question-1", "A retry budget"],
+    ["question-2", "After random delays"],
+  ]) {
     await tabTo(`INPUT radio ${question}`);
-    for (let press = 0; press < 4 && !(await chosen()).includes(right); press += 1) await page.keyboard.press("ArrowDown");
+    for (let press = 0; press < 4 && !(await chosen()).includes(right); press += 1)
+      await page.keyboard.press("ArrowDown");
     await page.keyboard.press("Space");
   }
   await tabTo("BUTTON submit");
@@ -103,14 +153,18 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
   assert.equal(await page.evaluate(() => document.activeElement.id), "outcome", "the results receive the focus");
   assert.match(await page.locator("#outcome").innerText(), /3 of 3 correct/);
   assert.equal(await page.locator("#handin").count(), 0, "there is no answer file without a student ID");
-  const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
+  const overflow = await page.evaluate(
+    () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
+  );
   assert.equal(overflow, 0, "no horizontal overflow");
   assert.deepEqual(errors, []);
   await context.close();
 });
 
 testWithEngine("native", "a case can be solved step by step, and the URL preserves the progress", async (engine) => {
-  const { page, context, errors } = await open(engine, "#case=service-is-slow", { viewport: { width: 390, height: 844 } });
+  const { page, context, errors } = await open(engine, "#case=service-is-slow", {
+    viewport: { width: 390, height: 844 },
+  });
   const clock = () => page.locator(".clock").textContent();
   const focused = () => page.evaluate(() => document.activeElement.id);
   const after = async (id, step) => {
@@ -130,7 +184,10 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
   await page.getByRole("button", { name: "Slowest" }).click();
   assert.match(await page.locator(".life").innerText(), /waits for a pooled connection/);
   await after("finds-1", () => page.getByRole("button", { name: /long does the database/ }).click());
-  assert.ok(await page.getByRole("button", { name: /write audit records/ }).isDisabled(), "an inquiry over the time budget is disabled");
+  assert.ok(
+    await page.getByRole("button", { name: /write audit records/ }).isDisabled(),
+    "an inquiry over the time budget is disabled",
+  );
   await page.click("#cause button");
   assert.equal(await page.locator("#cause .note").textContent(), "Choose one first.");
   await page.getByLabel(/One kind of call has become slow/).check();
@@ -138,7 +195,10 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
   assert.match(await page.locator("#cause").innerText(), /You chose [abc]: correct/);
   await page.getByLabel(/Add servers and enlarge/).check();
   await after("fix", () => page.click("#fix button"));
-  assert.match(await page.locator("#fix").innerText(), /You chose [a-d]: incorrect\. The answer is [a-d]\..*Not good enough/s);
+  assert.match(
+    await page.locator("#fix").innerText(),
+    /You chose [a-d]: incorrect\. The answer is [a-d]\..*Not good enough/s,
+  );
   await page.goBack();
   await page.locator("form#fix").waitFor();
   const link = page.url();
@@ -149,7 +209,9 @@ testWithEngine("native", "a case can be solved step by step, and the URL preserv
   await after("fix", () => page.click("#fix button"));
   assert.match(await page.locator("#fix").innerText(), /100\.0 %\. Good\./);
   assert.equal(await focused(), "fix");
-  const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
+  const overflow = await page.evaluate(
+    () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
+  );
   assert.equal(overflow, 0, "no horizontal overflow");
   assert.deepEqual(errors, []);
   await context.close();
@@ -175,17 +237,28 @@ testWithEngine("wasm", "the split-brain lesson shows an animation once it is ans
 
 testWithEngine("native", "the lesson list links to every lesson and to the playground", async (engine) => {
   const { page, context, errors } = await open(engine, "#lessons");
-  const listed = spawnSync(schismBinary, ["lesson", "list", "--format", "json"], { encoding: "utf8" }).stdout.trim().split("\n");
-  const titles = listed.map((line) => JSON.parse(line)).filter(({ kind }) => kind === "lesson").map(({ title }) => title);
+  const listed = spawnSync(schismBinary, ["lesson", "list", "--format", "json"], { encoding: "utf8" })
+    .stdout.trim()
+    .split("\n");
+  const titles = listed
+    .map((line) => JSON.parse(line))
+    .filter(({ kind }) => kind === "lesson")
+    .map(({ title }) => title);
   assert.deepEqual(await page.locator("ol.lessons a").allTextContents(), titles);
-  const cases = listed.map((line) => JSON.parse(line)).filter(({ kind }) => kind === "case").map(({ title }) => title);
+  const cases = listed
+    .map((line) => JSON.parse(line))
+    .filter(({ kind }) => kind === "case")
+    .map(({ title }) => title);
   assert.ok(cases.length > 0);
   assert.deepEqual(await page.locator(".cases a").allTextContents(), cases);
   await page.locator("ol.lessons a").last().click();
   await page.locator("form.predict").waitFor({ timeout: 60_000 });
   assert.equal(await page.locator("main h2").textContent(), titles.at(-1));
   await page.getByRole("link", { name: "Playground" }).click();
-  await waitUntil(page, () => document.querySelector("#scenario")?.options.length > 0 && document.documentElement.dataset.ready === "true");
+  await waitUntil(
+    page,
+    () => document.querySelector("#scenario")?.options.length > 0 && document.documentElement.dataset.ready === "true",
+  );
   await page.getByRole("link", { name: "Lessons" }).click();
   await page.locator("ol.lessons").waitFor();
   assert.deepEqual(errors, []);
@@ -193,10 +266,23 @@ testWithEngine("native", "the lesson list links to every lesson and to the playg
 });
 
 test("a lesson about topology shows its diagrams before the questions", async () => {
-  const { page, context, errors } = await open("native", "#lesson=five-data-centres", { viewport: { width: 390, height: 844 } });
-  const diagrams = await page.locator("section:has(+ form.predict) svg.network").evaluateAll((all) => all.map((svg) =>
-    [svg.querySelectorAll(".site").length, svg.querySelectorAll(".node").length, ...[...svg.querySelectorAll(".link-label")].map((label) => label.textContent)]));
-  assert.deepEqual(diagrams, [[2, 5, "15 ms"], [3, 5, "15 ms", "45 ms"], [5, 5, "15 ms", "45 ms", "75 ms", "115 ms"]]);
+  const { page, context, errors } = await open("native", "#lesson=five-data-centres", {
+    viewport: { width: 390, height: 844 },
+  });
+  const diagrams = await page
+    .locator("section:has(+ form.predict) svg.network")
+    .evaluateAll((all) =>
+      all.map((svg) => [
+        svg.querySelectorAll(".site").length,
+        svg.querySelectorAll(".node").length,
+        ...[...svg.querySelectorAll(".link-label")].map((label) => label.textContent),
+      ]),
+    );
+  assert.deepEqual(diagrams, [
+    [2, 5, "15 ms"],
+    [3, 5, "15 ms", "45 ms"],
+    [5, 5, "15 ms", "45 ms", "75 ms", "115 ms"],
+  ]);
   assert.deepEqual(await accessibilityViolations(page, ".diagrams"), []);
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
   assert.deepEqual(errors, []);
@@ -205,17 +291,22 @@ test("a lesson about topology shows its diagrams before the questions", async ()
 
 test("radio buttons are aligned with their labels, and an approximate answer is reported as within tolerance", async () => {
   const { page, context } = await open("native", "#lesson=latency-not-bandwidth");
-  const offsets = await page.locator(".choice").evaluateAll((all) => all.map(({ firstChild: radio, lastChild: label }) => {
-    const text = document.createRange();
-    text.selectNodeContents(label);
-    const [button, firstLine] = [radio.getBoundingClientRect(), text.getClientRects()[0]];
-    return button.y + button.height / 2 - (firstLine.y + firstLine.height / 2);
-  }));
+  const offsets = await page.locator(".choice").evaluateAll((all) =>
+    all.map(({ firstChild: radio, lastChild: label }) => {
+      const text = document.createRange();
+      text.selectNodeContents(label);
+      const [button, firstLine] = [radio.getBoundingClientRect(), text.getClientRects()[0]];
+      return button.y + button.height / 2 - (firstLine.y + firstLine.height / 2);
+    }),
+  );
   assert.ok(offsets.length && offsets.every((offset) => Math.abs(offset) <= 2), `${offsets}`);
   await page.getByRole("spinbutton").fill("4800");
   await page.getByRole("radio").first().check();
   await reveal(page);
-  assert.match(await page.locator("#outcome").innerText(), /you answered 4800 ms, which is within tolerance\. The answer is/);
+  assert.match(
+    await page.locator("#outcome").innerText(),
+    /you answered 4800 ms, which is within tolerance\. The answer is/,
+  );
   await context.close();
 });
 
@@ -248,7 +339,10 @@ test("a lesson's runs can be stopped and restarted", async () => {
 
 test("a response for a previous page is ignored", async () => {
   const { page, context, errors } = await open("native", "#lesson=retry-storm");
-  await page.evaluate(() => { location.hash = "#lesson=dns-outage"; location.hash = "#lessons"; });
+  await page.evaluate(() => {
+    location.hash = "#lesson=dns-outage";
+    location.hash = "#lessons";
+  });
   await page.locator("ol.lessons").waitFor();
   await page.waitForLoadState("networkidle");
   assert.equal(await page.locator("form.predict").count(), 0);
@@ -275,7 +369,9 @@ test("lessons meet WCAG AA in both themes and at both widths, before and after a
       await reveal(page);
       await page.evaluate(() => document.querySelectorAll("details").forEach((item) => (item.open = true)));
       await check(page, `${lesson} after, ${width}`);
-      const overflow = await page.evaluate(() => document.documentElement.scrollWidth > document.documentElement.clientWidth);
+      const overflow = await page.evaluate(
+        () => document.documentElement.scrollWidth > document.documentElement.clientWidth,
+      );
       assert.ok(!overflow, `no horizontal overflow at ${width}`);
       await context.close();
     }

@@ -7,7 +7,9 @@ import { accessibilityViolations, launchBrowser, openFile } from "./browser.mjs"
 import { pagePath, readJsonLines, readPageData } from "./pages.mjs";
 
 let browser;
-before(async () => { browser = await launchBrowser(); });
+before(async () => {
+  browser = await launchBrowser();
+});
 after(() => browser?.close());
 
 const report = readPageData("retry-storm");
@@ -23,9 +25,16 @@ test("the report contains the command's claims and every request", () => {
 test("the spans of every request are contiguous and sum to its latency", () => {
   for (const { spans, name } of report.variants) {
     for (const request of decodeRequests(spans).filter(({ ended }) => ended !== null)) {
-      assert.equal(timeByCategory(request).reduce((sum, [, duration]) => sum + duration, 0), latencyOf(request), `${name}, ${request.number}`);
+      assert.equal(
+        timeByCategory(request).reduce((sum, [, duration]) => sum + duration, 0),
+        latencyOf(request),
+        `${name}, ${request.number}`,
+      );
       let at = request.at;
-      for (const span of request.spans) { assert.equal(span.from, at); at += span.duration; }
+      for (const span of request.spans) {
+        assert.equal(span.from, at);
+        at += span.duration;
+      }
       assert.equal(at, request.ended);
     }
   }
@@ -34,7 +43,10 @@ test("the spans of every request are contiguous and sum to its latency", () => {
 test("the load histogram counts each request once", () => {
   const [{ spans }] = report.variants;
   const counts = binRequests(decodeRequests(spans), report.until_us, 40);
-  assert.equal(counts.reduce((sum, { served, unserved }) => sum + served + unserved, 0), spans.rows.length);
+  assert.equal(
+    counts.reduce((sum, { served, unserved }) => sum + served + unserved, 0),
+    spans.rows.length,
+  );
   // All requests are served before the stall, and none during the retry storm.
   assert.ok(counts[5].served > 60 && counts[5].unserved === 0 && counts[28].served === 0 && counts[28].unserved > 60);
 });
@@ -65,7 +77,10 @@ test("a request can be selected by mouse and by keyboard to show its waterfall",
   assert.match(after, /and was served/);
   const spans = await first.locator(".spans li").allInnerTexts();
   for (const expected of ["connecting to server", "request to server", "server processing", "response from server"]) {
-    assert.ok(spans.some((text) => text.includes(expected)), `${expected} in ${spans.join()}`);
+    assert.ok(
+      spans.some((text) => text.includes(expected)),
+      `${expected} in ${spans.join()}`,
+    );
   }
   await first.getByRole("button", { name: "Later" }).focus();
   await page.keyboard.press("Enter");
@@ -74,7 +89,10 @@ test("a request can be selected by mouse and by keyboard to show its waterfall",
   assert.equal(await heading(), before);
   assert.match(await first.locator(".sums").innerText(), /queueing/);
   assert.deepEqual(errors, []);
-  assert.deepEqual(requests.filter((url) => !url.startsWith("file:") && !url.startsWith("data:")), []);
+  assert.deepEqual(
+    requests.filter((url) => !url.startsWith("file:") && !url.startsWith("data:")),
+    [],
+  );
   await context.close();
 });
 
@@ -91,7 +109,9 @@ test("both reports meet WCAG AA in both themes and at both widths", async () => 
         await page.evaluate(() => document.querySelectorAll("details").forEach((item) => (item.open = true)));
         assert.deepEqual(errors, []);
         assert.deepEqual(await accessibilityViolations(page), [], `${name}, ${colorScheme}, ${width}`);
-        const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
+        const overflow = await page.evaluate(
+          () => document.documentElement.scrollWidth - document.documentElement.clientWidth,
+        );
         assert.equal(overflow, 0, `${name} does not overflow at ${width}`);
         await context.close();
       }

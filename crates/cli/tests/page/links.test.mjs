@@ -14,7 +14,10 @@ async function serve(t, ...options) {
 }
 
 async function open(t, address) {
-  const { page, context } = await visit(fixture.browser, address, { reducedMotion: "reduce", permissions: ["clipboard-read", "clipboard-write"] });
+  const { page, context } = await visit(fixture.browser, address, {
+    reducedMotion: "reduce",
+    permissions: ["clipboard-read", "clipboard-write"],
+  });
   t.after(() => context.close());
   return page;
 }
@@ -48,7 +51,10 @@ test("with --site-url, links to a fork, a lesson and a sale open on the static s
   const siteUrl = fixture.addressOf("wasm");
   const server = await serve(t, "--site-url", siteUrl);
   await assertForkOpensAt(t, server, siteUrl);
-  assert.equal(await copyLink(await open(t, `${server.address}#lesson=raft-intro&student=ada`)), `${siteUrl}#lesson=raft-intro`);
+  assert.equal(
+    await copyLink(await open(t, `${server.address}#lesson=raft-intro&student=ada`)),
+    `${siteUrl}#lesson=raft-intro`,
+  );
   const game = await serve(t, "--site-url", siteUrl, ...CLASS_OPTIONS);
   const projector = await open(t, `${game.address}class`);
   await projector.click("#bots");
@@ -59,7 +65,11 @@ test("with --site-url, links to a fork, a lesson and a sale open on the static s
   const link = await copyLink(projector);
   assert.ok(link.startsWith(`${siteUrl}#toml=`), link);
   await (await open(t, link)).locator("#verdicts .pass").first().waitFor();
-  assert.equal((await fetch(`${game.phones}/playground/`)).status, 404, "the phones need no playground from the teacher");
+  assert.equal(
+    (await fetch(`${game.phones}/playground/`)).status,
+    404,
+    "the phones need no playground from the teacher",
+  );
 });
 
 test("with only --class, links open at the phones' address, which has no teacher's controls and requires the code", async (t) => {
@@ -72,7 +82,9 @@ test("with only --class, links open at the phones' address, which has no teacher
 
 test("a page repeats a request that a busy server rejected", async (t) => {
   const page = await open(t, `${fixture.addressOf("native")}#lessons`);
-  await page.route("**/ask", (route) => route.fulfill({ status: 503, json: { kind: "refused", message: "busy" } }), { times: 1 });
+  await page.route("**/ask", (route) => route.fulfill({ status: 503, json: { kind: "refused", message: "busy" } }), {
+    times: 1,
+  });
   await page.getByRole("link", { name: /^Raft 0/ }).click();
   await page.getByRole("button", { name: "Continue" }).waitFor();
 });
@@ -89,7 +101,10 @@ test("a link that only this computer can open says so, and a page without a clip
 
 test("an invalid site URL is rejected with an example", () => {
   for (const url of ["example.edu/schism", "file:///site/", "https://", "https://example.edu/#raft"]) {
-    const { status, stderr } = spawnSync(schismBinary, ["playground", "--port", "0", "--site-url", url], { encoding: "utf8", timeout: 30_000 });
+    const { status, stderr } = spawnSync(schismBinary, ["playground", "--port", "0", "--site-url", url], {
+      encoding: "utf8",
+      timeout: 30_000,
+    });
     assert.equal(status, 64, url);
     assert.match(stderr, /such as https:/);
   }

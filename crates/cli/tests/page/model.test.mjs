@@ -24,13 +24,27 @@ const [chaos] = runsOf("chaos");
 
 test("delta decoding skips nulls", () => {
   assert.deepEqual(decodeDeltas([5, null, -2, 0]), [5, null, 3, 3]);
-  const table = decodeTable({ rows: 3, columns: { s: { texts: [1, null, 0], dictionary: ["a", "b"] }, h: { hashes: [0, 1, -1] } } });
-  assert.deepEqual([0, 1, 2].map((row) => [table.get("s", row), table.get("h", row), table.get("none", row)]), [["b", 0, null], [null, 1, null], ["a", 0, null]]);
+  const table = decodeTable({
+    rows: 3,
+    columns: { s: { texts: [1, null, 0], dictionary: ["a", "b"] }, h: { hashes: [0, 1, -1] } },
+  });
+  assert.deepEqual(
+    [0, 1, 2].map((row) => [table.get("s", row), table.get("h", row), table.get("none", row)]),
+    [
+      ["b", 0, null],
+      [null, 1, null],
+      ["a", 0, null],
+    ],
+  );
   assert.equal(lowerBound([1, 3, 3, 7], 3), 1);
 });
 
 test("the page contains every message and operation that the command counted", () => {
-  for (const [run, outcome] of [[raft, readJsonLines("split-brain")[0]], [dual, readJsonLines("split-brain")[1]], [chaos, readJsonLines("chaos")[0]]]) {
+  for (const [run, outcome] of [
+    [raft, readJsonLines("split-brain")[0]],
+    [dual, readJsonLines("split-brain")[1]],
+    [chaos, readJsonLines("chaos")[0]],
+  ]) {
     assert.equal(run.outcome.digest, outcome.digest);
     assert.equal(run.messages.length, outcome.counters.messages_sent);
     assert.equal(run.events.tables.drop?.rows ?? 0, outcome.counters.messages_dropped);
@@ -63,32 +77,59 @@ test("every message in view is shown, collapsed or filtered", () => {
 
 test("only delivered heartbeats without effect are collapsed", () => {
   const rows = [
-    ["send", 1, 1, { class: "append_entries", to: 2 }], ["deliver", 2, 1, {}], ["send", 2, 2, { class: "append_entries_reply", to: 1, cause: 1 }], ["deliver", 1, 2, {}],
-    ["send", 1, 3, { class: "append_entries", to: 2 }], ["deliver", 2, 3, {}], ["append", 2, null, {}], ["send", 2, 4, { class: "append_entries_reply", to: 1, cause: 3 }], ["deliver", 1, 4, {}],
-    ["send", 1, 5, { class: "append_entries", to: 2 }], ["drop", 1, 5, { reason: "cut" }],
+    ["send", 1, 1, { class: "append_entries", to: 2 }],
+    ["deliver", 2, 1, {}],
+    ["send", 2, 2, { class: "append_entries_reply", to: 1, cause: 1 }],
+    ["deliver", 1, 2, {}],
+    ["send", 1, 3, { class: "append_entries", to: 2 }],
+    ["deliver", 2, 3, {}],
+    ["append", 2, null, {}],
+    ["send", 2, 4, { class: "append_entries_reply", to: 1, cause: 3 }],
+    ["deliver", 1, 4, {}],
+    ["send", 1, 5, { class: "append_entries", to: 2 }],
+    ["drop", 1, 5, { reason: "cut" }],
   ];
   const sender = (number) => (number % 2 ? 1 : 2);
   const events = {
-    count: rows.length, t: rows.map((_, i) => i), host: rows.map(([, host]) => host), name: (i) => rows[i][0],
+    count: rows.length,
+    t: rows.map((_, i) => i),
+    host: rows.map(([, host]) => host),
+    name: (i) => rows[i][0],
     field: (i, name) => {
       const [, , number, more] = rows[i];
       if (name === "message.host") return number === null ? null : sender(number);
       if (name === "message.number") return number;
       if (name === "cause.host") return more.cause === undefined ? null : sender(more.cause);
-      return name === "cause.number" ? more.cause ?? null : more[name] ?? null;
+      return name === "cause.number" ? (more.cause ?? null) : (more[name] ?? null);
     },
   };
-  assert.deepEqual(buildMessages(events, 100).map(({ isRoutine, delivery }) => [isRoutine, delivery]), [[true, "delivered"], [true, "delivered"], [false, "delivered"], [false, "delivered"], [false, "dropped"]]);
+  assert.deepEqual(
+    buildMessages(events, 100).map(({ isRoutine, delivery }) => [isRoutine, delivery]),
+    [
+      [true, "delivered"],
+      [true, "delivered"],
+      [false, "delivered"],
+      [false, "delivered"],
+      [false, "dropped"],
+    ],
+  );
 });
 
 test("leader overlaps match the command's output", () => {
   const total = dual.overlaps.reduce((sum, { from, until }) => sum + until - from, 0);
   assert.ok(Math.abs(total / 1000 - dual.outcome.leader_overlap_s) < 0.01);
-  assert.deepEqual([raft, dual].map((run) => run.overlaps.map(({ nodes, isSplitBrain }) => [nodes, isSplitBrain])), [[[[1, 5], false]], [[[1, 3], true]]]);
+  assert.deepEqual(
+    [raft, dual].map((run) => run.overlaps.map(({ nodes, isSplitBrain }) => [nodes, isSplitBrain])),
+    [[[[1, 5], false]], [[[1, 3], true]]],
+  );
 });
 
 test("a partition splits the nodes into sides and identifies the minority's clients", () => {
-  const links = [[1, 3], [3, 1], [2, 3]];
+  const links = [
+    [1, 3],
+    [3, 1],
+    [2, 3],
+  ];
   assert.deepEqual(partitionSides({ links }, [1, 2, 3]), [[1, 2], [3]]);
   const [outage] = raft.minorityOutages;
   assert.deepEqual([outage.minority, outage.sites, outage.acknowledged], [[1, 2], ["west"], 0]);
@@ -117,8 +158,11 @@ test("the reconstructed stores agree with the results of reads", () => {
         }
       }
       if (name !== "acknowledge" || !state) continue;
-      const operation = run.byRequestId.get(`p${events.field(i, "request_id.session")}#${events.field(i, "request_id.sequence")}`);
-      if (operation?.op !== "get" || operation.status !== "ok" || operation.attempts > 1 || operation.by !== node) continue;
+      const operation = run.byRequestId.get(
+        `p${events.field(i, "request_id.session")}#${events.field(i, "request_id.sequence")}`,
+      );
+      if (operation?.op !== "get" || operation.status !== "ok" || operation.attempts > 1 || operation.by !== node)
+        continue;
       const held = past.get(`${node} ${operation.key}`) ?? [];
       const during = held.filter((_, at) => (held[at + 1]?.t ?? Infinity) >= operation.start).map(({ value }) => value);
       (during.length ? during : [null]).includes(operation.found) ? right++ : wrong++;
@@ -132,7 +176,8 @@ test("a log entry keeps its command, and each apply event refers to the entry th
   for (const run of [raft, chaos]) {
     const { events } = run;
     const carried = new Map(); // log position -> request ID
-    const position = (i, field) => ["index", "term", "leader"].map((part) => events.field(i, `${field}.${part}`)).join(" ");
+    const position = (i, field) =>
+      ["index", "term", "leader"].map((part) => events.field(i, `${field}.${part}`)).join(" ");
     let [withCommand, effects] = [0, 0];
     for (let i = 0; i < events.count; i++) {
       const name = events.name(i);
@@ -154,7 +199,16 @@ test("a log entry keeps its command, and each apply event refers to the entry th
 
 test("seeking backwards reproduces the earlier state", () => {
   const replay = new StateReplay(raft);
-  const at = (t) => JSON.stringify([...replay.at(t).values()].map(({ log, committed, applied, store, roles }) => [log.length, committed, applied, [...store], [...roles]]));
+  const at = (t) =>
+    JSON.stringify(
+      [...replay.at(t).values()].map(({ log, committed, applied, store, roles }) => [
+        log.length,
+        committed,
+        applied,
+        [...store],
+        [...roles],
+      ]),
+    );
   const early = at(7000);
   at(20000);
   assert.equal(at(7000), early);
@@ -182,14 +236,20 @@ test("the log table shows the end of every log, including a stale leader's uncom
   const states = [...new StateReplay(raft).at(16_000).values()];
   const [stale, leader] = [states[0], states[4]];
   assert.ok(stale.committed < stale.log.length - 2 && stale.log.length < leader.log.length - 8);
-  const indexes = chooseLogIndexes(states.map(({ log }) => log.length - 1), 8);
+  const indexes = chooseLogIndexes(
+    states.map(({ log }) => log.length - 1),
+    8,
+  );
   assert.ok(indexes.length === 8 && states.every(({ log }) => indexes.includes(log.length - 1)), `${indexes}`);
   assert.deepEqual([chooseLogIndexes([1, 2], 8), chooseLogIndexes([-1], 8)], [[0, 1, 2], []]);
 });
 
 test("the tour covers the partition, the split-brain, the conflict, the lost write and Raft's outage", () => {
   const stops = buildTour(pages["split-brain"], [raft, dual]);
-  assert.deepEqual(stops.slice(0, 5).map(({ title }) => title), ["The partition", "Two leaders", "Conflicting operations", "A lost write", "Why Raft was unavailable"]);
+  assert.deepEqual(
+    stops.slice(0, 5).map(({ title }) => title),
+    ["The partition", "Two leaders", "Conflicting operations", "A lost write", "Why Raft was unavailable"],
+  );
   const split = dual.outcome.violations.find(({ check }) => check === "split_brain").certificate;
   assert.deepEqual(stops[2].operations, split.operations);
   assert.deepEqual(stops[1].nodes, [1, 3]);
@@ -246,17 +306,26 @@ test("the time scale is invertible, and ticks are round numbers", () => {
   assert.ok(Math.abs(scale.t(scale.x(8450)) - 8450) < 1e-6);
   assert.deepEqual(axisTicks(scale, 70).ticks.slice(0, 3), [0, 5000, 10000]);
   // Clients occupy the outermost rows, so that the nodes of the two sites are next to each other.
-  assert.deepEqual(rows.hosts.map(({ host }) => host), [6, 1, 2, 3, 4, 5, 7]);
+  assert.deepEqual(
+    rows.hosts.map(({ host }) => host),
+    [6, 1, 2, 3, 4, 5, 7],
+  );
 });
 
 test("the axis has three distinct, non-overlapping labels for any duration and width", () => {
   for (const width of [290, 390, 600, 1200]) {
     for (let end = 4; end < 100_000; end = Math.ceil(end * 1.1)) {
       const rows = layoutTimeline(dual, { width, shards: 1, charts: SITE_CHARTS });
-      const labels = axisLabels(createTimeScale(new View(end), rows), (text) => text.length * 6.2).filter(({ text }) => text);
+      const labels = axisLabels(createTimeScale(new View(end), rows), (text) => text.length * 6.2).filter(
+        ({ text }) => text,
+      );
       assert.ok(labels.length >= 3, `${end} ms in ${width} pixels: ${labels.map(({ text }) => text)}`);
       assert.equal(new Set(labels.map(({ text }) => text)).size, labels.length, `${end} ms: duplicate labels`);
-      labels.slice(1).forEach(({ middle, text }, i) => assert.ok(middle - labels[i].middle >= text.length * 6.2, `${end} ms: ${text} overlaps another label`));
+      labels
+        .slice(1)
+        .forEach(({ middle, text }, i) =>
+          assert.ok(middle - labels[i].middle >= text.length * 6.2, `${end} ms: ${text} overlaps another label`),
+        );
     }
   }
 });
@@ -266,7 +335,14 @@ test("search finds operations, keys, nodes, messages and events", () => {
   assert.ok(found("#341").some(({ run, operation }) => run === dual && operation.id === 341));
   assert.ok(found("k0").every(({ operation }) => operation.key === 0));
   assert.ok(found("n3").some(({ label }) => label.includes("becomes leader")));
-  assert.equal(found("vote").length, [raft, dual].reduce((sum, run) => sum + run.messages.filter(({ kind }) => kind.startsWith("vote")).length + (run.events.tables.vote?.rows ?? 0), 0));
+  assert.equal(
+    found("vote").length,
+    [raft, dual].reduce(
+      (sum, run) =>
+        sum + run.messages.filter(({ kind }) => kind.startsWith("vote")).length + (run.events.tables.vote?.rows ?? 0),
+      0,
+    ),
+  );
   assert.ok(found("dropped").length > 1000);
   assert.deepEqual(found("  "), []);
 });

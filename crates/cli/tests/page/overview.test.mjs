@@ -5,8 +5,12 @@ import { accessibilityViolations, openFile, setUpPlayground, testWithEngine, wai
 import { pagePath } from "./pages.mjs";
 
 /** The viewport sizes that the overview is designed for. */
-const SCREENS = [{ width: 1280, height: 800 }, { width: 390, height: 844 }];
-const SENTENCE = /^A 12-second partition between two data centres: Raft made a minority wait and dual-primary acknowledged conflicting operations\.$/;
+const SCREENS = [
+  { width: 1280, height: 800 },
+  { width: 390, height: 844 },
+];
+const SENTENCE =
+  /^A 12-second partition between two data centres: Raft made a minority wait and dual-primary acknowledged conflicting operations\.$/;
 
 const fixture = setUpPlayground();
 
@@ -18,15 +22,22 @@ const waitUntilIdle = (page) => waitUntil(page, () => !("busy" in document.docum
 async function start(engine, options = {}) {
   const visited = await fixture.visit(engine, { viewport: SCREENS[0], reducedMotion: "reduce", ...options });
   await waitUntilIdle(visited.page);
-  await waitUntil(visited.page, () => document.querySelectorAll(".ring").length > 0 && !document.querySelector(".caption").textContent.startsWith("Running the simulation"));
+  await waitUntil(
+    visited.page,
+    () =>
+      document.querySelectorAll(".ring").length > 0 &&
+      !document.querySelector(".caption").textContent.startsWith("Running the simulation"),
+  );
   return visited;
 }
 
 const headline = (page) => page.locator(".headline h1").textContent();
 const caption = (page, system) => page.locator(`.ring[data-system="${system}"] .caption`).textContent();
-const waitForRedraw = (page) => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+const waitForRedraw = (page) =>
+  page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
 const currentTime = (page) => page.evaluate(() => Number(document.querySelector("#time").value));
-const digests = (page) => page.locator("#verdicts li").evaluateAll((items) => items.map(({ dataset }) => dataset.digest));
+const digests = (page) =>
+  page.locator("#verdicts li").evaluateAll((items) => items.map(({ dataset }) => dataset.digest));
 async function seek(page, ms) {
   await page.locator("#time").fill(String(ms));
   await waitForRedraw(page);
@@ -42,23 +53,37 @@ const waitBriefly = (page) => page.evaluate(() => new Promise((done) => setTimeo
 
 /** Asserts that the first screen contains the two rings and the slider, and that `below` is off screen. */
 async function assertFitsScreen(page, viewport, below) {
-  const boxes = await page.locator(".ground canvas").evaluateAll((all) => all.map((item) => item.getBoundingClientRect().toJSON()));
+  const boxes = await page
+    .locator(".ground canvas")
+    .evaluateAll((all) => all.map((item) => item.getBoundingClientRect().toJSON()));
   const [first, second] = boxes;
   assert.equal(boxes.length, 2);
   const isStacked = viewport.width < viewport.height;
-  assert.ok(isStacked ? first.bottom <= second.top : first.top === second.top && first.right <= second.left, "stacked on a phone, and otherwise side by side");
+  assert.ok(
+    isStacked ? first.bottom <= second.top : first.top === second.top && first.right <= second.left,
+    "stacked on a phone, and otherwise side by side",
+  );
   assert.ok(first.height > viewport.height * (isStacked ? 0.2 : 0.4), `rings ${first.height} pixels high`);
   const slider = await page.locator("#time").boundingBox();
-  assert.ok(slider.y > second.bottom && slider.y + slider.height <= viewport.height, "the slider is on the first screen, below the rings");
+  assert.ok(
+    slider.y > second.bottom && slider.y + slider.height <= viewport.height,
+    "the slider is on the first screen, below the rings",
+  );
   assert.ok((await page.locator(below).first().boundingBox()).y >= viewport.height, `${below} is below the fold`);
-  assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= viewport.width, "no horizontal overflow");
+  assert.ok(
+    (await page.evaluate(() => document.scrollingElement.scrollWidth)) <= viewport.width,
+    "no horizontal overflow",
+  );
 }
 
 /** Asserts the headline and the captions before and during the partition. */
 async function assertPartitionCaptions(page) {
   assert.match(await page.locator(".headline").textContent(), SENTENCE);
   await seek(page, 5900);
-  assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["n1 is the leader (term 1).", "n1 is the primary."]);
+  assert.deepEqual(
+    [await caption(page, "raft"), await caption(page, "dual-primary")],
+    ["n1 is the leader (term 1).", "n1 is the primary."],
+  );
   await seek(page, 7203);
   assert.match(await caption(page, "raft"), /^The leader, n1 \(term 1\), reaches only 2 of 5 voters/);
   assert.match(await caption(page, "dual-primary"), /Split-brain: n1 and n3 are both primary/);
@@ -68,29 +93,41 @@ async function assertPartitionCaptions(page) {
 }
 
 /** Counts the pixels of a ring that have the colour of the CSS custom property `colour`. */
-const countPixels = (page, system, colour) => page.evaluate(([name, property]) => {
-  const canvas = document.querySelector(`.ring[data-system="${name}"] canvas`);
-  const probe = Object.assign(document.createElement("canvas"), { width: 1, height: 1 }).getContext("2d");
-  probe.fillStyle = getComputedStyle(document.body).getPropertyValue(property).trim();
-  probe.fillRect(0, 0, 1, 1);
-  const [r, g, b] = probe.getImageData(0, 0, 1, 1).data;
-  const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
-  let count = 0;
-  for (let i = 0; i < data.length; i += 4) if (data[i] === r && data[i + 1] === g && data[i + 2] === b && data[i + 3] === 255) count += 1;
-  return count;
-}, [system, colour]);
+const countPixels = (page, system, colour) =>
+  page.evaluate(
+    ([name, property]) => {
+      const canvas = document.querySelector(`.ring[data-system="${name}"] canvas`);
+      const probe = Object.assign(document.createElement("canvas"), { width: 1, height: 1 }).getContext("2d");
+      probe.fillStyle = getComputedStyle(document.body).getPropertyValue(property).trim();
+      probe.fillRect(0, 0, 1, 1);
+      const [r, g, b] = probe.getImageData(0, 0, 1, 1).data;
+      const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
+      let count = 0;
+      for (let i = 0; i < data.length; i += 4)
+        if (data[i] === r && data[i + 1] === g && data[i + 2] === b && data[i + 3] === 255) count += 1;
+      return count;
+    },
+    [system, colour],
+  );
 
 for (const viewport of SCREENS) {
   for (const colorScheme of ["light", "dark"]) {
     test(`the viewer opens with the overview, ${viewport.width} wide, ${colorScheme}`, async () => {
-      const { page, context, errors } = await openFile(fixture.browser, pagePath("split-brain"), { viewport, colorScheme, reducedMotion: "reduce" });
+      const { page, context, errors } = await openFile(fixture.browser, pagePath("split-brain"), {
+        viewport,
+        colorScheme,
+        reducedMotion: "reduce",
+      });
       await assertFitsScreen(page, viewport, ".top");
       await assertPartitionCaptions(page);
       // The canvas changes too: west turns grey under Raft and gains a crown under dual-primary.
       await seek(page, 5900);
       const before = [await countPixels(page, "raft", "--line"), await countPixels(page, "dual-primary", "--accent")];
       await seek(page, 7300);
-      const [grey, crown] = [await countPixels(page, "raft", "--line"), await countPixels(page, "dual-primary", "--accent")];
+      const [grey, crown] = [
+        await countPixels(page, "raft", "--line"),
+        await countPixels(page, "dual-primary", "--accent"),
+      ];
       assert.ok(grey > before[0] + 1000 && crown > before[1] * 1.3, `${before} to ${[grey, crown]}`);
       assert.deepEqual(errors, []);
       await context.close();
@@ -107,7 +144,10 @@ test("the viewer plays automatically until user input, unless motion is reduced"
   await waitBriefly(page);
   assert.equal(await currentTime(page), stopped);
   await context.close();
-  const still = await openFile(fixture.browser, pagePath("split-brain"), { viewport: SCREENS[0], reducedMotion: "reduce" });
+  const still = await openFile(fixture.browser, pagePath("split-brain"), {
+    viewport: SCREENS[0],
+    reducedMotion: "reduce",
+  });
   assert.match(await caption(still.page, "dual-primary"), /^Conflicting acknowledgements/);
   const at = await currentTime(still.page);
   await waitBriefly(still.page);
@@ -122,33 +162,49 @@ test("a link to a time range scrolls to the timelines", async () => {
 });
 
 for (const viewport of SCREENS) {
-  testWithEngine(viewport.width > 1000 ? "wasm" : "native", `the playground opens with the overview, ${viewport.width} wide`, async (engine) => {
-    const { page, context, errors } = await start(engine, { viewport });
-    await assertFitsScreen(page, viewport, "#setting");
-    const lessons = await page.getByRole("link", { name: "All lessons and cases" }).boundingBox();
-    assert.ok(lessons.y >= 0 && lessons.y + lessons.height <= viewport.height, "the lessons link is visible");
-    // The question is shown without revealing the answer.
-    assert.match(await headline(page), /^The network is about to be partitioned\. Which system will sell a seat twice\?$/);
-    assert.deepEqual([await caption(page, "raft"), await caption(page, "dual-primary")], ["A sale needs a quorum: 3 of 5 servers.", "The primary sells seats. A standby keeps a copy."]);
-    assert.doesNotMatch(await page.locator("#first").innerText(), /sold|nothing\./);
-    await page.keyboard.press("2");
-    assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\. Want a seat/);
-    assert.equal(await headline(page), "East and west sell the same seats.");
-    await seek(page, 9800);
-    assert.equal(await headline(page), "The network is partitioned.");
-    assert.equal(await caption(page, "dual-primary"), "Seat 14C is sold twice: to Ana and Ben.");
-    await seek(page, 15_980);
-    assert.equal(await headline(page), VERDICT);
-    assert.equal(await page.locator(".vote").textContent(), "You predicted: Dual-primary. That was correct. ");
-    assert.equal(await caption(page, "dual-primary"), "The servers keep Ben's purchase. Ana's receipt for 14C is invalid.");
-    assert.deepEqual(errors, []);
-    await context.close();
-  });
+  testWithEngine(
+    viewport.width > 1000 ? "wasm" : "native",
+    `the playground opens with the overview, ${viewport.width} wide`,
+    async (engine) => {
+      const { page, context, errors } = await start(engine, { viewport });
+      await assertFitsScreen(page, viewport, "#setting");
+      const lessons = await page.getByRole("link", { name: "All lessons and cases" }).boundingBox();
+      assert.ok(lessons.y >= 0 && lessons.y + lessons.height <= viewport.height, "the lessons link is visible");
+      // The question is shown without revealing the answer.
+      assert.match(
+        await headline(page),
+        /^The network is about to be partitioned\. Which system will sell a seat twice\?$/,
+      );
+      assert.deepEqual(
+        [await caption(page, "raft"), await caption(page, "dual-primary")],
+        ["A sale needs a quorum: 3 of 5 servers.", "The primary sells seats. A standby keeps a copy."],
+      );
+      assert.doesNotMatch(await page.locator("#first").innerText(), /sold|nothing\./);
+      await page.keyboard.press("2");
+      assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\. Want a seat/);
+      assert.equal(await headline(page), "East and west sell the same seats.");
+      await seek(page, 9800);
+      assert.equal(await headline(page), "The network is partitioned.");
+      assert.equal(await caption(page, "dual-primary"), "Seat 14C is sold twice: to Ana and Ben.");
+      await seek(page, 15_980);
+      assert.equal(await headline(page), VERDICT);
+      assert.equal(await page.locator(".vote").textContent(), "You predicted: Dual-primary. That was correct. ");
+      assert.equal(
+        await caption(page, "dual-primary"),
+        "The servers keep Ben's purchase. Ana's receipt for 14C is invalid.",
+      );
+      assert.deepEqual(errors, []);
+      await context.close();
+    },
+  );
 }
 
 testWithEngine("native", "a fork keeps the faults of fault patterns", async (engine) => {
   // Dual-primary has failed by 8 s, which ends its run.
-  for (const [seconds, dualPrimaryUntil] of [[4, "4 s"], [8, "they end"]]) {
+  for (const [seconds, dualPrimaryUntil] of [
+    [4, "4 s"],
+    [8, "they end"],
+  ]) {
     const { page, context, errors } = await start(engine, { hash: `#run=service&seed=7&t=${seconds}` });
     assert.ok((await page.locator("#faults li").count()) > 2, "the list includes the faults of patterns");
     await triggerRun(page, () => page.click("#crash-leader"));
@@ -170,7 +226,10 @@ testWithEngine("wasm", "playback starts after the prediction and stops at the en
   await seek(page, 15_000);
   await page.click("#play");
   await waitUntil(page, () => document.querySelector("#play").textContent === "Play");
-  assert.deepEqual([await headline(page), await page.locator(".vote").textContent()], [VERDICT, "You predicted: Raft. That was incorrect. "]);
+  assert.deepEqual(
+    [await headline(page), await page.locator(".vote").textContent()],
+    [VERDICT, "You predicted: Raft. That was incorrect. "],
+  );
   assert.ok((await currentTime(page)) < 17_000);
   assert.deepEqual(errors, []);
   await context.close();
@@ -192,7 +251,10 @@ testWithEngine("wasm", "a key press buys the seat on sale, forks the run and upd
   await triggerRun(page, () => page.keyboard.press("e"));
   await triggerRun(page, () => page.keyboard.press("w"));
   await page.locator("#play").filter({ hasText: "Pause" }).click();
-  assert.match(await page.locator("#partings").textContent(), /raft: both runs have the same \d+ events until 10 s\. dual-primary: both runs have the same \d+ events until 10 s/);
+  assert.match(
+    await page.locator("#partings").textContent(),
+    /raft: both runs have the same \d+ events until 10 s\. dual-primary: both runs have the same \d+ events until 10 s/,
+  );
   await seek(page, 11_500);
   assert.equal(await caption(page, "dual-primary"), "Seat 14D is sold twice: to Eva and Finn.");
   await page.click("#step");
@@ -229,7 +291,8 @@ testWithEngine("native", "an action on a node or link forks the run, and playbac
   // The fork is identical to the original until the crash.
   const past = await page.locator("#partings").textContent();
   for (const system of ["raft", "dual-primary"]) {
-    const [, events, until_s] = new RegExp(`${system}: both runs have the same (\\d+) events until ([\\d.]+) s`).exec(past) ?? assert.fail(past);
+    const [, events, until_s] =
+      new RegExp(`${system}: both runs have the same (\\d+) events until ([\\d.]+) s`).exec(past) ?? assert.fail(past);
     assert.ok(Number(events) > 100 && Math.abs(Number(until_s) - at) < 0.002, past);
   }
   assert.match(await headline(page), /^(The network is partitioned\. )?n1 has crashed\.$/);
@@ -241,46 +304,65 @@ testWithEngine("native", "an action on a node or link forks the run, and playbac
   await page.getByRole("button", { name: "Raft: node n1" }).click();
   await triggerRun(page, () => page.locator("#acts").getByRole("button", { name: "restart it" }).click());
   await page.getByRole("button", { name: "Dual-primary: link n1 \u2013 n2" }).click();
-  await triggerRun(page, () => page.locator("#acts").getByRole("button", { name: "partition link", exact: true }).click());
+  await triggerRun(page, () =>
+    page.locator("#acts").getByRole("button", { name: "partition link", exact: true }).click(),
+  );
   await page.getByRole("button", { name: "Raft: link n1 \u2013 n2" }).click();
-  await triggerRun(page, () => page.locator("#acts").getByRole("button", { name: /^heal it/ }).click());
+  await triggerRun(page, () =>
+    page
+      .locator("#acts")
+      .getByRole("button", { name: /^heal it/ })
+      .click(),
+  );
   const healed = await page.evaluate(() => location.hash);
-  assert.match(decodeURIComponent(healed), /"fault":"crash","target":"n1".*"for_ms":\d+,"fault":"partition","groups":\[\["n1"\],\["n2"\]\]/);
+  assert.match(
+    decodeURIComponent(healed),
+    /"fault":"crash","target":"n1".*"for_ms":\d+,"fault":"partition","groups":\[\["n1"\],\["n2"\]\]/,
+  );
   assert.deepEqual(errors, []);
   await context.close();
 });
 
-testWithEngine("native", "the leader can be crashed, Back undoes the crash, and the link reproduces the run", async (engine) => {
-  const { page, context, errors } = await start(engine);
-  const original = await digests(page);
-  await seek(page, 5000);
-  await triggerRun(page, () => page.click("#crash-leader"));
-  await page.locator("#faults").getByText("crash of @leader, from 5.000 s").waitFor();
-  // The headline must match these runs, in which east cannot sell after its first server crashes.
-  await seek(page, 5500);
-  assert.equal(await headline(page), "n1 has crashed.");
-  assert.match(await caption(page, "raft"), /The leader, n1 \(term 1\), has crashed\..*election/i);
-  await seek(page, 21_000);
-  const violated = await page.locator("#verdicts li").evaluateAll((items) => items.map(({ className }) => className === "violation"));
-  assert.deepEqual((await headline(page)).match(/sold (no seat|nothing|seat|\d seats?)/g).map((text) => !/sold no/.test(text)), violated);
-  const crashed = await digests(page);
-  assert.notDeepEqual(crashed, original);
-  // The URL is updated when playback stops.
-  await page.click("#step");
-  await waitUntil(page, () => location.hash.includes("faults="));
-  const link = await page.evaluate(() => location.hash);
-  const other = await start(engine, { hash: link });
-  assert.deepEqual(await digests(other.page), crashed, "the link reproduces the digests in another context");
-  await other.context.close();
-  await page.goBack();
-  await waitUntil(page, () => !location.hash.includes("faults="));
-  await waitUntilIdle(page);
-  await waitUntil(page, (digest) => document.querySelector("#verdicts li").dataset.digest === digest, original[0]);
-  await seek(page, 18_000);
-  assert.equal(await headline(page), VERDICT);
-  assert.deepEqual(errors, []);
-  await context.close();
-});
+testWithEngine(
+  "native",
+  "the leader can be crashed, Back undoes the crash, and the link reproduces the run",
+  async (engine) => {
+    const { page, context, errors } = await start(engine);
+    const original = await digests(page);
+    await seek(page, 5000);
+    await triggerRun(page, () => page.click("#crash-leader"));
+    await page.locator("#faults").getByText("crash of @leader, from 5.000 s").waitFor();
+    // The headline must match these runs, in which east cannot sell after its first server crashes.
+    await seek(page, 5500);
+    assert.equal(await headline(page), "n1 has crashed.");
+    assert.match(await caption(page, "raft"), /The leader, n1 \(term 1\), has crashed\..*election/i);
+    await seek(page, 21_000);
+    const violated = await page
+      .locator("#verdicts li")
+      .evaluateAll((items) => items.map(({ className }) => className === "violation"));
+    assert.deepEqual(
+      (await headline(page)).match(/sold (no seat|nothing|seat|\d seats?)/g).map((text) => !/sold no/.test(text)),
+      violated,
+    );
+    const crashed = await digests(page);
+    assert.notDeepEqual(crashed, original);
+    // The URL is updated when playback stops.
+    await page.click("#step");
+    await waitUntil(page, () => location.hash.includes("faults="));
+    const link = await page.evaluate(() => location.hash);
+    const other = await start(engine, { hash: link });
+    assert.deepEqual(await digests(other.page), crashed, "the link reproduces the digests in another context");
+    await other.context.close();
+    await page.goBack();
+    await waitUntil(page, () => !location.hash.includes("faults="));
+    await waitUntilIdle(page);
+    await waitUntil(page, (digest) => document.querySelector("#verdicts li").dataset.digest === digest, original[0]);
+    await seek(page, 18_000);
+    assert.equal(await headline(page), VERDICT);
+    assert.deepEqual(errors, []);
+    await context.close();
+  },
+);
 
 test("the ring player can be used by keyboard alone", async () => {
   const { page, context } = await start("native");
@@ -290,14 +372,32 @@ test("the ring player can be used by keyboard alone", async () => {
   assert.equal(await page.evaluate(() => document.activeElement.textContent), "crash node");
   await page.keyboard.press("Escape");
   assert.equal(await page.locator("#acts").isVisible(), false);
-  assert.match(await page.evaluate(() => document.activeElement.getAttribute("aria-label")), /Raft: node n2/, "the focus is restored");
+  assert.match(
+    await page.evaluate(() => document.activeElement.getAttribute("aria-label")),
+    /Raft: node n2/,
+    "the focus is restored",
+  );
   const reached = new Set();
   await page.locator(".skip").focus();
   for (let press = 0; press < 70; press += 1) {
     await page.keyboard.press("Tab");
-    reached.add(await page.evaluate(() => document.activeElement.id || document.activeElement.getAttribute("aria-label")));
+    reached.add(
+      await page.evaluate(() => document.activeElement.id || document.activeElement.getAttribute("aria-label")),
+    );
   }
-  for (const item of ["Raft: node n5", "Raft: link n1 \u2013 n4", "Dual-primary: node n4", "Raft: Ana wants a seat", "play", "slow", "step", "time", "all-messages", "crash-leader"]) assert.ok(reached.has(item), item);
+  for (const item of [
+    "Raft: node n5",
+    "Raft: link n1 \u2013 n4",
+    "Dual-primary: node n4",
+    "Raft: Ana wants a seat",
+    "play",
+    "slow",
+    "step",
+    "time",
+    "all-messages",
+    "crash-leader",
+  ])
+    assert.ok(reached.has(item), item);
   await page.evaluate(() => document.activeElement.blur());
   const at = await currentTime(page);
   await page.keyboard.press("ArrowRight");
@@ -306,7 +406,10 @@ test("the ring player can be used by keyboard alone", async () => {
 });
 
 test("a truncated link or an unknown scenario shows an error on the first screen", async () => {
-  for (const [hash, pattern] of [["#run=split-brain&faults=%5B%7B", /cannot read `faults` in this link/], ["#split-brian", /There is no scenario `split-brian`/]]) {
+  for (const [hash, pattern] of [
+    ["#run=split-brain&faults=%5B%7B", /cannot read `faults` in this link/],
+    ["#split-brian", /There is no scenario `split-brian`/],
+  ]) {
     const { page, context } = await start("native", { hash });
     await waitUntil(page, () => document.querySelector("#told").textContent !== "");
     assert.match(await page.locator("#told").textContent(), pattern);

@@ -23,5 +23,8 @@ export function decodePageData(packed) {
 /** Returns the JSON lines that the command printed when it generated a page. */
 export function readJsonLines(name) {
   const text = fs.readFileSync(path.join(pagesDir, `${name}.jsonl`), "utf8");
-  return text.trim().split("\n").map((line) => JSON.parse(line));
+  return text
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line));
 }

@@ -7,7 +7,14 @@ import os from "node:os";
 import path from "node:path";
 import { after, test } from "node:test";
 import { formatShortSeconds } from "../../../classroom/src/playground/page/run_config.mjs";
-import { accessibilityViolations, schismBinary, setUpPlayground, staticSiteDir, testWithEngine, waitUntil } from "./browser.mjs";
+import {
+  accessibilityViolations,
+  schismBinary,
+  setUpPlayground,
+  staticSiteDir,
+  testWithEngine,
+  waitUntil,
+} from "./browser.mjs";
 
 const root = path.resolve(import.meta.dirname, "../../../..");
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-lab-"));
@@ -29,7 +36,10 @@ async function run(page) {
   await page.frameLocator("#page").locator("html[data-ready=true]").waitFor({ timeout: 60_000 });
 }
 
-const digests = (page) => page.locator("#verdicts li").evaluateAll((items) => Object.fromEntries(items.map(({ dataset }) => [dataset.system, dataset.digest])));
+const digests = (page) =>
+  page
+    .locator("#verdicts li")
+    .evaluateAll((items) => Object.fromEntries(items.map(({ dataset }) => [dataset.system, dataset.digest])));
 
 testWithEngine("wasm", "a run configured by clicking and then saved replays on the command line", async (engine) => {
   const { page, context, errors, requests } = await open(engine);
@@ -46,9 +56,16 @@ testWithEngine("wasm", "a run configured by clicking and then saved replays on t
   const file = path.join(scratch, `${engine}.toml`);
   await download.saveAs(file);
   const command = await page.locator("#command").textContent();
-  const args = command.split(" ").slice(1).map((word) => (word === download.suggestedFilename() ? file : word));
+  const args = command
+    .split(" ")
+    .slice(1)
+    .map((word) => (word === download.suggestedFilename() ? file : word));
   const { stdout } = spawnSync(schismBinary, [...args, "--format", "json"], { encoding: "utf8", maxBuffer: 1 << 28 });
-  const outcomes = stdout.trim().split("\n").map((line) => JSON.parse(line)).filter(({ kind }) => kind === "outcome");
+  const outcomes = stdout
+    .trim()
+    .split("\n")
+    .map((line) => JSON.parse(line))
+    .filter(({ kind }) => kind === "outcome");
   const expected = Object.fromEntries(outcomes.map(({ system, digest }) => [system, digest]));
   assert.deepEqual(Object.keys(expected), ["raft", "dual-primary"]);
   assert.deepEqual(await digests(page), expected);
@@ -56,8 +73,12 @@ testWithEngine("wasm", "a run configured by clicking and then saved replays on t
     assert.equal(await page.locator(`#verdicts li[data-system="${system}"]`).getAttribute("class"), verdict);
   }
   assert.deepEqual(errors, []);
-  const isLocal = (url) => url.startsWith(fixture.addressOf(engine)) || url.startsWith("blob:") || url.startsWith("data:");
-  assert.deepEqual(requests.filter((url) => !isLocal(url)), []);
+  const isLocal = (url) =>
+    url.startsWith(fixture.addressOf(engine)) || url.startsWith("blob:") || url.startsWith("data:");
+  assert.deepEqual(
+    requests.filter((url) => !isLocal(url)),
+    [],
+  );
   await context.close();
 });
 
@@ -67,7 +88,10 @@ testWithEngine("native", "a fork is identical to the original run up to the fork
   await page.fill("#fork-at", "9");
   await page.click("#fork");
   assert.match(await page.locator("#forking").textContent(), /This run is forked at 9 s/);
-  assert.ok(await page.locator("#faults li button", { hasText: "Remove" }).isDisabled(), "the partition starts before the fork");
+  assert.ok(
+    await page.locator("#faults li button", { hasText: "Remove" }).isDisabled(),
+    "the partition starts before the fork",
+  );
   await page.fill("#at-s", "5");
   await page.getByRole("button", { name: "the node n1", exact: true }).click();
   assert.match(await page.locator("#refused").textContent(), /cannot add a fault before the fork/);
@@ -90,7 +114,8 @@ testWithEngine("native", "an edited run shows its own fork time, title and verdi
   const { page, context, errors } = await open(engine);
   assert.match(await page.locator("#title").textContent(), /12-second partition/);
   await run(page);
-  for (const item of await page.locator("#verdicts li").allTextContents()) assert.match(item, /(passed|operation)\. [\d,]+ operations? acknowledged/);
+  for (const item of await page.locator("#verdicts li").allTextContents())
+    assert.match(item, /(passed|operation)\. [\d,]+ operations? acknowledged/);
   // Seek to the tour's third stop and fork at that time.
   const frame = page.frames().find((item) => item !== page.mainFrame());
   await frame.locator("#stops button").nth(2).click();
@@ -99,7 +124,10 @@ testWithEngine("native", "an edited run shows its own fork time, title and verdi
   await page.click("#instant");
   assert.equal(await page.locator("#fork-at").inputValue(), (t / 1000).toFixed(3));
   await page.click("#fork");
-  assert.match(await page.locator("#forking").textContent(), new RegExp(`This run is forked at ${formatShortSeconds(Number((t / 1000).toFixed(3)) * 1000).replace(".", "\\.")}`));
+  assert.match(
+    await page.locator("#forking").textContent(),
+    new RegExp(`This run is forked at ${formatShortSeconds(Number((t / 1000).toFixed(3)) * 1000).replace(".", "\\.")}`),
+  );
   await page.getByRole("button", { name: "the node n2", exact: true }).click();
   await page.getByText(/^split-brain with other faults\. 2[\d.]+ simulated/).waitFor();
   assert.equal(await page.locator("#description").isVisible(), false);
@@ -133,7 +161,9 @@ testWithEngine("native", "markup in a title is escaped, and inline scripts are b
   for (const where of [page.mainFrame(), frame]) {
     await where.evaluate((markup) => {
       document.body.insertAdjacentHTML("beforeend", markup);
-      document.body.append(Object.assign(document.createElement("script"), { textContent: "parent.harmed = harmed = 1" }));
+      document.body.append(
+        Object.assign(document.createElement("script"), { textContent: "parent.harmed = harmed = 1" }),
+      );
     }, name);
   }
   await new Promise((resolve) => setTimeout(resolve, 100));
@@ -146,7 +176,10 @@ test("an invalid configuration shows an error before and after Run is pressed", 
   const { page, context } = await open("wasm");
   await page.locator("#nodes-0").fill("12");
   await page.locator("#nodes-0").blur();
-  await page.locator("#refused").getByText(/15 nodes exceed the playground's limit of 9/).waitFor();
+  await page
+    .locator("#refused")
+    .getByText(/15 nodes exceed the playground's limit of 9/)
+    .waitFor();
   await page.fill("#seed", "seven");
   await page.locator("#seed").blur();
   await page.click("#run");
@@ -154,9 +187,12 @@ test("an invalid configuration shows an error before and after Run is pressed", 
   await page.fill("#seed", "7");
   await page.locator("#seed").blur();
   const broken = path.join(scratch, "broken.toml");
-  fs.writeFileSync(broken, "version = 1\nnam = \"x\"\n");
+  fs.writeFileSync(broken, 'version = 1\nnam = "x"\n');
   await page.setInputFiles("#open", broken);
-  await page.locator("#refused").getByText(/unknown field `nam`/).waitFor();
+  await page
+    .locator("#refused")
+    .getByText(/unknown field `nam`/)
+    .waitFor();
   await context.close();
 });
 
@@ -194,7 +230,9 @@ test("every link and node can be reached and activated by keyboard", async () =>
   const reached = new Set();
   for (let press = 0; press < 40; press += 1) {
     await page.keyboard.press("Tab");
-    reached.add(await page.evaluate(() => document.activeElement.getAttribute("aria-label") ?? document.activeElement.id));
+    reached.add(
+      await page.evaluate(() => document.activeElement.getAttribute("aria-label") ?? document.activeElement.id),
+    );
   }
   for (const label of ["the link west – east", "the node n1", "the node n5"]) assert.ok(reached.has(label), label);
   assert.equal([...reached].filter((label) => label.startsWith("the link n")).length, 10);
@@ -213,7 +251,9 @@ test("the playground meets WCAG AA in both themes and at both widths", async () 
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
       assert.deepEqual(await accessibilityViolations(page, { exclude: [["#page"]] }), [], `${colorScheme}, ${width}`);
-      const overflows = await page.evaluate(() => document.documentElement.scrollWidth > document.documentElement.clientWidth);
+      const overflows = await page.evaluate(
+        () => document.documentElement.scrollWidth > document.documentElement.clientWidth,
+      );
       assert.ok(!overflows, `no horizontal overflow at ${width}`);
     }
     await context.close();
@@ -221,7 +261,9 @@ test("the playground meets WCAG AA in both themes and at both widths", async () 
 });
 
 test("the compressed engine is smaller than 3.5 MiB", () => {
-  const { status, stdout } = spawnSync("gzip", ["-9c", path.join(staticSiteDir, "schism-engine.wasm")], { maxBuffer: 1 << 26 });
+  const { status, stdout } = spawnSync("gzip", ["-9c", path.join(staticSiteDir, "schism-engine.wasm")], {
+    maxBuffer: 1 << 26,
+  });
   assert.equal(status, 0, "the engine exists");
   // 3.5 MiB takes about four seconds to download at 8 Mbit/s. The engine includes every lesson and its protocol stacks,
   // but the first screen does not wait for it.
@@ -230,7 +272,10 @@ test("the compressed engine is smaller than 3.5 MiB", () => {
 
 test("the static site includes the licences", () => {
   for (const name of ["LICENSE-APACHE", "LICENSE-MIT"]) {
-    assert.equal(fs.readFileSync(path.join(staticSiteDir, name), "utf8"), fs.readFileSync(path.join(root, name), "utf8"));
+    assert.equal(
+      fs.readFileSync(path.join(staticSiteDir, name), "utf8"),
+      fs.readFileSync(path.join(root, name), "utf8"),
+    );
     assert.ok(fs.existsSync(path.join(staticSiteDir, "wasi", name)), `the WASI shim's ${name}`);
   }
 });
@@ -247,15 +292,16 @@ test("the two engines agree, and the page says so", async () => {
 });
 
 test("the server accepts only valid local requests and sheds excess load", async () => {
-  const post = (headers, body) => new Promise((resolve) => {
-    const { port } = new URL(fixture.addressOf("native"));
-    const request = http.request({ port, host: "127.0.0.1", path: "/ask", method: "POST", headers }, (response) => {
-      let text = "";
-      response.on("data", (part) => (text += part));
-      response.on("end", () => resolve({ status: response.statusCode, ...JSON.parse(text) }));
+  const post = (headers, body) =>
+    new Promise((resolve) => {
+      const { port } = new URL(fixture.addressOf("native"));
+      const request = http.request({ port, host: "127.0.0.1", path: "/ask", method: "POST", headers }, (response) => {
+        let text = "";
+        response.on("data", (part) => (text += part));
+        response.on("end", () => resolve({ status: response.statusCode, ...JSON.parse(text) }));
+      });
+      request.end(body);
     });
-    request.end(body);
-  });
   const json = { "content-type": "application/json" };
   assert.equal((await post({ ...json, host: "attacker.example" }, "{}")).status, 403);
   assert.equal((await post({}, '{"request":"catalogue"}')).status, 415);

@@ -15,7 +15,15 @@ const LESSONS = {
 
 /** For each lesson, the steps that its text describes. The last is the one at which it pauses. */
 const DESCRIBED_STEPS = {
-  "raft-intro": [/^The cluster starts/, /^The cluster starts/, /^n1 times out and/, /^n1 .* the leader/, /^n1 appends index 2/, /^n1 (commits|learns .* up to) index 2/, /^n1 crashes/],
+  "raft-intro": [
+    /^The cluster starts/,
+    /^The cluster starts/,
+    /^n1 times out and/,
+    /^n1 .* the leader/,
+    /^n1 appends index 2/,
+    /^n1 (commits|learns .* up to) index 2/,
+    /^n1 crashes/,
+  ],
   "raft-election": [/^n[25] times out/],
   "raft-replication": [/^n1 appends index 3/],
   "raft-log-repair": [/^n1 times out early and starts an election for term 8/],
@@ -35,7 +43,9 @@ function stepToEnd(frame) {
     const [next, texts] = [view.querySelector(".raft-forward"), []];
     while (!next.disabled) {
       next.click();
-      texts.push(`${view.querySelector(".raft-narration").textContent} ${view.querySelector(".violated")?.textContent ?? ""}`);
+      texts.push(
+        `${view.querySelector(".raft-narration").textContent} ${view.querySelector(".violated")?.textContent ?? ""}`,
+      );
     }
     return texts;
   });
@@ -43,14 +53,19 @@ function stepToEnd(frame) {
 
 for (const [name, [engine, choices, laterStep]] of Object.entries(LESSONS)) {
   testWithEngine(engine, `${name} pauses in the Raft view, grades the predictions and steps on`, async (engine) => {
-    const { page, context, errors } = await fixture.visit(engine, { hash: `#lesson=${name}`, viewport: { width: 1280, height: 720 } });
+    const { page, context, errors } = await fixture.visit(engine, {
+      hash: `#lesson=${name}`,
+      viewport: { width: 1280, height: 720 },
+    });
     const paused = await raftFrame(page.locator("main"));
     for (const [at, hasText] of DESCRIBED_STEPS[name].entries()) {
       if (at) await page.getByRole("button", { name: "Continue" }).click();
       await paused.locator(".raft-sentence", { hasText }).waitFor();
     }
     if (name === "raft-log-repair") {
-      const conflicts = await paused.locator(".raft-logs tbody tr").evaluateAll((rows) => rows.map((row) => row.querySelectorAll(".divergent").length));
+      const conflicts = await paused
+        .locator(".raft-logs tbody tr")
+        .evaluateAll((rows) => rows.map((row) => row.querySelectorAll(".divergent").length));
       assert.deepEqual(conflicts, [0, 0, 0, 1, 2, 2, 8], "the marked entries are those that the candidate lacks");
     }
     const pausedAt = await paused.locator(".raft-time").innerText();
@@ -70,7 +85,10 @@ for (const [name, [engine, choices, laterStep]] of Object.entries(LESSONS)) {
       const buggy = (await stepToEnd(await raftFrame(outcome))).join("\n");
       assert.match(buggy, /Violation \(leader completeness\)/);
     }
-    assert.equal(await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth), 0);
+    assert.equal(
+      await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth),
+      0,
+    );
     assert.deepEqual(errors, []);
     await context.close();
   });

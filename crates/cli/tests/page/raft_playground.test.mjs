@@ -6,7 +6,14 @@ import { test } from "node:test";
 import { raftTermColour } from "#viewer/raft_log_grid.mjs";
 import { hasRaftState, RaftSteps } from "#viewer/raft_steps.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
-import { accessibilityViolations, schismBinary, openFile, setUpPlayground, testWithEngine, waitUntil } from "./browser.mjs";
+import {
+  accessibilityViolations,
+  schismBinary,
+  openFile,
+  setUpPlayground,
+  testWithEngine,
+  waitUntil,
+} from "./browser.mjs";
 import { decodePageData, pagePath, pagesDir, readPageData } from "./pages.mjs";
 import { assertSentencesAgreeWithTrace } from "./raft_claims.mjs";
 
@@ -21,9 +28,13 @@ const digestOf = (page) => page.locator("#verdicts li").getAttribute("data-diges
 /** Steps forward until the sentence matches. */
 async function stepUntil(page, pattern) {
   const isFound = await page.evaluate((source) => {
-    const [next, matches] = [document.querySelector(".raft-forward"), () => new RegExp(source).test(document.querySelector(".raft-sentence").textContent)];
+    const [next, matches] = [
+      document.querySelector(".raft-forward"),
+      () => new RegExp(source).test(document.querySelector(".raft-sentence").textContent),
+    ];
     // At the end of an open-ended run, the button starts a longer run instead of being disabled.
-    do next.click(); while (!matches() && !next.disabled && !("busy" in document.documentElement.dataset));
+    do next.click();
+    while (!matches() && !next.disabled && !("busy" in document.documentElement.dataset));
     return matches();
   }, pattern.source);
   assert.ok(isFound, `no step matches ${pattern}`);
@@ -33,58 +44,88 @@ async function stepUntil(page, pattern) {
 async function fork(page, label) {
   const [screen, digest] = [await screenOf(page), await digestOf(page)];
   await page.getByRole("button", { name: label, exact: true }).click();
-  await waitUntil(page, () => document.querySelector(".raft-status").textContent.startsWith("Forked") && !("busy" in document.documentElement.dataset));
-  await waitUntil(page, (old) => document.querySelector("#verdicts li").dataset.digest !== old && !("busy" in document.documentElement.dataset), digest);
+  await waitUntil(
+    page,
+    () =>
+      document.querySelector(".raft-status").textContent.startsWith("Forked") &&
+      !("busy" in document.documentElement.dataset),
+  );
+  await waitUntil(
+    page,
+    (old) =>
+      document.querySelector("#verdicts li").dataset.digest !== old && !("busy" in document.documentElement.dataset),
+    digest,
+  );
   assert.deepEqual(await screenOf(page), screen);
 }
 
-testWithEngine("native", "each action forks the run at the current step, and the result can be shared, undone and replayed", async (engine) => {
-  const { page, context, errors } = await fixture.visit(engine, { viewport, reducedMotion: "reduce" });
-  await page.getByRole("link", { name: "Explore Raft" }).click();
-  await page.waitForSelector(".raft-sentence");
-  await stepUntil(page, /^n1 becomes the leader of term 1/);
-  await page.getByRole("button", { name: /^AppendEntries from n1 to n3/ }).click();
-  await fork(page, "Drop this message");
-  assert.deepEqual(await page.locator(".raft-rpc.dropped").evaluateAll((all) => all.map(({ dataset }) => dataset.key)), ["link 1 3"]);
-  await stepUntil(page, /^n1 commits index 1/);
-  await fork(page, "Submit a write");
-  await stepUntil(page, /^n1 appends index 2, which holds a client's command: put k0=/);
-  await page.click('[data-key="node 1"]');
-  assert.deepEqual(await page.locator(".raft-panel button").allTextContents(), ["Crash n1", "Partition n1 from the others"]);
-  await fork(page, "Crash n1");
-  await stepUntil(page, /^n1 crashes/);
-  await stepUntil(page, /^n\d appends index/);
-  await page.click('[data-key="node 2"]');
-  await fork(page, "Time out n2");
-  await stepUntil(page, /^n2 times out early and starts an election for term 2/);
-  await stepUntil(page, /^n2 becomes the leader of term 2/);
-  await page.click('[data-key="node 1"]');
-  const [screen, digestBeforeRestart] = [await screenOf(page), await digestOf(page)];
-  await fork(page, "Restart n1");
-  assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
-  await stepUntil(page, /^n1 restarts with term 1/);
+testWithEngine(
+  "native",
+  "each action forks the run at the current step, and the result can be shared, undone and replayed",
+  async (engine) => {
+    const { page, context, errors } = await fixture.visit(engine, { viewport, reducedMotion: "reduce" });
+    await page.getByRole("link", { name: "Explore Raft" }).click();
+    await page.waitForSelector(".raft-sentence");
+    await stepUntil(page, /^n1 becomes the leader of term 1/);
+    await page.getByRole("button", { name: /^AppendEntries from n1 to n3/ }).click();
+    await fork(page, "Drop this message");
+    assert.deepEqual(
+      await page.locator(".raft-rpc.dropped").evaluateAll((all) => all.map(({ dataset }) => dataset.key)),
+      ["link 1 3"],
+    );
+    await stepUntil(page, /^n1 commits index 1/);
+    await fork(page, "Submit a write");
+    await stepUntil(page, /^n1 appends index 2, which holds a client's command: put k0=/);
+    await page.click('[data-key="node 1"]');
+    assert.deepEqual(await page.locator(".raft-panel button").allTextContents(), [
+      "Crash n1",
+      "Partition n1 from the others",
+    ]);
+    await fork(page, "Crash n1");
+    await stepUntil(page, /^n1 crashes/);
+    await stepUntil(page, /^n\d appends index/);
+    await page.click('[data-key="node 2"]');
+    await fork(page, "Time out n2");
+    await stepUntil(page, /^n2 times out early and starts an election for term 2/);
+    await stepUntil(page, /^n2 becomes the leader of term 2/);
+    await page.click('[data-key="node 1"]');
+    const [screen, digestBeforeRestart] = [await screenOf(page), await digestOf(page)];
+    await fork(page, "Restart n1");
+    assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
+    await stepUntil(page, /^n1 restarts with term 1/);
 
-  const seconds = parseFloat(await page.locator(".raft-time").textContent());
-  await waitUntil(page, (t) => location.hash.includes(`&t=${t}&`), seconds);
-  const shared = await fixture.visit(engine, { hash: new URL(page.url()).hash, viewport });
-  await shared.page.waitForSelector(".raft-sentence");
-  assert.deepEqual([await screenOf(shared.page), await digestOf(shared.page)], [await screenOf(page), await digestOf(page)]);
-  await shared.page.getByRole("button", { name: "Playground" }).click();
-  const [download] = await Promise.all([shared.page.waitForEvent("download"), shared.page.click("#save")]);
-  await download.saveAs(path.join(pagesDir, download.suggestedFilename()));
-  const args = (await shared.page.locator("#command").textContent()).split(" ").slice(1);
-  const { stdout } = spawnSync(schismBinary, [...args, "--format", "json"], { cwd: pagesDir, encoding: "utf8" });
-  assert.equal(JSON.parse(stdout.split("\n")[0]).digest, await digestOf(page));
+    const seconds = parseFloat(await page.locator(".raft-time").textContent());
+    await waitUntil(page, (t) => location.hash.includes(`&t=${t}&`), seconds);
+    const shared = await fixture.visit(engine, { hash: new URL(page.url()).hash, viewport });
+    await shared.page.waitForSelector(".raft-sentence");
+    assert.deepEqual(
+      [await screenOf(shared.page), await digestOf(shared.page)],
+      [await screenOf(page), await digestOf(page)],
+    );
+    await shared.page.getByRole("button", { name: "Playground" }).click();
+    const [download] = await Promise.all([shared.page.waitForEvent("download"), shared.page.click("#save")]);
+    await download.saveAs(path.join(pagesDir, download.suggestedFilename()));
+    const args = (await shared.page.locator("#command").textContent()).split(" ").slice(1);
+    const { stdout } = spawnSync(schismBinary, [...args, "--format", "json"], { cwd: pagesDir, encoding: "utf8" });
+    assert.equal(JSON.parse(stdout.split("\n")[0]).digest, await digestOf(page));
 
-  await page.goBack();
-  await waitUntil(page, (digest) => document.querySelector("#verdicts li").dataset.digest === digest, digestBeforeRestart);
-  await page.getByText(screen[0]).waitFor();
-  assert.deepEqual([await screenOf(page), errors, shared.errors], [screen, [], []]);
-  await Promise.all([context.close(), shared.context.close()]);
-});
+    await page.goBack();
+    await waitUntil(
+      page,
+      (digest) => document.querySelector("#verdicts li").dataset.digest === digest,
+      digestBeforeRestart,
+    );
+    await page.getByText(screen[0]).waitFor();
+    assert.deepEqual([await screenOf(page), errors, shared.errors], [screen, [], []]);
+    await Promise.all([context.close(), shared.context.close()]);
+  },
+);
 
 testWithEngine("wasm", "the actions work in the Raft view of another run", async (engine) => {
-  const { page, context, errors } = await fixture.visit(engine, { hash: "#run=seat-14c&seed=7&systems=dual-primary,raft&t=1", viewport });
+  const { page, context, errors } = await fixture.visit(engine, {
+    hash: "#run=seat-14c&seed=7&systems=dual-primary,raft&t=1",
+    viewport,
+  });
   await page.getByRole("button", { name: "Raft view" }).click();
   await page.getByRole("button", { name: "raft-paper", pressed: true }).waitFor();
   assert.doesNotMatch(await page.locator("#raft").textContent(), /not reported/i);
@@ -98,47 +139,74 @@ testWithEngine("wasm", "the actions work in the Raft view of another run", async
   await context.close();
 });
 
-testWithEngine("wasm", "Explore Raft starts before the first timeout, offers partitions, and continues past the scenario's end", async (engine) => {
-  const { page, context, errors } = await fixture.visit(engine, { hash: "#raft", viewport, reducedMotion: "reduce" });
-  await page.waitForSelector(".raft-sentence");
-  assert.equal(await page.locator(".raft-node.follower", { hasText: /term 0.*timeout in/ }).count(), 5);
-  await page.click(".raft-forward");
-  assert.match(await sentenceOf(page), /^n1 times out and starts an election for term 1/);
-  await stepUntil(page, /^n1 commits index 2/);
-  await page.click('[data-key="node 1"]');
-  await fork(page, "Partition n1 from the others");
-  await page.click('[data-key="node 2"]');
-  await fork(page, "Move n2 to the other side");
-  await stepUntil(page, /^n[345] becomes the leader/);
-  const [early, position] = [await screenOf(page), await page.locator(".raft-slider").inputValue()];
-  for (let endS = 30; endS <= 120; endS += 30) {
-    await page.keyboard.press("End");
+testWithEngine(
+  "wasm",
+  "Explore Raft starts before the first timeout, offers partitions, and continues past the scenario's end",
+  async (engine) => {
+    const { page, context, errors } = await fixture.visit(engine, { hash: "#raft", viewport, reducedMotion: "reduce" });
+    await page.waitForSelector(".raft-sentence");
+    assert.equal(await page.locator(".raft-node.follower", { hasText: /term 0.*timeout in/ }).count(), 5);
     await page.click(".raft-forward");
-    await waitUntil(page, (seconds) => parseFloat(document.querySelector(".raft-time").textContent) > seconds - 0.01, endS);
-  }
-  assert.deepEqual([await page.locator(".link.cut").count(), await page.locator(".raft-node.leader").count()], [12, 2], "the partition lasts");
-  await fork(page, "Submit a write");
-  await stepUntil(page, /^n[345] appends .* a client's command/);
-  await fork(page, "Heal the partition");
-  await stepUntil(page, /^n1 steps down/);
-  await page.locator(".raft-slider").fill(position);
-  assert.deepEqual([await screenOf(page), errors], [early, []]);
-  await context.close();
-});
+    assert.match(await sentenceOf(page), /^n1 times out and starts an election for term 1/);
+    await stepUntil(page, /^n1 commits index 2/);
+    await page.click('[data-key="node 1"]');
+    await fork(page, "Partition n1 from the others");
+    await page.click('[data-key="node 2"]');
+    await fork(page, "Move n2 to the other side");
+    await stepUntil(page, /^n[345] becomes the leader/);
+    const [early, position] = [await screenOf(page), await page.locator(".raft-slider").inputValue()];
+    for (let endS = 30; endS <= 120; endS += 30) {
+      await page.keyboard.press("End");
+      await page.click(".raft-forward");
+      await waitUntil(
+        page,
+        (seconds) => parseFloat(document.querySelector(".raft-time").textContent) > seconds - 0.01,
+        endS,
+      );
+    }
+    assert.deepEqual(
+      [await page.locator(".link.cut").count(), await page.locator(".raft-node.leader").count()],
+      [12, 2],
+      "the partition lasts",
+    );
+    await fork(page, "Submit a write");
+    await stepUntil(page, /^n[345] appends .* a client's command/);
+    await fork(page, "Heal the partition");
+    await stepUntil(page, /^n1 steps down/);
+    await page.locator(".raft-slider").fill(position);
+    assert.deepEqual([await screenOf(page), errors], [early, []]);
+    await context.close();
+  },
+);
 
 test("the first hundred terms have different colours", () => {
   assert.equal(new Set(Array.from({ length: 100 }, (_, term) => raftTermColour(term))).size, 100);
 });
 
 test("every system of the playground that has a Raft view supports the action Time out", async () => {
-  const ask = async (request) => (await fetch(`${fixture.addressOf("native")}ask`, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(request) })).json();
-  const config = { scenario: "raft-basics", seed: 1, faults: [{ at_ms: 2000, fault: "election_timeout", target: "n3" }] };
+  const ask = async (request) =>
+    (
+      await fetch(`${fixture.addressOf("native")}ask`, {
+        method: "POST",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify(request),
+      })
+    ).json();
+  const config = {
+    scenario: "raft-basics",
+    seed: 1,
+    faults: [{ at_ms: 2000, fault: "election_timeout", target: "n3" }],
+  };
   const supported = [];
   for (const system of (await ask({ request: "catalogue" })).systems) {
     const data = decodePageData((await ask({ request: "run", config, systems: [system] })).viewer_data);
     const run = buildRun(data, data.systems[0], 0);
     if (!hasRaftState(run)) continue;
-    assert.match(new RaftSteps(run).steps.find(({ isForced }) => isForced)?.sentence ?? "", /^n3 times out early/, system);
+    assert.match(
+      new RaftSteps(run).steps.find(({ isForced }) => isForced)?.sentence ?? "",
+      /^n3 times out early/,
+      system,
+    );
     supported.push(system);
   }
   assert.ok(supported.includes("raft") && supported.includes("raft-paper"), String(supported));
@@ -153,9 +221,15 @@ test("the sentences tell the commit rule of figure 8 from its violation", () => 
 });
 
 test("the violations of figure 8 are the early commit, and then a leader that lacks the entry", async () => {
-  const { page, context, errors } = await openFile(fixture.browser, pagePath("figure-8"), { hash: "#view=raft&system=raft-paper-figure-8", viewport });
+  const { page, context, errors } = await openFile(fixture.browser, pagePath("figure-8"), {
+    hash: "#view=raft&system=raft-paper-figure-8",
+    viewport,
+  });
   await page.getByRole("button", { name: "Violation" }).click();
-  assert.match(await page.locator("#raft").textContent(), /commits index \d+, which is .*, although it is from term \d+, not from n\d's current term \d+ \(section 5\.4\.2\)/);
+  assert.match(
+    await page.locator("#raft").textContent(),
+    /commits index \d+, which is .*, although it is from term \d+, not from n\d's current term \d+ \(section 5\.4\.2\)/,
+  );
   assert.match(await page.locator(".raft-badge").textContent(), /Violation$/);
   assert.match(await page.locator(".raft-marks").textContent(), /✖/);
   await page.getByRole("button", { name: "Violation" }).click();

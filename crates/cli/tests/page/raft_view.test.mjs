@@ -8,7 +8,13 @@ let browser;
 before(async () => (browser = await launchBrowser()));
 after(() => browser?.close());
 
-const open = (name, hash, options) => openFile(browser, pagePath(name), { hash, viewport: { width: 1280, height: 720 }, reducedMotion: "reduce", ...options });
+const open = (name, hash, options) =>
+  openFile(browser, pagePath(name), {
+    hash,
+    viewport: { width: 1280, height: 720 },
+    reducedMotion: "reduce",
+    ...options,
+  });
 const positionOf = (page) => page.evaluate(() => schism.raftView.position);
 const sentenceOf = (page) => page.locator(".raft-sentence").textContent();
 
@@ -32,7 +38,10 @@ test("a button opens the view, the keys step through it, and the link restores t
   const other = await positionOf(page);
   assert.ok(other.system === "raft-memory" && other.t <= position.t && other.t > 3000, JSON.stringify(other));
   await page.keyboard.press("Escape");
-  assert.deepEqual(await page.evaluate(() => [schism.raftView.isOpen, schism.view.t, location.hash.includes("view=raft")]), [false, other.t, false]);
+  assert.deepEqual(
+    await page.evaluate(() => [schism.raftView.isOpen, schism.view.t, location.hash.includes("view=raft")]),
+    [false, other.t, false],
+  );
   assert.deepEqual(errors, []);
   await context.close();
 });
@@ -40,10 +49,16 @@ test("a button opens the view, the keys step through it, and the link restores t
 test("a message opens its fields, and state that was not reported is not shown", async () => {
   const { page, context } = await open("raft-nine-nodes", "#view=raft&t=0");
   await page.getByRole("button", { name: /^RequestVote from n1 to n4/ }).press("Enter");
-  assert.match(await page.locator(".raft-panel").innerText(), /RequestVote n1 → n4, in flight\s+term\s+1\s+candidateId\s+n1/);
+  assert.match(
+    await page.locator(".raft-panel").innerText(),
+    /RequestVote n1 → n4, in flight\s+term\s+1\s+candidateId\s+n1/,
+  );
   assert.equal(await page.evaluate(() => document.activeElement.dataset.key), "link 1 4");
   assert.equal(await page.getByText("timer not reported").count(), 9);
-  assert.match(await page.locator(".raft-key").textContent(), /Not reported: election timers, nextIndex and matchIndex.*vote twice in one term/);
+  assert.match(
+    await page.locator(".raft-key").textContent(),
+    /Not reported: election timers, nextIndex and matchIndex.*vote twice in one term/,
+  );
   await context.close();
 });
 
@@ -60,9 +75,20 @@ test("the legend explains only what is shown, and a selection does not hide the 
 for (const colorScheme of ["light", "dark"]) {
   test(`nine nodes fit on one screen and are accessible in the ${colorScheme} theme`, async () => {
     const { page, context } = await open("raft-nine-nodes", "#view=raft&t=4.5", { colorScheme });
-    const boxes = await page.locator(".raft-node, .raft-logs, .raft-panel, .raft-controls").evaluateAll((all) => all.map((element) => element.getBoundingClientRect().toJSON()));
-    assert.ok(boxes.every(({ left, top, right, bottom, height }) => left >= 0 && top >= 0 && right <= 1280 && bottom <= 720 && height > 30));
-    assert.ok(boxes.every((a) => boxes.every((b) => a === b || a.right <= b.left || b.right <= a.left || a.bottom <= b.top || b.bottom <= a.top)));
+    const boxes = await page
+      .locator(".raft-node, .raft-logs, .raft-panel, .raft-controls")
+      .evaluateAll((all) => all.map((element) => element.getBoundingClientRect().toJSON()));
+    assert.ok(
+      boxes.every(
+        ({ left, top, right, bottom, height }) =>
+          left >= 0 && top >= 0 && right <= 1280 && bottom <= 720 && height > 30,
+      ),
+    );
+    assert.ok(
+      boxes.every((a) =>
+        boxes.every((b) => a === b || a.right <= b.left || b.right <= a.left || a.bottom <= b.top || b.bottom <= a.top),
+      ),
+    );
     assert.equal(await page.locator(".raft-cluster .cut").count(), 16);
     assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
     await context.close();

@@ -2,8 +2,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  activeFaultsAt, buildRunRequest, createConfig, faultsOf, faultTemplates, forkConfig, formatShortSeconds,
-  sitesWithNodeNames, stoppingKinds, toEngineConfig, withFault, withoutFault, withSite,
+  activeFaultsAt,
+  buildRunRequest,
+  createConfig,
+  faultsOf,
+  faultTemplates,
+  forkConfig,
+  formatShortSeconds,
+  sitesWithNodeNames,
+  stoppingKinds,
+  toEngineConfig,
+  withFault,
+  withoutFault,
+  withSite,
 } from "../../../classroom/src/playground/page/run_config.mjs";
 import { layoutNetwork } from "../../../classroom/src/playground/page/network_diagram.mjs";
 import { raftActions } from "../../../classroom/src/playground/page/raft_actions.mjs";
@@ -11,25 +22,45 @@ import { readJsonLines } from "./pages.mjs";
 
 const kinds = readJsonLines("faults").filter(({ kind }) => kind === "fault_kind");
 const stoppingKindNames = stoppingKinds(kinds);
-const click = (on) => (label, ...targets) => faultTemplates(kinds, on).find((template) => template.label === label).fault(...targets);
+const click =
+  (on) =>
+  (label, ...targets) =>
+    faultTemplates(kinds, on)
+      .find((template) => template.label === label)
+      .fault(...targets);
 const [onLink, onNode] = [click("link"), click("node")];
 const add = (config, fault) => withFault(config, fault, stoppingKindNames);
 
 const east = ["n1", "n2", "n3"];
 const partition = {
-  at_ms: 6000, for_ms: 12000, fault: "partition", groups: [["east"], ["west"]], description: "a partition",
-  links: east.flatMap((node) => [[node, "n4"], [node, "n5"]]), nodes: [],
+  at_ms: 6000,
+  for_ms: 12000,
+  fault: "partition",
+  groups: [["east"], ["west"]],
+  description: "a partition",
+  links: east.flatMap((node) => [
+    [node, "n4"],
+    [node, "n5"],
+  ]),
+  nodes: [],
 };
 const plan = {
   scenario: "split-brain",
   systems: ["raft"],
-  sites: [{ name: "east", nodes: 3, clients: 3 }, { name: "west", nodes: 2, clients: 3 }],
+  sites: [
+    { name: "east", nodes: 3, clients: 3 },
+    { name: "west", nodes: 2, clients: 3 },
+  ],
   faults: [partition],
 };
 const defaultConfig = () => createConfig(plan, "7");
 
 test("an unedited configuration requests the scenario by name", () => {
-  assert.deepEqual(buildRunRequest(defaultConfig()), { request: "run", config: { seed: "7", scenario: "split-brain" }, systems: ["raft"] });
+  assert.deepEqual(buildRunRequest(defaultConfig()), {
+    request: "run",
+    config: { seed: "7", scenario: "split-brain" },
+    systems: ["raft"],
+  });
 });
 
 test("a fault template targets the clicked item, and stopping faults come first", () => {
@@ -39,13 +70,19 @@ test("a fault template targets the clicked item, and stopping faults come first"
   assert.equal(faultTemplates(kinds, "link")[0].label, "partition link");
   assert.equal(faultTemplates(kinds, "node")[0].label, "crash node");
   assert.deepEqual([...stoppingKindNames].sort(), ["corrupt_file", "crash", "pause", "power_loss", "stop", "wipe"]);
-  assert.equal(kinds.flatMap((kind) => kind.clicks).length, faultTemplates(kinds, "link").length + faultTemplates(kinds, "node").length);
+  assert.equal(
+    kinds.flatMap((kind) => kind.clicks).length,
+    faultTemplates(kinds, "link").length + faultTemplates(kinds, "node").length,
+  );
 });
 
 test("faults are sorted by start time and sent without derived fields", () => {
   const crash = { at_ms: 1000, for_ms: 500, ...onNode("crash node", "n1") };
   const changed = add(defaultConfig(), crash);
-  assert.deepEqual(toEngineConfig(changed).faults, [crash, { at_ms: 6000, for_ms: 12000, fault: "partition", groups: [["east"], ["west"]] }]);
+  assert.deepEqual(toEngineConfig(changed).faults, [
+    crash,
+    { at_ms: 6000, for_ms: 12000, fault: "partition", groups: [["east"], ["west"]] },
+  ]);
   assert.deepEqual(faultsOf(withoutFault(changed, 1)), [crash]);
   assert.equal(defaultConfig().faults, null, "an edit does not mutate its input");
 });
@@ -53,20 +90,43 @@ test("faults are sorted by start time and sent without derived fields", () => {
 test("overlapping faults with the same effect are rejected", () => {
   const stop = (kind, at_ms, for_ms) => (config) => add(config, { at_ms, for_ms, ...onNode(kind, "n2") });
   const crashed = stop("crash node", 5000, 3000)(defaultConfig());
-  for (const [kind, at, length] of [["crash node", 5000, 3000], ["cut power", 7999, 1], ["pause node", 4000, 1001], ["crash node", 1000, undefined]]) {
-    assert.throws(() => stop(kind, at, length)(crashed), /n2 is already stopped from 5 s to 8 s \(crash\)/, `${kind} at ${at}`);
+  for (const [kind, at, length] of [
+    ["crash node", 5000, 3000],
+    ["cut power", 7999, 1],
+    ["pause node", 4000, 1001],
+    ["crash node", 1000, undefined],
+  ]) {
+    assert.throws(
+      () => stop(kind, at, length)(crashed),
+      /n2 is already stopped from 5 s to 8 s \(crash\)/,
+      `${kind} at ${at}`,
+    );
   }
   assert.equal(faultsOf(stop("crash node", 8000, 10)(crashed)).length, 3);
   assert.equal(faultsOf(stop("fill disk", 5000, 10)(crashed)).length, 3);
   assert.equal(faultsOf(add(crashed, { at_ms: 5000, for_ms: 10, ...onNode("crash node", "n3") })).length, 3);
-  assert.throws(() => add(defaultConfig(), { at_ms: 7000, for_ms: 10, ...onLink("partition link", "east", "west") }), /the same fault is already active from 6 s to 18 s/);
+  assert.throws(
+    () => add(defaultConfig(), { at_ms: 7000, for_ms: 10, ...onLink("partition link", "east", "west") }),
+    /the same fault is already active from 6 s to 18 s/,
+  );
 });
 
 test("a node can be made to time out more than once", () => {
-  const [run, state] = [{ nodes: [1, 2], name: (node) => `n${node}` }, { node: 2, up: true, roles: new Map() }];
-  const timeOut = (config, until) => raftActions(config, run, { until }, { state }, kinds).find(({ label }) => label === "Time out n2").edit(config);
+  const [run, state] = [
+    { nodes: [1, 2], name: (node) => `n${node}` },
+    { node: 2, up: true, roles: new Map() },
+  ];
+  const timeOut = (config, until) =>
+    raftActions(config, run, { until }, { state }, kinds)
+      .find(({ label }) => label === "Time out n2")
+      .edit(config);
   const config = [2000, 3000, 1000].reduce(timeOut, defaultConfig());
-  assert.deepEqual(faultsOf(config).filter(({ fault }) => fault === "election_timeout").map(({ at_ms }) => at_ms), [1001, 2001, 3001]);
+  assert.deepEqual(
+    faultsOf(config)
+      .filter(({ fault }) => fault === "election_timeout")
+      .map(({ at_ms }) => at_ms),
+    [1001, 2001, 3001],
+  );
 });
 
 test("faults before the fork point cannot be changed", () => {
@@ -80,7 +140,10 @@ test("faults before the fork point cannot be changed", () => {
 
 test("nodes are numbered consecutively across sites", () => {
   const names = (config) => sitesWithNodeNames(config).map((site) => site.names);
-  assert.deepEqual(names(defaultConfig()), [["n1", "n2", "n3"], ["n4", "n5"]]);
+  assert.deepEqual(names(defaultConfig()), [
+    ["n1", "n2", "n3"],
+    ["n4", "n5"],
+  ]);
   assert.deepEqual(names(withSite(defaultConfig(), 0, { nodes: 1 })), [["n1"], ["n2", "n3"]]);
 });
 
@@ -89,7 +152,12 @@ test("the faulty links and nodes at a time match the active faults", () => {
   assert.deepEqual(links(defaultConfig(), 5999), []);
   assert.deepEqual(links(defaultConfig(), 6000), ["n1 n4", "n1 n5", "n2 n4", "n2 n5", "n3 n4", "n3 n5"]);
   assert.deepEqual(links(defaultConfig(), 18000), []);
-  const isolated = add(createConfig({ ...plan, faults: [] }, "7"), { at_ms: 0, fault: "isolate", target: "n5", links: [["n5", "n1"]] });
+  const isolated = add(createConfig({ ...plan, faults: [] }, "7"), {
+    at_ms: 0,
+    fault: "isolate",
+    target: "n5",
+    links: [["n5", "n1"]],
+  });
   assert.deepEqual(links(isolated, 99999), ["n1 n5"]);
   assert.equal("links" in toEngineConfig(isolated).faults[0], false, "derived fields are not sent back to the engine");
   const crashed = add(defaultConfig(), { at_ms: 0, for_ms: 5, ...onNode("crash node", "n2"), nodes: ["n2"] });
@@ -97,12 +165,18 @@ test("the faulty links and nodes at a time match the active faults", () => {
 });
 
 test("milliseconds are formatted as seconds", () => {
-  assert.deepEqual([formatShortSeconds(0), formatShortSeconds(6000), formatShortSeconds(6050), formatShortSeconds(10)], ["0 s", "6 s", "6.05 s", "0.01 s"]);
+  assert.deepEqual(
+    [formatShortSeconds(0), formatShortSeconds(6000), formatShortSeconds(6050), formatShortSeconds(10)],
+    ["0 s", "6 s", "6.05 s", "0.01 s"],
+  );
 });
 
 test("no node lies on a link between two others, for any cluster shape", () => {
   const shapes = [[1, 1, 1, 1, 1], [3, 2], [2, 3], [2, 2, 1], [1, 1, 1], [5], [4, 3], [2, 1], [3, 3], [3, 2, 2]];
-  for (const [shape, firstName] of shapes.flatMap((shape) => [[shape, "east"], [shape, "west"]])) {
+  for (const [shape, firstName] of shapes.flatMap((shape) => [
+    [shape, "east"],
+    [shape, "west"],
+  ])) {
     const sites = shape.map((nodes, index) => ({ name: index ? `s${index}` : firstName, nodes, clients: 1 }));
     const config = createConfig({ scenario: "x", systems: [], sites, faults: [] }, "1");
     const positions = [...layoutNetwork(sitesWithNodeNames(config)).positions.values()];

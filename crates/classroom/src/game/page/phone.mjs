@@ -2,11 +2,16 @@
 // loses nothing.
 const byId = (id) => document.getElementById(id);
 const urlFor = (path) => `/${location.pathname.split("/")[1]}/${path}`;
-const createTextElement = (name, textContent, className = "") => Object.assign(document.createElement(name), { textContent, className });
+const createTextElement = (name, textContent, className = "") =>
+  Object.assign(document.createElement(name), { textContent, className });
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
 async function send(path, body) {
-  const response = await fetch(urlFor(path), { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) });
+  const response = await fetch(urlFor(path), {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+  });
   return response.json();
 }
 
@@ -25,10 +30,13 @@ async function pollForUpdates() {
     pollController = new AbortController();
     // If packets are dropped silently, a request hangs instead of failing. A late poll is followed by a refresh, and a
     // late refresh means that the phone is offline.
-    const timer = setTimeout(() => {
-      if (!version) byId("offline").hidden = false;
-      pollController.abort();
-    }, POLL_TIMEOUT_MS[!version ? "refresh" : isSelling ? "selling" : "idle"]);
+    const timer = setTimeout(
+      () => {
+        if (!version) byId("offline").hidden = false;
+        pollController.abort();
+      },
+      POLL_TIMEOUT_MS[!version ? "refresh" : isSelling ? "selling" : "idle"],
+    );
     try {
       const response = await fetch(urlFor(`news?${version}`), { signal: pollController.signal });
       if (!response.ok) throw new Error(response.status);
@@ -63,9 +71,14 @@ function render(view) {
   } else {
     const [kind, large, small = ""] = statusMessage(view);
     byId("news").dataset.how = kind;
-    byId("news").replaceChildren(createTextElement("div", large), ...(small ? [createTextElement("small", small)] : []));
+    byId("news").replaceChildren(
+      createTextElement("div", large),
+      ...(small ? [createTextElement("small", small)] : []),
+    );
   }
-  byId("receipts").replaceChildren(...view.receipts.map(({ seat, is_good }) => createTextElement("li", seat, is_good ? "" : "bad")));
+  byId("receipts").replaceChildren(
+    ...view.receipts.map(({ seat, is_good }) => createTextElement("li", seat, is_good ? "" : "bad")),
+  );
 }
 
 /** Returns the status to display, as `[kind, headline, detail]`. */
@@ -73,20 +86,28 @@ function statusMessage({ phase, plays: isPlaying, seat, outcome: result, receipt
   if (phase === "joining") return ["", "You have joined.", "Look at the screen: the sale begins soon."];
   if (!isPlaying) return ["", "You will play in the next sale.", "Look at the screen."];
   if (phase === "selling") {
-    return {
-      asking: () => ["", "Waiting …", seat],
-      yours: () => ["yours", `Yours: ${seat}`],
-      sold: ({ to }) => ["", to ? `Already sold to ${to}` : "Already sold", seat],
-      unknown: () => ["unknown", "No response.", `Your purchase of ${seat} may or may not have succeeded.`],
-    }[result?.how]?.(result) ?? ["", "The sale begins …"];
+    return (
+      {
+        asking: () => ["", "Waiting …", seat],
+        yours: () => ["yours", `Yours: ${seat}`],
+        sold: ({ to }) => ["", to ? `Already sold to ${to}` : "Already sold", seat],
+        unknown: () => ["unknown", "No response.", `Your purchase of ${seat} may or may not have succeeded.`],
+      }[result?.how]?.(result) ?? ["", "The sale begins …"]
+    );
   }
   if (phase === "closing") return ["", "The sale is over.", "Which receipts are valid?"];
   const lost = receipts.filter((receipt) => !receipt.is_good);
-  const raftNote = raft && `With Raft: ${raft.length ? `${raft.join(", ")}, confirmed` : "no seat, and no invalid receipt"}.`;
+  const raftNote =
+    raft && `With Raft: ${raft.length ? `${raft.join(", ")}, confirmed` : "no seat, and no invalid receipt"}.`;
   if (lost.length) {
-    const owner = ({ seat: lostSeat, list: storedOwner }) => `${lostSeat} ${storedOwner ? `belongs to ${storedOwner}` : "is unsold"}`;
+    const owner = ({ seat: lostSeat, list: storedOwner }) =>
+      `${lostSeat} ${storedOwner ? `belongs to ${storedOwner}` : "is unsold"}`;
     const subject = lost.length === 1 ? "your receipt is" : "your receipts are";
-    return ["bad", `${lost.map((receipt) => receipt.seat).join(", ")}: ${subject} invalid`, raftNote || `According to the servers, ${lost.map(owner).join(", ")}.`];
+    return [
+      "bad",
+      `${lost.map((receipt) => receipt.seat).join(", ")}: ${subject} invalid`,
+      raftNote || `According to the servers, ${lost.map(owner).join(", ")}.`,
+    ];
   }
   return ["", receipts.length ? "Your receipts are valid." : "You have no seat.", raftNote || ""];
 }
@@ -97,12 +118,17 @@ byId("buy").onclick = ({ currentTarget: { value } }) => {
   byId("news").dataset.how = "";
   byId("news").replaceChildren(createTextElement("div", "Waiting …"), createTextElement("small", value));
   // If the purchase is rejected or fails, refresh so that the button reappears.
-  send("buy", { seat: value }).then(({ message }) => message && pollController.abort(), () => pollController.abort());
+  send("buy", { seat: value }).then(
+    ({ message }) => message && pollController.abort(),
+    () => pollController.abort(),
+  );
 };
 
 byId("join").onsubmit = async (event) => {
   event.preventDefault();
-  const { message } = await send("join", { name: byId("name").value }).catch(() => ({ message: "No response from the server. Check that you are on the right network." }));
+  const { message } = await send("join", { name: byId("name").value }).catch(() => ({
+    message: "No response from the server. Check that you are on the right network.",
+  }));
   byId("refused").textContent = message ?? "";
   if (!message) pollController.abort();
 };

@@ -28,7 +28,11 @@ const NEW_OWNER_NOTES = {
 let currentView = null;
 
 async function sendAction(action) {
-  const response = await fetch("class/act", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(action) });
+  const response = await fetch("class/act", {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(action),
+  });
   const { message } = await response.json();
   byId("refused").textContent = message ?? "";
   byId("refused").hidden = !message;
@@ -52,7 +56,8 @@ async function pollForUpdates() {
 
 function render(view) {
   // A rejected action may be possible now, so hide its error.
-  if (view.phase !== currentView?.phase || view.players.length !== currentView.players.length) byId("refused").hidden = true;
+  if (view.phase !== currentView?.phase || view.players.length !== currentView.players.length)
+    byId("refused").hidden = true;
   currentView = view;
   const { phase, length_s: length } = view;
   const [isSelling, isOver] = [phase === "selling", ["closed", "replaying", "compared"].includes(phase)];
@@ -63,7 +68,11 @@ function render(view) {
   for (const side of [0, 1]) renderSide(view, side);
   byId("cable").classList.toggle("cut", view.is_partitioned);
   byId("cable").disabled = !isSelling;
-  byId("cable-words").textContent = !isSelling ? "Network link" : view.is_partitioned ? "Heal the partition" : "Partition the network";
+  byId("cable-words").textContent = !isSelling
+    ? "Network link"
+    : view.is_partitioned
+      ? "Heal the partition"
+      : "Partition the network";
   renderDoubleSales(view);
   renderResults(view);
   byId("begin").textContent = `Sell seats for ${length} seconds`;
@@ -72,7 +81,10 @@ function render(view) {
   byId("door").hidden = phase === "joining";
   byId("end").hidden = !isSelling;
   byId("raft").hidden = phase !== "closed";
-  for (const [id, plays] of [["keyboard", ({ key }) => key], ["bots", (item) => item.is_bot]]) {
+  for (const [id, plays] of [
+    ["keyboard", ({ key }) => key],
+    ["bots", (item) => item.is_bot],
+  ]) {
     byId(id).hidden = phase !== "joining";
     byId(id).ariaPressed = String(view.players.some(plays));
   }
@@ -94,30 +106,57 @@ function headline({ phase, seat, holders, players, sheet }) {
       return holders.length ? `${seat}: sold to ${holders.join(" and to ")}` : `${seat} is on sale`;
     },
     closing: () => "The sale is over. Which purchases did the servers keep?",
-    closed: () => (!isSold ? "No seat was sold" : invalid ? `${invalid} ${invalid === 1 ? "receipt is" : "receipts are"} invalid` : "Every receipt is valid"),
+    closed: () =>
+      !isSold
+        ? "No seat was sold"
+        : invalid
+          ? `${invalid} ${invalid === 1 ? "receipt is" : "receipts are"} invalid`
+          : "Every receipt is valid",
     replaying: () => "Replaying the same sale with Raft …",
-    compared: () => (isSold ? `Sold twice: ${soldTwice} against ${totals(sheet, 1).soldTwice}` : "No seat was sold with either system"),
+    compared: () =>
+      isSold ? `Sold twice: ${soldTwice} against ${totals(sheet, 1).soldTwice}` : "No seat was sold with either system",
   }[phase]();
 }
 
 function renderSide({ servers, players, phase }, side) {
   const site = byId(`side-${side}`);
   const server = ({ name, is_up: isUp, leads: isLeader }) => {
-    const crown = isLeader ? [createSvgElement("svg", { viewBox: "0 0 24 21" }, createSvgElement("path", { d: CROWN }))] : [];
-    return createElement("button", {
-      className: isUp ? "" : "down", disabled: phase !== "selling", title: isUp ? "Crash this server" : "Restart this server",
-      ariaLabel: `${name}${isLeader ? ", primary" : ""}${isUp ? ": crash it" : ", crashed: restart it"}`, onclick: () => sendAction({ do: "server", name }),
-    }, ...crown, isUp ? name : `${name} ✕`);
+    const crown = isLeader
+      ? [createSvgElement("svg", { viewBox: "0 0 24 21" }, createSvgElement("path", { d: CROWN }))]
+      : [];
+    return createElement(
+      "button",
+      {
+        className: isUp ? "" : "down",
+        disabled: phase !== "selling",
+        title: isUp ? "Crash this server" : "Restart this server",
+        ariaLabel: `${name}${isLeader ? ", primary" : ""}${isUp ? ": crash it" : ", crashed: restart it"}`,
+        onclick: () => sendAction({ do: "server", name }),
+      },
+      ...crown,
+      isUp ? name : `${name} ✕`,
+    );
   };
-  updateList(site.querySelector(".servers"), servers.filter((item) => item.side === side), server);
+  updateList(
+    site.querySelector(".servers"),
+    servers.filter((item) => item.side === side),
+    server,
+  );
   const person = ({ id, name, key, outcome: result }) => {
-    const button = createElement("button", { title: `Remove ${name}`, onclick: () => confirm(`Remove ${name}?`) && sendAction({ do: "remove", player: id }) });
+    const button = createElement("button", {
+      title: `Remove ${name}`,
+      onclick: () => confirm(`Remove ${name}?`) && sendAction({ do: "remove", player: id }),
+    });
     if (key) button.append(createElement("kbd", { textContent: key.toUpperCase() }), " ");
     button.append(name);
     if (result) button.dataset.told = result;
     return createElement("li", {}, button);
   };
-  updateList(site.querySelector(".people"), players.filter((item) => item.side === side), person);
+  updateList(
+    site.querySelector(".people"),
+    players.filter((item) => item.side === side),
+    person,
+  );
 }
 
 /** Re-renders a list only if it changed, so that elements are not replaced under the pointer. */
@@ -130,7 +169,8 @@ function updateList(list, items, draw) {
 
 /** Lists the seats that were sold more than once, most recent first. */
 function renderDoubleSales({ twice: doubleSales, phase }) {
-  const describe = ({ seat, names }) => `${seat} was sold ${names.length === 2 ? "twice" : `${names.length} times`}: ${formatList(names)} ${names.length === 2 ? "both" : "all"} hold a receipt`;
+  const describe = ({ seat, names }) =>
+    `${seat} was sold ${names.length === 2 ? "twice" : `${names.length} times`}: ${formatList(names)} ${names.length === 2 ? "both" : "all"} hold a receipt`;
   const [latest, ...earlier] = phase === "selling" || phase === "closing" ? doubleSales.toReversed() : [];
   const lines = latest ? [describe(latest), ...earlier.map(({ seat, names }) => `${seat}: ${formatList(names)}`)] : [];
   byId("twice").hidden = !lines.length;
@@ -164,19 +204,42 @@ function renderResults({ sheet, max_severity: worstFault }) {
   const heading = (textContent, properties) => createElement("th", { scope: "col", textContent, ...properties });
   const row = (...cells) => createElement("tr", {}, ...cells);
   const cell = (textContent) => createElement("td", { textContent });
-  document.querySelector("thead").replaceChildren(
-    row(heading("Seat", { rowSpan: 2 }), ...systems.map((name) => heading(`With ${name}`, { scope: "colgroup", colSpan: 3 }))),
-    row(...systems.flatMap(() => ["Owner", "Invalid receipts", "No response"].map((title) => heading(title)))));
-  document.querySelector("tbody").replaceChildren(...sheet.map((item) =>
-    row(heading(item.seat, { scope: "row" }), ...item.runs.flatMap((result, index) => renderResultCells(result, index > 0 ? newOwnerMark(item) : null)))));
-  document.querySelector("tfoot").replaceChildren(row(heading("Total", { scope: "row" }), ...systems.flatMap((_, index) => {
-    const { sold, invalid, unanswered } = totals(sheet, index);
-    return [`${sold} sold`, invalid, unanswered].map(cell);
-  })));
+  document
+    .querySelector("thead")
+    .replaceChildren(
+      row(
+        heading("Seat", { rowSpan: 2 }),
+        ...systems.map((name) => heading(`With ${name}`, { scope: "colgroup", colSpan: 3 })),
+      ),
+      row(...systems.flatMap(() => ["Owner", "Invalid receipts", "No response"].map((title) => heading(title)))),
+    );
+  document
+    .querySelector("tbody")
+    .replaceChildren(
+      ...sheet.map((item) =>
+        row(
+          heading(item.seat, { scope: "row" }),
+          ...item.runs.flatMap((result, index) => renderResultCells(result, index > 0 ? newOwnerMark(item) : null)),
+        ),
+      ),
+    );
+  document.querySelector("tfoot").replaceChildren(
+    row(
+      heading("Total", { scope: "row" }),
+      ...systems.flatMap((_, index) => {
+        const { sold, invalid, unanswered } = totals(sheet, index);
+        return [`${sold} sold`, invalid, unanswered].map(cell);
+      }),
+    ),
+  );
   const notes = Object.entries(NEW_OWNER_NOTES).filter(([mark]) => sheet.some((item) => newOwnerMark(item) === mark));
   byId("why").replaceChildren(
-    createElement("p", { className: "lead", textContent: `Raft sells a seat only when a quorum (three of the five servers) agrees. ${RAFT_EXPLANATIONS[worstFault]}` }),
-    ...notes.map((note) => createElement("p", { textContent: note.join(" ") })));
+    createElement("p", {
+      className: "lead",
+      textContent: `Raft sells a seat only when a quorum (three of the five servers) agrees. ${RAFT_EXPLANATIONS[worstFault]}`,
+    }),
+    ...notes.map((note) => createElement("p", { textContent: note.join(" ") })),
+  );
 }
 
 function renderResultCells(result, mark) {

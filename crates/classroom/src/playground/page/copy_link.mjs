@@ -12,7 +12,7 @@ export function setUpCopyButton(button, getFragment) {
   const isLocal = !siteUrl && LOOPBACK_HOSTS.includes(location.hostname);
   if (isLocal) button.title = "For links that students can open, start the playground with --site-url or --class.";
   const onclick = async () => {
-    const link = (siteUrl || location.href.split("#")[0]) + await getFragment();
+    const link = (siteUrl || location.href.split("#")[0]) + (await getFragment());
     try {
       await navigator.clipboard.writeText(link);
     } catch {

@@ -6,12 +6,15 @@ import { buildElement } from "#viewer/inspector.mjs";
 import { clusterAt, summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
 
 /** Returns whether the prediction question applies: two sales are compared, and a partition starts after `t`. */
-const canAsk = (runs, t) => runs.length === 2 && runs.every(({ scene }) => scene.featured) && runs[0].faults.some(({ is_partition: isPartition, from }) => isPartition && from > t);
+const canAsk = (runs, t) =>
+  runs.length === 2 &&
+  runs.every(({ scene }) => scene.featured) &&
+  runs[0].faults.some(({ is_partition: isPartition, from }) => isPartition && from > t);
 
 /**
-* The headline above the ring diagrams. If the scenario is not a sale, the headline shows the outcome immediately.
-* `onGuess()` is called when the user makes a prediction.
-*/
+ * The headline above the ring diagrams. If the scenario is not a sale, the headline shows the outcome immediately.
+ * `onGuess()` is called when the user makes a prediction.
+ */
 export class Headline {
   constructor(onGuess) {
     this.onGuess = onGuess;
@@ -24,9 +27,27 @@ export class Headline {
   /** Shows the headline for new runs, with the prediction question if `isAsking` is set and the question applies. */
   show(runs, title, { endTime, t, isAsking }) {
     const options = [...runs.map(systemTitle), "Both", "Neither"];
-    Object.assign(this, { runs, title, endTime, options, guess: null, isAsking: isAsking && canAsk(runs, t), invitation: buyingInstructions(runs[0]) });
-    this.choices.replaceChildren(...(this.isAsking ? options.map((text, index) => buildElement("button", { type: "button", onclick: () => this.choose(index) },
-      buildElement("kbd", {}, String(index + 1)), ` ${text}`)) : []));
+    Object.assign(this, {
+      runs,
+      title,
+      endTime,
+      options,
+      guess: null,
+      isAsking: isAsking && canAsk(runs, t),
+      invitation: buyingInstructions(runs[0]),
+    });
+    this.choices.replaceChildren(
+      ...(this.isAsking
+        ? options.map((text, index) =>
+            buildElement(
+              "button",
+              { type: "button", onclick: () => this.choose(index) },
+              buildElement("kbd", {}, String(index + 1)),
+              ` ${text}`,
+            ),
+          )
+        : []),
+    );
     this.follow(t);
   }
 
@@ -45,9 +66,16 @@ export class Headline {
 
   follow(t) {
     const isFinished = t >= this.endTime;
-    this.setText(this.text, this.isAsking ? "The network is about to be partitioned. Which system will sell a seat twice?"
-      : isFinished || !this.runs.every(({ scene }) => scene.featured) ? summarizeRuns(this.title, this.runs) : describeFaultsAt(this.runs, t));
-    if (!this.isAsking) this.setText(this.choices, `${this.describeGuess(isFinished)}${isFinished ? "" : this.invitation}`);
+    this.setText(
+      this.text,
+      this.isAsking
+        ? "The network is about to be partitioned. Which system will sell a seat twice?"
+        : isFinished || !this.runs.every(({ scene }) => scene.featured)
+          ? summarizeRuns(this.title, this.runs)
+          : describeFaultsAt(this.runs, t),
+    );
+    if (!this.isAsking)
+      this.setText(this.choices, `${this.describeGuess(isFinished)}${isFinished ? "" : this.invitation}`);
   }
 
   /** Returns the user's prediction and, once playback has finished, whether it was correct. */
@@ -66,7 +94,9 @@ export class Headline {
 /** Returns instructions for buying a seat, either by clicking a customer or by pressing a site's initial letter. */
 function buyingInstructions({ scene, sites }) {
   const letters = sites.filter(({ clients }) => clients.length).map(({ name }) => name[0].toUpperCase());
-  const instruction = matchMedia("(pointer: coarse)").matches ? "Tap a customer" : `Click a customer, or press ${letters.join(" or ")}`;
+  const instruction = matchMedia("(pointer: coarse)").matches
+    ? "Tap a customer"
+    : `Click a customer, or press ${letters.join(" or ")}`;
   return scene.featured ? `Want a seat yourself? ${instruction}.` : "";
 }
 
@@ -75,14 +105,19 @@ function buyingInstructions({ scene, sites }) {
  * in each run, so only sentences that hold for all runs are used.
  */
 function describeFaultsAt(runs, t) {
-  const [first, ...others] = runs.map((run) => clusterAt(run, t))
-    .map((cluster) => [...networkClaims(cluster), ...stoppedNodeClaims(cluster)].map((claim) => renderClaim(claim, cluster.run).text));
+  const [first, ...others] = runs
+    .map((run) => clusterAt(run, t))
+    .map((cluster) =>
+      [...networkClaims(cluster), ...stoppedNodeClaims(cluster)].map((claim) => renderClaim(claim, cluster.run).text),
+    );
   const common = first.filter((text) => others.every((texts) => texts.includes(text)));
   if (common.length) return common.join(" ");
   const [{ faults, sites, scene }] = runs;
   const active = faults.filter(({ from, until }) => from <= t && t < until);
-  if (active.length) return `${active.length > 1 ? "Active faults" : "Active fault"}: ${formatList(active.map(({ name }) => name))}.`;
-  if (faults.length && faults.every(({ until }) => until <= t)) return `All faults have ended. Who has seat ${scene.featured.purchases[0].seat}?`;
+  if (active.length)
+    return `${active.length > 1 ? "Active faults" : "Active fault"}: ${formatList(active.map(({ name }) => name))}.`;
+  if (faults.length && faults.every(({ until }) => until <= t))
+    return `All faults have ended. Who has seat ${scene.featured.purchases[0].seat}?`;
   const sellers = sites.filter(({ clients }) => clients.length).map(({ name }) => name);
   return `${capitalizeSentence(formatList(sellers))} ${sellers.length > 1 ? "sell the same" : "sells"} seats.`;
 }

@@ -1,7 +1,16 @@
 // The lesson pages: background, evidence, the student's prediction, and then the results. `#lessons` lists the lessons
 // and `#lesson=retry-storm` opens one. `&student=ID` derives the seed from an ID and enables the answer file.
 // `#case=NAME` opens a case.
-import { buildLessonRequest, isLessonHash, parseCaseHash, parseLessonHash, sliderToValue, toCaseHash, toLessonHash, valueToSlider } from "./lesson_url.mjs";
+import {
+  buildLessonRequest,
+  isLessonHash,
+  parseCaseHash,
+  parseLessonHash,
+  sliderToValue,
+  toCaseHash,
+  toLessonHash,
+  valueToSlider,
+} from "./lesson_url.mjs";
 import { createElement } from "#viewer/elements.mjs";
 import { renderClaims, renderEvidenceChart } from "#report/evidence_charts.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
@@ -29,11 +38,28 @@ export async function startLessons(lessonEngine, engineLocation) {
   main = createElement("main", { className: "lesson", id: "lesson" });
   const listLink = createElement("a", { href: "#lessons", textContent: "All lessons" });
   const playgroundLink = createElement("a", { href: "#", textContent: "Playground" });
-  const header = createElement("header", {}, createElement("h1", { textContent: "schism lessons" }), createElement("nav", {}, listLink, " \u00b7 ", playgroundLink),
+  const header = createElement(
+    "header",
+    {},
+    createElement("h1", { textContent: "schism lessons" }),
+    createElement("nav", {}, listLink, " \u00b7 ", playgroundLink),
     setUpCopyButton(createElement("button"), () => location.hash.replace(/&student=[^&]*/, "")),
-    createElement("p", { className: "faint", textContent: `Simulations run ${engineLocation}. No data is sent elsewhere.` }));
+    createElement("p", {
+      className: "faint",
+      textContent: `Simulations run ${engineLocation}. No data is sent elsewhere.`,
+    }),
+  );
   header.querySelector("nav").setAttribute("aria-label", "Site navigation");
-  document.body.replaceChildren(createElement("a", { className: "skip", href: "#lesson", textContent: "Skip to the lesson", onclick: skipToLesson }), header, main);
+  document.body.replaceChildren(
+    createElement("a", {
+      className: "skip",
+      href: "#lesson",
+      textContent: "Skip to the lesson",
+      onclick: skipToLesson,
+    }),
+    header,
+    main,
+  );
   await Promise.all(["page/waterfall.css", "report/charts.css", "lesson.css"].map(loadStylesheet));
   addEventListener("hashchange", () => isLessonHash(location.hash) && render());
   await render();
@@ -46,9 +72,10 @@ function skipToLesson(event) {
   main.focus();
 }
 
-const loadStylesheet = (href) => new Promise((loaded) => {
-  document.head.append(createElement("link", { rel: "stylesheet", href, onload: loaded, onerror: loaded }));
-});
+const loadStylesheet = (href) =>
+  new Promise((loaded) => {
+    document.head.append(createElement("link", { rel: "stylesheet", href, onload: loaded, onerror: loaded }));
+  });
 
 async function render() {
   const [hash, params, progress] = [location.hash, parseLessonHash(location.hash), parseCaseHash(location.hash)];
@@ -56,9 +83,18 @@ async function render() {
   replayUrls.splice(0).forEach((url) => URL.revokeObjectURL(url));
   delete document.documentElement.dataset.ready;
   // Keep a case visible while its next step loads.
-  if (!main.hasAttribute("aria-busy")) main.replaceChildren(createElement("p", { className: "faint", role: "status", textContent: "The engine is starting \u2026" }));
+  if (!main.hasAttribute("aria-busy"))
+    main.replaceChildren(
+      createElement("p", { className: "faint", role: "status", textContent: "The engine is starting \u2026" }),
+    );
   try {
-    const response = await engine.request(progress ? { request: "case", ...progress } : params.lesson ? buildLessonRequest(params, "lesson") : { request: "lessons" });
+    const response = await engine.request(
+      progress
+        ? { request: "case", ...progress }
+        : params.lesson
+          ? buildLessonRequest(params, "lesson")
+          : { request: "lessons" },
+    );
     if (currentHash !== hash) return;
     if (response.kind === "refused") throw new Error(response.message);
     if (progress) renderCase(main, progress, response, advanceCase);
@@ -66,8 +102,10 @@ async function render() {
     else renderLessonList(response);
   } catch (error) {
     if (currentHash !== hash) return;
-    main.replaceChildren(createElement("p", { className: "note bad", role: "alert", textContent: error.message }),
-      createElement("p", {}, createElement("a", { href: "#lessons", textContent: "All lessons" })));
+    main.replaceChildren(
+      createElement("p", { className: "note bad", role: "alert", textContent: error.message }),
+      createElement("p", {}, createElement("a", { href: "#lessons", textContent: "All lessons" })),
+    );
   }
   document.documentElement.dataset.ready = "true";
 }
@@ -83,18 +121,47 @@ async function advanceCase(progress, focusId) {
 
 function renderLessonList({ lessons, cases }) {
   document.title = "schism lessons";
-  const item = ({ name, title, questions }) => createElement("li", {}, createElement("a", { href: toLessonHash({ lesson: name }), textContent: title }),
-    createElement("div", { className: "faint", textContent: `${name}, ${questions} question${questions === 1 ? "" : "s"}` }));
-  main.replaceChildren(createElement("h2", { textContent: "How systems fail, and how to predict it" }),
-    createElement("div", { className: "text" }, createElement("p", { textContent: "Each lesson describes an incident and shows what an on-call engineer would see. Predict the outcome, then run the simulation." })),
+  const item = ({ name, title, questions }) =>
+    createElement(
+      "li",
+      {},
+      createElement("a", { href: toLessonHash({ lesson: name }), textContent: title }),
+      createElement("div", {
+        className: "faint",
+        textContent: `${name}, ${questions} question${questions === 1 ? "" : "s"}`,
+      }),
+    );
+  main.replaceChildren(
+    createElement("h2", { textContent: "How systems fail, and how to predict it" }),
+    createElement(
+      "div",
+      { className: "text" },
+      createElement("p", {
+        textContent:
+          "Each lesson describes an incident and shows what an on-call engineer would see. Predict the outcome, then run the simulation.",
+      }),
+    ),
     createElement("ol", { className: "lessons" }, ...lessons.map(item)),
     createElement("h2", { textContent: "What would you do?" }),
-    createElement("div", { className: "text" }, createElement("p", { textContent: "Each case starts with a symptom. Gather evidence within a time budget, name the cause, then choose a fix and run it." })),
-    createElement("ul", { className: "lessons cases" }, ...cases.map(caseItem)));
+    createElement(
+      "div",
+      { className: "text" },
+      createElement("p", {
+        textContent:
+          "Each case starts with a symptom. Gather evidence within a time budget, name the cause, then choose a fix and run it.",
+      }),
+    ),
+    createElement("ul", { className: "lessons cases" }, ...cases.map(caseItem)),
+  );
 }
 
-const caseItem = ({ name, title, minutes }) => createElement("li", {}, createElement("a", { href: toCaseHash({ case: name }), textContent: title }),
-  createElement("div", { className: "faint", textContent: `${name}, ${minutes} minutes` }));
+const caseItem = ({ name, title, minutes }) =>
+  createElement(
+    "li",
+    {},
+    createElement("a", { href: toCaseHash({ case: name }), textContent: title }),
+    createElement("div", { className: "faint", textContent: `${name}, ${minutes} minutes` }),
+  );
 
 function renderLesson(params, lesson) {
   document.title = `${lesson.title}: a lesson`;
@@ -102,8 +169,19 @@ function renderLesson(params, lesson) {
   const result = createElement("section", { id: "outcome", tabIndex: -1, hidden: true });
   result.setAttribute("aria-label", "Results");
   const form = renderPredictionForm(params, lesson, result);
-  const body = lesson.replays.length ? renderPausedRun(lesson, background, form)
-    : [background, createElement("section", {}, createElement("h3", { textContent: "Evidence" }), ...lesson.evidence.map(renderEvidenceChart)), ...renderDiagrams(lesson.diagrams), form];
+  const body = lesson.replays.length
+    ? renderPausedRun(lesson, background, form)
+    : [
+        background,
+        createElement(
+          "section",
+          {},
+          createElement("h3", { textContent: "Evidence" }),
+          ...lesson.evidence.map(renderEvidenceChart),
+        ),
+        ...renderDiagrams(lesson.diagrams),
+        form,
+      ];
   main.replaceChildren(createElement("h2", { textContent: lesson.title }), renderStudentForm(params), ...body, result);
 }
 
@@ -111,8 +189,21 @@ function renderLesson(params, lesson) {
 function renderPausedRun({ background: paragraphs, replays: [replay] }, background, form) {
   const { frame, seek } = createReplayFrame(replay, replay.paragraph_ms[0] ?? replay.question_ms);
   const stage = createElement("div", { className: "replay" }, frame);
-  if (replay.paragraph_ms.length) return [createElement("div", { className: "paused-run" }, renderGuide(paragraphs, (at) => seek(replay.paragraph_ms[at]), form), stage, form)];
-  const help = createElement("p", { className: "faint", textContent: "The run is paused here. Step back with Previous to see how it got here, and select a message for its fields." });
+  if (replay.paragraph_ms.length)
+    return [
+      createElement(
+        "div",
+        { className: "paused-run" },
+        renderGuide(paragraphs, (at) => seek(replay.paragraph_ms[at]), form),
+        stage,
+        form,
+      ),
+    ];
+  const help = createElement("p", {
+    className: "faint",
+    textContent:
+      "The run is paused here. Step back with Previous to see how it got here, and select a message for its fields.",
+  });
   return [background, help, createElement("div", { className: "paused-run" }, stage, form)];
 }
 
@@ -120,14 +211,28 @@ function renderPausedRun({ background: paragraphs, replays: [replay] }, backgrou
 function renderGuide(paragraphs, onMove, form) {
   let at = 0;
   const [text, progress] = [createElement("p", { ariaLive: "polite" }), createElement("span", { className: "faint" })];
-  const [back, next] = [["Back", -1], ["Continue", 1]].map(([textContent, direction]) => createElement("button", { type: "button", textContent, onclick: () => {
-    if (at + direction === paragraphs.length) return form.scrollIntoView();
-    at += direction;
-    update();
-    guide.scrollIntoView();
-    return onMove(at);
-  } }));
-  const guide = createElement("section", { className: "guide", ariaLabel: "Introduction" }, createElement("p", { className: "row go" }, back, next, progress), text);
+  const [back, next] = [
+    ["Back", -1],
+    ["Continue", 1],
+  ].map(([textContent, direction]) =>
+    createElement("button", {
+      type: "button",
+      textContent,
+      onclick: () => {
+        if (at + direction === paragraphs.length) return form.scrollIntoView();
+        at += direction;
+        update();
+        guide.scrollIntoView();
+        return onMove(at);
+      },
+    }),
+  );
+  const guide = createElement(
+    "section",
+    { className: "guide", ariaLabel: "Introduction" },
+    createElement("p", { className: "row go" }, back, next, progress),
+    text,
+  );
   const update = () => {
     [text.textContent, progress.textContent] = [paragraphs[at], `${at + 1} of ${paragraphs.length}`];
     [back.disabled, form.hidden] = [at === 0, at < paragraphs.length - 1];
@@ -142,15 +247,29 @@ function createReplayFrame({ variant, html, paragraph_ms }, startMs) {
   replayUrls.push(page);
   const urlAt = (ms) => `${page}#view=raft&t=${ms / 1000}`;
   const frame = createElement("iframe", { title: `Raft view of the variant ${variant}`, src: urlAt(startMs) });
-  frame.onload = () => (frame.contentDocument.documentElement.dataset.lesson = paragraph_ms.length ? "guided" : "unguided");
+  frame.onload = () =>
+    (frame.contentDocument.documentElement.dataset.lesson = paragraph_ms.length ? "guided" : "unguided");
   return { frame, seek: (ms) => frame.contentWindow.location.replace(urlAt(ms)) };
 }
 
 /** Renders the section with the lesson's network diagrams, if it has any. */
 function renderDiagrams(diagrams) {
   if (!diagrams.length) return [];
-  const figure = (diagram) => createElement("figure", { className: "chart" }, createElement("figcaption", { textContent: diagram.title }), renderLessonDiagram(diagram));
-  return [createElement("section", {}, createElement("h3", { textContent: "Topology" }), createElement("div", { className: "diagrams" }, ...diagrams.map(figure)))];
+  const figure = (diagram) =>
+    createElement(
+      "figure",
+      { className: "chart" },
+      createElement("figcaption", { textContent: diagram.title }),
+      renderLessonDiagram(diagram),
+    );
+  return [
+    createElement(
+      "section",
+      {},
+      createElement("h3", { textContent: "Topology" }),
+      createElement("div", { className: "diagrams" }, ...diagrams.map(figure)),
+    ),
+  ];
 }
 
 /** Renders runs in the Raft view, one at a time. Each opens at the moment that the questions are about. */
@@ -158,20 +277,51 @@ function renderReplays(heading, help, replays, first) {
   const stage = createElement("div", { className: "replay" });
   // A new frame adds no entry to the browser's history.
   const show = (replay) => stage.replaceChildren(createReplayFrame(replay, replay.question_ms).frame);
-  const inputs = replays.map((replay) => createElement("input", { type: "radio", name: "replay", value: replay.variant, onchange: () => show(replay) }));
+  const inputs = replays.map((replay) =>
+    createElement("input", { type: "radio", name: "replay", value: replay.variant, onchange: () => show(replay) }),
+  );
   const selected = inputs.find(({ value }) => value === first);
   selected.checked = true;
   selected.onchange();
-  const choices = replays.map(({ variant, description }, at) => createElement("label", { className: "choice" }, inputs[at], createElement("span", {}, createElement("b", { textContent: `${variant}: ` }), description)));
-  return createElement("section", {}, createElement("h3", { textContent: heading }), createElement("p", { className: "faint", textContent: help }), ...(replays.length > 1 ? choices : []), stage);
+  const choices = replays.map(({ variant, description }, at) =>
+    createElement(
+      "label",
+      { className: "choice" },
+      inputs[at],
+      createElement("span", {}, createElement("b", { textContent: `${variant}: ` }), description),
+    ),
+  );
+  return createElement(
+    "section",
+    {},
+    createElement("h3", { textContent: heading }),
+    createElement("p", { className: "faint", textContent: help }),
+    ...(replays.length > 1 ? choices : []),
+    stage,
+  );
 }
 
 /** Renders the student ID form. An ID determines the seed and enables the answer file. */
 function renderStudentForm(params) {
-  const field = createElement("input", { id: "student", value: params.student ?? "", autocomplete: "off", spellcheck: false, size: 12 });
-  const form = createElement("form", { className: "who", noValidate: true },
-    createElement("label", {}, "Student ID (required to submit): ", field), createElement("button", { type: "submit", textContent: "Use this ID" }),
-    createElement("span", { className: "faint", textContent: params.student ? "Your answer file will carry this ID." : "Without an ID you can practise but not submit." }));
+  const field = createElement("input", {
+    id: "student",
+    value: params.student ?? "",
+    autocomplete: "off",
+    spellcheck: false,
+    size: 12,
+  });
+  const form = createElement(
+    "form",
+    { className: "who", noValidate: true },
+    createElement("label", {}, "Student ID (required to submit): ", field),
+    createElement("button", { type: "submit", textContent: "Use this ID" }),
+    createElement("span", {
+      className: "faint",
+      textContent: params.student
+        ? "Your answer file will carry this ID."
+        : "Without an ID you can practise but not submit.",
+    }),
+  );
   form.onsubmit = (event) => {
     event.preventDefault();
     location.hash = toLessonHash({ lesson: params.lesson, student: field.value.trim() });
@@ -180,14 +330,30 @@ function renderStudentForm(params) {
 }
 
 function renderPredictionForm(params, lesson, result) {
-  const fields = lesson.questions.map((question, at) => (question.choices.length ? choiceField(question, at) : numberField(question, at)));
+  const fields = lesson.questions.map((question, at) =>
+    question.choices.length ? choiceField(question, at) : numberField(question, at),
+  );
   const run = createElement("button", { type: "submit", textContent: "Predict, then run" });
-  const stop = createElement("button", { type: "button", textContent: "Stop", hidden: true, onclick: () => engine.stop() });
+  const stop = createElement("button", {
+    type: "button",
+    textContent: "Stop",
+    hidden: true,
+    onclick: () => engine.stop(),
+  });
   const state = createElement("span", { role: "status" });
   const errorNote = createElement("p", { className: "note bad", role: "alert", hidden: true });
-  const form = createElement("form", { className: "predict", noValidate: true }, createElement("h3", { textContent: "What do you predict?" }),
-    ...fields.map(({ element }) => element), createElement("p", { className: "row go" }, run, stop, state), errorNote);
-  const showError = (message) => { errorNote.hidden = !message; errorNote.textContent = message ?? ""; };
+  const form = createElement(
+    "form",
+    { className: "predict", noValidate: true },
+    createElement("h3", { textContent: "What do you predict?" }),
+    ...fields.map(({ element }) => element),
+    createElement("p", { className: "row go" }, run, stop, state),
+    errorNote,
+  );
+  const showError = (message) => {
+    errorNote.hidden = !message;
+    errorNote.textContent = message ?? "";
+  };
   form.onsubmit = async (event) => {
     event.preventDefault();
     const missing = fields.findIndex((field) => field.read() === null);
@@ -198,7 +364,11 @@ function renderPredictionForm(params, lesson, result) {
     showError(null);
     const hash = currentHash;
     const answer = fields.map((field) => field.read());
-    const lock = (on) => { fields.forEach(({ element }) => (element.disabled = on)); run.disabled = on; stop.hidden = !on; };
+    const lock = (on) => {
+      fields.forEach(({ element }) => (element.disabled = on));
+      run.disabled = on;
+      stop.hidden = !on;
+    };
     lock(true);
     state.textContent = "Running every variant \u2026";
     try {
@@ -218,17 +388,39 @@ function renderPredictionForm(params, lesson, result) {
 }
 
 function choiceField({ prompt, choices }, at) {
-  const inputs = choices.map((_, number) => createElement("input", { type: "radio", name: `question-${at}`, value: CHOICE_LETTERS[number] }));
-  const lines = choices.map((text, number) => createElement("label", { className: "choice" }, inputs[number], createElement("span", { textContent: `${CHOICE_LETTERS[number]}) ${text}` })));
+  const inputs = choices.map((_, number) =>
+    createElement("input", { type: "radio", name: `question-${at}`, value: CHOICE_LETTERS[number] }),
+  );
+  const lines = choices.map((text, number) =>
+    createElement(
+      "label",
+      { className: "choice" },
+      inputs[number],
+      createElement("span", { textContent: `${CHOICE_LETTERS[number]}) ${text}` }),
+    ),
+  );
   return {
-    element: createElement("fieldset", {}, createElement("legend", { textContent: `Question ${at + 1}` }), createElement("p", { textContent: prompt }), ...lines),
+    element: createElement(
+      "fieldset",
+      {},
+      createElement("legend", { textContent: `Question ${at + 1}` }),
+      createElement("p", { textContent: prompt }),
+      ...lines,
+    ),
     read: () => inputs.find(({ checked }) => checked)?.value ?? null,
     focus: () => inputs[0].focus(),
   };
 }
 
 function numberField({ prompt, unit }, at) {
-  const slider = createElement("input", { type: "range", min: 0, max: 1000, step: unit === "%" ? 10 : 1, value: 500, className: "untouched" });
+  const slider = createElement("input", {
+    type: "range",
+    min: 0,
+    max: 1000,
+    step: unit === "%" ? 10 : 1,
+    value: 500,
+    className: "untouched",
+  });
   const number = createElement("input", { type: "number", min: 0, step: "any", id: `number-${at}` });
   if (unit === "%") number.max = 100;
   slider.setAttribute("aria-label", `Your answer to question ${at + 1}`);
@@ -237,36 +429,94 @@ function numberField({ prompt, unit }, at) {
     slider.classList.remove("untouched");
     slider.setAttribute("aria-valuetext", `${value} ${unit}`.trim());
   };
-  slider.oninput = () => { number.value = sliderToValue(unit, Number(slider.value)); announce(number.value); };
-  number.oninput = () => { if (number.value !== "") { slider.value = valueToSlider(unit, Number(number.value)); announce(number.value); } };
+  slider.oninput = () => {
+    number.value = sliderToValue(unit, Number(slider.value));
+    announce(number.value);
+  };
+  number.oninput = () => {
+    if (number.value !== "") {
+      slider.value = valueToSlider(unit, Number(number.value));
+      announce(number.value);
+    }
+  };
   return {
-    element: createElement("fieldset", {}, createElement("legend", { textContent: `Question ${at + 1}` }), createElement("p", { textContent: prompt }),
-      createElement("div", { className: "amount" }, slider, createElement("label", { htmlFor: number.id }, number, ` ${unit}`))),
+    element: createElement(
+      "fieldset",
+      {},
+      createElement("legend", { textContent: `Question ${at + 1}` }),
+      createElement("p", { textContent: prompt }),
+      createElement(
+        "div",
+        { className: "amount" },
+        slider,
+        createElement("label", { htmlFor: number.id }, number, ` ${unit}`),
+      ),
+    ),
     read: () => (number.value.trim() === "" ? null : number.value.trim()),
     focus: () => number.focus(),
   };
 }
 
 function renderOutcome(lesson, answer, graded, result) {
-  const predictions = graded.asked_about.flatMap((about, at) => (about ? [{ claim: about[0], variant: about[1], value: Number(answer[at]) }] : []));
-  const others = graded.variants.map(({ name, description, evidence }) => createElement("details", {},
-    createElement("summary", { textContent: `${name}: ${description}` }), ...evidence.map(renderEvidenceChart)));
+  const predictions = graded.asked_about.flatMap((about, at) =>
+    about ? [{ claim: about[0], variant: about[1], value: Number(answer[at]) }] : [],
+  );
+  const others = graded.variants.map(({ name, description, evidence }) =>
+    createElement(
+      "details",
+      {},
+      createElement("summary", { textContent: `${name}: ${description}` }),
+      ...evidence.map(renderEvidenceChart),
+    ),
+  );
   result.replaceChildren(
     createElement("h3", { textContent: `Results: ${graded.score} of ${graded.grades.length} correct` }),
     ...graded.grades.map((grade, at) => renderGradedQuestion(lesson.questions[at], grade, graded.reasons[at], at)),
-    ...(graded.replays.length ? [renderReplays("What happens next", "Step on with Next, or press Play.", graded.replays, lesson.replays[0].variant)] : []),
+    ...(graded.replays.length
+      ? [
+          renderReplays(
+            "What happens next",
+            "Step on with Next, or press Play.",
+            graded.replays,
+            lesson.replays[0].variant,
+          ),
+        ]
+      : []),
     ...(graded.animation ? [renderAnimation(graded)] : []),
-    createElement("section", { className: "moral text" }, createElement("h3", { textContent: "Key points" }), ...renderParagraphs(graded.takeaway)),
+    createElement(
+      "section",
+      { className: "moral text" },
+      createElement("h3", { textContent: "Key points" }),
+      ...renderParagraphs(graded.takeaway),
+    ),
     ...renderSubmissionLink(graded),
-    createElement("details", { id: "claims" }, createElement("summary", { textContent: "All measurements, compared with the model's predictions" }), renderClaims(graded.claims, graded.variants, predictions)),
-    ...(graded.replays.length ? [] : [
-      createElement("h3", { textContent: "Trace one request" }), ...renderVariantRequests(graded),
-      createElement("h3", { textContent: "Evidence for each variant" }), ...others,
-    ]),
-    createElement("h3", { textContent: "Assumptions" }), renderBullets(graded.assumptions),
-    createElement("h3", { textContent: "Modelled rather than executed" }), renderBullets(graded.modelled),
-    createElement("p", { className: "faint" }, "On the command line: ", createElement("code", { textContent: graded.command }),
-      `. Seed ${graded.seed}, target ${graded.target}, digest `, createElement("code", { textContent: graded.digest }), "."),
+    createElement(
+      "details",
+      { id: "claims" },
+      createElement("summary", { textContent: "All measurements, compared with the model's predictions" }),
+      renderClaims(graded.claims, graded.variants, predictions),
+    ),
+    ...(graded.replays.length
+      ? []
+      : [
+          createElement("h3", { textContent: "Trace one request" }),
+          ...renderVariantRequests(graded),
+          createElement("h3", { textContent: "Evidence for each variant" }),
+          ...others,
+        ]),
+    createElement("h3", { textContent: "Assumptions" }),
+    renderBullets(graded.assumptions),
+    createElement("h3", { textContent: "Modelled rather than executed" }),
+    renderBullets(graded.modelled),
+    createElement(
+      "p",
+      { className: "faint" },
+      "On the command line: ",
+      createElement("code", { textContent: graded.command }),
+      `. Seed ${graded.seed}, target ${graded.target}, digest `,
+      createElement("code", { textContent: graded.digest }),
+      ".",
+    ),
   );
   result.dataset.digest = graded.digest;
   result.hidden = false;
@@ -276,7 +526,10 @@ function renderOutcome(lesson, answer, graded, result) {
 
 /** Renders the lesson's scenario as an animated ring diagram with a Play button. */
 function renderAnimation({ animation: scenario, seed }) {
-  const [container, play] = [createElement("div", { className: "opening" }), createElement("button", { type: "button", textContent: "Play" })];
+  const [container, play] = [
+    createElement("div", { className: "opening" }),
+    createElement("button", { type: "button", textContent: "Play" }),
+  ];
   const request = { config: { scenario, seed } };
   const load = async () => {
     const { title, systems } = await engine.request({ request: "plan", ...request });
@@ -290,16 +543,30 @@ function renderAnimation({ animation: scenario, seed }) {
     play.onclick = () => player.toggle();
   };
   load().catch((error) => container.replaceChildren(`Cannot show the animation: ${error.message}`));
-  return createElement("section", { id: "film" }, createElement("h3", { textContent: "How the same partition affects the sale of one seat" }), container, createElement("p", { className: "go" }, play));
+  return createElement(
+    "section",
+    { id: "film" },
+    createElement("h3", { textContent: "How the same partition affects the sale of one seat" }),
+    container,
+    createElement("p", { className: "go" }, play),
+  );
 }
 
 /** Renders the request chart of one variant at a time, with a menu to select the variant. */
 function renderVariantRequests({ variants, until_us }) {
   const container = createElement("div", {});
-  const menu = createElement("select", { id: "variant" }, ...variants.map(({ name }) => createElement("option", { textContent: name })));
+  const menu = createElement(
+    "select",
+    { id: "variant" },
+    ...variants.map(({ name }) => createElement("option", { textContent: name })),
+  );
   menu.onchange = () => container.replaceChildren(renderRequestChart(variants[menu.selectedIndex], until_us));
   menu.onchange();
-  return [renderRequestChartHelp(), createElement("p", {}, createElement("label", {}, "Requests of ", menu)), container];
+  return [
+    renderRequestChartHelp(),
+    createElement("p", {}, createElement("label", {}, "Requests of ", menu)),
+    container,
+  ];
 }
 
 function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
@@ -309,17 +576,40 @@ function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
     if (letter === grade.solution) mark.push("correct");
     if (letter === grade.answer) mark.push("your choice");
     const label = mark.length ? `${letter}) (${mark.join(", ")}) ` : `${letter}) `;
-    return createElement("p", {}, createElement("b", { textContent: label }), `${choices[number]}. `, createElement("span", { className: "faint", textContent: reason }));
+    return createElement(
+      "p",
+      {},
+      createElement("b", { textContent: label }),
+      `${choices[number]}. `,
+      createElement("span", { className: "faint", textContent: reason }),
+    );
   });
   const verdict = grade.is_approximate ? "within tolerance" : grade.is_correct ? "correct" : "incorrect";
-  return createElement("div", { className: `marked${grade.is_correct ? " right" : ""}` },
-    createElement("p", {}, createElement("b", { textContent: `Question ${at + 1}: you answered ${`${grade.answer} ${unit}`.trim()}, which is ${verdict}.${grade.answer === grade.solution ? "" : ` The answer is ${grade.solution}.`}` })), ...explanation, ...lines);
+  return createElement(
+    "div",
+    { className: `marked${grade.is_correct ? " right" : ""}` },
+    createElement(
+      "p",
+      {},
+      createElement("b", {
+        textContent: `Question ${at + 1}: you answered ${`${grade.answer} ${unit}`.trim()}, which is ${verdict}.${grade.answer === grade.solution ? "" : ` The answer is ${grade.solution}.`}`,
+      }),
+    ),
+    ...explanation,
+    ...lines,
+  );
 }
 
 /** Renders a download link for the answer file, which is identical to the one that the `lesson` command writes. */
 function renderSubmissionLink({ file }) {
   if (!file) return [];
   const href = URL.createObjectURL(new Blob([file.text], { type: "application/json" }));
-  return [createElement("p", { className: "handin" }, createElement("a", { href, download: file.name, id: "handin", textContent: `Save ${file.name}` }),
-    createElement("span", { className: "faint", textContent: " and submit it. Grading repeats the runs." }))];
+  return [
+    createElement(
+      "p",
+      { className: "handin" },
+      createElement("a", { href, download: file.name, id: "handin", textContent: `Save ${file.name}` }),
+      createElement("span", { className: "faint", textContent: " and submit it. Grading repeats the runs." }),
+    ),
+  ];
 }

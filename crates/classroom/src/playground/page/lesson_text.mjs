@@ -8,8 +8,13 @@ export const CHOICE_LETTERS = "abcdefghijklmnopqrstuvwxyz";
 export const renderParagraphs = (texts) => texts.map((text) => createElement("p", { textContent: text }));
 
 /** Renders texts as a bulleted list. */
-export const renderBullets = (texts) => createElement("ul", { className: "plain" }, ...texts.map((text) => createElement("li", { textContent: text })));
+export const renderBullets = (texts) =>
+  createElement("ul", { className: "plain" }, ...texts.map((text) => createElement("li", { textContent: text })));
 
 /** Renders the explanation shown above a request chart. */
-export const renderRequestChartHelp = () => createElement("p", { className: "faint",
-  textContent: "Each dot is a request: the x axis shows when it was issued, and the y axis its latency. The bars below count requests, with unserved ones in red. Click a dot for details." });
+export const renderRequestChartHelp = () =>
+  createElement("p", {
+    className: "faint",
+    textContent:
+      "Each dot is a request: the x axis shows when it was issued, and the y axis its latency. The bars below count requests, with unserved ones in red. Click a dot for details.",
+  });

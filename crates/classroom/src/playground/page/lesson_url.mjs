@@ -10,7 +10,8 @@ export function parseLessonHash(hash) {
 }
 
 /** Returns the URL fragment of a lesson. */
-export const toLessonHash = ({ lesson, student }) => `#lesson=${encodeURIComponent(lesson)}${student ? `&student=${encodeURIComponent(student)}` : ""}`;
+export const toLessonHash = ({ lesson, student }) =>
+  `#lesson=${encodeURIComponent(lesson)}${student ? `&student=${encodeURIComponent(student)}` : ""}`;
 
 /** Parses a case and the student's progress from a URL fragment. Returns null if the fragment names no case. */
 export function parseCaseHash(hash) {
@@ -23,7 +24,9 @@ export function parseCaseHash(hash) {
 
 /** Returns the URL fragment of a case, including the student's progress. */
 export function toCaseHash({ case: name, seed, requested_evidence: inquiries, cause, fix }) {
-  const entries = Object.entries({ case: name, seed, asked: inquiries?.join(","), cause, fix }).filter(([, value]) => value);
+  const entries = Object.entries({ case: name, seed, asked: inquiries?.join(","), cause, fix }).filter(
+    ([, value]) => value,
+  );
   return `#${entries.map(([field, value]) => `${field}=${encodeURIComponent(value).replaceAll("%2C", ",")}`).join("&")}`;
 }
 
@@ -36,14 +39,28 @@ export function buildLessonRequest({ lesson, student, seed }, kind) {
 }
 
 /**
-* The range of a logarithmic slider, in powers of ten. All questions use the same range, so that the slider does not
-* reveal the magnitude of the answer.
-*/
+ * The range of a logarithmic slider, in powers of ten. All questions use the same range, so that the slider does not
+ * reveal the magnitude of the answer.
+ */
 const SLIDER_DECADES = [-1, 5];
 
 /** Converts a slider position (0 to 1000) to a value. Percentages are linear; other units are logarithmic. */
-export const sliderToValue = (unit, position) => (unit === "%" ? position / 10
-  : Number((10 ** (SLIDER_DECADES[0] + ((SLIDER_DECADES[1] - SLIDER_DECADES[0]) * position) / 1000)).toPrecision(2)));
+export const sliderToValue = (unit, position) =>
+  unit === "%"
+    ? position / 10
+    : Number((10 ** (SLIDER_DECADES[0] + ((SLIDER_DECADES[1] - SLIDER_DECADES[0]) * position) / 1000)).toPrecision(2));
 /** Converts a value to a slider position (0 to 1000). The inverse of `sliderToValue`. */
-export const valueToSlider = (unit, value) => Math.round(Math.min(1000, Math.max(0, unit === "%" ? value * 10
-  : ((Math.log10(Math.max(value, 10 ** SLIDER_DECADES[0])) - SLIDER_DECADES[0]) / (SLIDER_DECADES[1] - SLIDER_DECADES[0])) * 1000)));
+export const valueToSlider = (unit, value) =>
+  Math.round(
+    Math.min(
+      1000,
+      Math.max(
+        0,
+        unit === "%"
+          ? value * 10
+          : ((Math.log10(Math.max(value, 10 ** SLIDER_DECADES[0])) - SLIDER_DECADES[0]) /
+              (SLIDER_DECADES[1] - SLIDER_DECADES[0])) *
+              1000,
+      ),
+    ),
+  );

@@ -10,8 +10,24 @@ import { RaftView } from "#viewer/raft_view.mjs";
 import { fromRaftLink, toRaftLink } from "#viewer/view.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
 import {
-  buildRunRequest, createConfig, durationOf, faultsOf, faultTemplates, forkConfig, formatShortSeconds, isBeforeFork, isEdited,
-  sitesOf, stoppingKinds, toEngineConfig, withExecutedFaults, withFault, withLaterEnd, withoutFault, withPurchase, withSite,
+  buildRunRequest,
+  createConfig,
+  durationOf,
+  faultsOf,
+  faultTemplates,
+  forkConfig,
+  formatShortSeconds,
+  isBeforeFork,
+  isEdited,
+  sitesOf,
+  stoppingKinds,
+  toEngineConfig,
+  withExecutedFaults,
+  withFault,
+  withLaterEnd,
+  withoutFault,
+  withPurchase,
+  withSite,
 } from "./run_config.mjs";
 import { commonEventPrefix, createRingPlayer, decodeRuns, isMotionAllowed } from "./ring_player.mjs";
 
@@ -64,64 +80,110 @@ const pluralize = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}
 function renderForm() {
   const { plan } = config;
   // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
-  const [title, description] = isEdited(config) ? [config.title ?? `${plan.scenario}, edited`, ""] : [plan.title, plan.description];
-  byId("title").textContent = `${title}. ${durationOf(config) / 1000} simulated seconds, ${plan.operations} operations.`;
-  byId("description-text").replaceChildren(...description.trim().split(/\n\s*\n/).map((text) => createElement("p", { textContent: text })));
+  const [title, description] = isEdited(config)
+    ? [config.title ?? `${plan.scenario}, edited`, ""]
+    : [plan.title, plan.description];
+  byId("title").textContent =
+    `${title}. ${durationOf(config) / 1000} simulated seconds, ${plan.operations} operations.`;
+  byId("description-text").replaceChildren(
+    ...description
+      .trim()
+      .split(/\n\s*\n/)
+      .map((text) => createElement("p", { textContent: text })),
+  );
   byId("description").hidden = !description.trim();
   byId("at").max = durationOf(config);
   byId("at").value = faultStartMs();
   renderSites();
-  byId("systems").querySelectorAll("input").forEach((box) => (box.checked = config.systems.includes(box.value)));
+  byId("systems")
+    .querySelectorAll("input")
+    .forEach((box) => (box.checked = config.systems.includes(box.value)));
   const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value).fault;
-  const handlers = { onLink: (a, b) => addFault(chosen("link-kind")(a, b)), onNode: (name) => addFault(chosen("node-kind")(name)) };
+  const handlers = {
+    onLink: (a, b) => addFault(chosen("link-kind")(a, b)),
+    onNode: (name) => addFault(chosen("node-kind")(name)),
+  };
   const faulty = drawNetwork(byId("network"), config, faultStartMs(), handlers);
-  const drawn = faulty.links.size + faulty.nodes.size ? [`${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`] : [];
+  const drawn =
+    faulty.links.size + faulty.nodes.size
+      ? [`${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`]
+      : [];
   const others = faulty.others.map((fault) => `not drawn: ${fault.description ?? fault.fault}`);
-  byId("picture").textContent = `At ${formatShortSeconds(faultStartMs())}: ${[...drawn, ...others].join("; ") || "no active faults"}.`;
+  byId("picture").textContent =
+    `At ${formatShortSeconds(faultStartMs())}: ${[...drawn, ...others].join("; ") || "no active faults"}.`;
   renderFaults();
   updateUrl();
   byId("forking").hidden = !config.fork;
   if (config.fork) {
-    const leaveButton = createElement("button", { type: "button", textContent: "Leave the fork", onclick: () => applyEdit((current) => ({ ...current, fork: null })) });
-    byId("forking").replaceChildren(`This run is forked at ${formatShortSeconds(config.fork.at_ms)}: earlier faults cannot be changed. `, leaveButton);
+    const leaveButton = createElement("button", {
+      type: "button",
+      textContent: "Leave the fork",
+      onclick: () => applyEdit((current) => ({ ...current, fork: null })),
+    });
+    byId("forking").replaceChildren(
+      `This run is forked at ${formatShortSeconds(config.fork.at_ms)}: earlier faults cannot be changed. `,
+      leaveButton,
+    );
   }
 }
 
-const addFault = (fault) => applyEdit((current) => withFault(current, { at_ms: faultStartMs(), for_ms: faultDurationMs(), ...fault }, stoppingKinds(catalogue.kinds)));
+const addFault = (fault) =>
+  applyEdit((current) =>
+    withFault(current, { at_ms: faultStartMs(), for_ms: faultDurationMs(), ...fault }, stoppingKinds(catalogue.kinds)),
+  );
 
 function renderSites() {
   // Do not replace a field while the user is typing in it.
   if (document.activeElement?.closest("#sites")) return;
-  const fields = sitesOf(config).flatMap((site, index) => ["nodes", "clients"].map((field) => {
-    const input = createElement("input", { type: "number", min: 0, max: 20, value: site[field], id: `${field}-${index}` });
-    input.onchange = () => applyEdit((current) => withSite(current, index, { [field]: Math.max(0, Math.round(Number(input.value))) }));
-    return createElement("label", {}, `${site.name} ${field} `, input);
-  }));
+  const fields = sitesOf(config).flatMap((site, index) =>
+    ["nodes", "clients"].map((field) => {
+      const input = createElement("input", {
+        type: "number",
+        min: 0,
+        max: 20,
+        value: site[field],
+        id: `${field}-${index}`,
+      });
+      input.onchange = () =>
+        applyEdit((current) => withSite(current, index, { [field]: Math.max(0, Math.round(Number(input.value))) }));
+      return createElement("label", {}, `${site.name} ${field} `, input);
+    }),
+  );
   byId("sites").replaceChildren(...fields);
 }
 
 function renderSystems() {
-  byId("systems").replaceChildren(...catalogue.systems.map((system) => {
-    const box = createElement("input", { type: "checkbox", value: system });
-    box.onchange = () => applyEdit((current) => ({
-      ...current,
-      systems: catalogue.systems.filter((name) => (name === system ? box.checked : current.systems.includes(name))),
-    }));
-    return createElement("label", {}, box, ` ${system}`);
-  }));
+  byId("systems").replaceChildren(
+    ...catalogue.systems.map((system) => {
+      const box = createElement("input", { type: "checkbox", value: system });
+      box.onchange = () =>
+        applyEdit((current) => ({
+          ...current,
+          systems: catalogue.systems.filter((name) => (name === system ? box.checked : current.systems.includes(name))),
+        }));
+      return createElement("label", {}, box, ` ${system}`);
+    }),
+  );
 }
 
 function renderFaults() {
-  byId("faults").replaceChildren(...faultsOf(config).map((fault, index) => {
-    // Show the kind and start time until the engine has returned a description.
-    const description = fault.description ?? `${fault.fault.replace("_", " ")}, from ${formatShortSeconds(fault.at_ms)}`;
-    const remove = createElement("button", { type: "button", textContent: "Remove", disabled: isBeforeFork(config, fault) });
-    remove.setAttribute("aria-label", `Remove: ${description}`);
-    remove.onclick = () => applyEdit((current) => withoutFault(current, index));
-    const show = createElement("button", { type: "button", className: "link", textContent: description });
-    show.onclick = () => goTo(fault.at_ms);
-    return createElement("li", {}, show, " ", remove);
-  }));
+  byId("faults").replaceChildren(
+    ...faultsOf(config).map((fault, index) => {
+      // Show the kind and start time until the engine has returned a description.
+      const description =
+        fault.description ?? `${fault.fault.replace("_", " ")}, from ${formatShortSeconds(fault.at_ms)}`;
+      const remove = createElement("button", {
+        type: "button",
+        textContent: "Remove",
+        disabled: isBeforeFork(config, fault),
+      });
+      remove.setAttribute("aria-label", `Remove: ${description}`);
+      remove.onclick = () => applyEdit((current) => withoutFault(current, index));
+      const show = createElement("button", { type: "button", className: "link", textContent: description });
+      show.onclick = () => goTo(fault.at_ms);
+      return createElement("li", {}, show, " ", remove);
+    }),
+  );
 }
 
 function goTo(ms) {
@@ -141,9 +203,9 @@ function selectScenario(name) {
 }
 
 /**
-* Requests the plan of the current configuration, which lists the generated faults and their descriptions. Returns
-* whether the configuration is valid and was not replaced while the request was in flight.
-*/
+ * Requests the plan of the current configuration, which lists the generated faults and their descriptions. Returns
+ * whether the configuration is valid and was not replaced while the request was in flight.
+ */
 async function refreshPlan() {
   const requested = config;
   // Ignore an engine failure here: the next run fails too and reports it.
@@ -243,32 +305,55 @@ const VERDICT_SYMBOLS = { pass: "\u2713", violation: "\u2717", inconclusive: "?"
 function showRun(index, display = { t: ringPlayer.view.t }) {
   const { config: runConfig, answer: response, url, file, duration } = runs[index];
   byId("result").hidden = false;
-  byId("runs").replaceChildren(...runs.map(({ config }, other) => {
-    const name = `${other + 1}. ${config.plan.scenario}, seed ${config.seed}${config.fork ? `, forked at ${formatShortSeconds(config.fork.at_ms)}` : ""}`;
-    const tab = createElement("button", { type: "button", textContent: name, onclick: () => { loadConfig(runs[other].config); showRun(other); } });
-    tab.setAttribute("aria-pressed", String(other === index));
-    return tab;
-  }));
-  byId("verdicts").replaceChildren(...response.outcomes.map((outcome) => {
-    const found = outcome.violations[0]?.certificate.explanation ?? (outcome.inconclusive[0] || "every check passed.");
-    const item = createElement("li", { className: outcome.verdict }, createElement("b", { textContent: `${VERDICT_SYMBOLS[outcome.verdict]} ${outcome.system}` }));
-    const sentence = found.replace(/\.?$/, ".");
-    item.append(` ${outcome.verdict}: ${sentence} ${pluralize(outcome.acked, "operation")} acknowledged, ${outcome.unknown} unknown. `);
-    item.append(createElement("code", { textContent: outcome.digest, title: "digest" }));
-    item.dataset.system = outcome.system;
-    item.dataset.digest = outcome.digest;
-    return item;
-  }));
-  byId("partings").textContent = response.divergences.map(({ system, shared_events, at_ns }) => at_ns === null
-    ? `${system}: all ${shared_events} events are identical.`
-    : `${system}: both runs have the same ${shared_events} events until ${formatShortSeconds(at_ns / 1e6)}, where the fork diverges.`).join(" ");
+  byId("runs").replaceChildren(
+    ...runs.map(({ config }, other) => {
+      const name = `${other + 1}. ${config.plan.scenario}, seed ${config.seed}${config.fork ? `, forked at ${formatShortSeconds(config.fork.at_ms)}` : ""}`;
+      const tab = createElement("button", {
+        type: "button",
+        textContent: name,
+        onclick: () => {
+          loadConfig(runs[other].config);
+          showRun(other);
+        },
+      });
+      tab.setAttribute("aria-pressed", String(other === index));
+      return tab;
+    }),
+  );
+  byId("verdicts").replaceChildren(
+    ...response.outcomes.map((outcome) => {
+      const found =
+        outcome.violations[0]?.certificate.explanation ?? (outcome.inconclusive[0] || "every check passed.");
+      const item = createElement(
+        "li",
+        { className: outcome.verdict },
+        createElement("b", { textContent: `${VERDICT_SYMBOLS[outcome.verdict]} ${outcome.system}` }),
+      );
+      const sentence = found.replace(/\.?$/, ".");
+      item.append(
+        ` ${outcome.verdict}: ${sentence} ${pluralize(outcome.acked, "operation")} acknowledged, ${outcome.unknown} unknown. `,
+      );
+      item.append(createElement("code", { textContent: outcome.digest, title: "digest" }));
+      item.dataset.system = outcome.system;
+      item.dataset.digest = outcome.digest;
+      return item;
+    }),
+  );
+  byId("partings").textContent = response.divergences
+    .map(({ system, shared_events, at_ns }) =>
+      at_ns === null
+        ? `${system}: all ${shared_events} events are identical.`
+        : `${system}: both runs have the same ${shared_events} events until ${formatShortSeconds(at_ns / 1e6)}, where the fork diverges.`,
+    )
+    .join(" ");
   Object.assign(byId("save"), { href: file, download: response.file });
   byId("whole").href = url;
   byId("command").textContent = response.command;
   byId("fork-at").value = faultStartMs() / 1000;
   byId("fork-at").max = durationOf(runConfig) / 1000;
   setViewerUrl(url);
-  byId("parity").textContent = `${duration === null ? "Recorded at build time on" : `${(duration / 1000).toFixed(1)} s on`} ${response.target}. ${parity}`;
+  byId("parity").textContent =
+    `${duration === null ? "Recorded at build time on" : `${(duration / 1000).toFixed(1)} s on`} ${response.target}. ${parity}`;
   byId("fork").onclick = () => {
     const ms = Math.round(Number(byId("fork-at").value) * 1000);
     loadConfig(forkConfig({ ...runConfig, fork: null }, ms));
@@ -296,7 +381,8 @@ async function showInRingPlayer(run, display) {
   const { config: runConfig, answer: response } = run;
   // Feature the seat that the user bought last.
   ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: runConfig.purchases?.at(-1).key, ...display });
-  if (runConfig.fork && !response.divergences.length && before) byId("partings").textContent = describeCommonPrefixes(before.decoded, decoded);
+  if (runConfig.fork && !response.divergences.length && before)
+    byId("partings").textContent = describeCommonPrefixes(before.decoded, decoded);
   showInRaftView(run, display);
 }
 
@@ -310,7 +396,12 @@ function showInRaftView(run, { raft = null, status = "" }) {
 }
 
 function createRaftView() {
-  const fork = (action) => forkCurrentRun(action, action.ms, { t: action.ms, raft: raftView.position, status: `Forked: ${action.outcome}. The browser's Back undoes it.` });
+  const fork = (action) =>
+    forkCurrentRun(action, action.ms, {
+      t: action.ms,
+      raft: raftView.position,
+      status: `Forked: ${action.outcome}. The browser's Back undoes it.`,
+    });
   return new RaftView(byId("raft"), {
     closeLabel: "Playground",
     onMove: updateUrl,
@@ -321,14 +412,21 @@ function createRaftView() {
       byId("open-raft").focus();
       updateUrl();
     },
-    getActions: (target, run, step) => raftActions(currentRun.config, run, step, target, catalogue.kinds).map((action) => ({ label: action.label, act: () => fork(action) })),
+    getActions: (target, run, step) =>
+      raftActions(currentRun.config, run, step, target, catalogue.kinds).map((action) => ({
+        label: action.label,
+        act: () => fork(action),
+      })),
   });
 }
 
 /** Repeats the current run with a later end, and stays at the current step. Returns whether the run completed. */
 async function extendCurrentRun() {
   const longer = withLaterEnd(currentRun.config);
-  const isExtended = await executeRun(longer, buildRunRequest({ ...longer, fork: null }), { t: raftView.position.t, raft: raftView.position });
+  const isExtended = await executeRun(longer, buildRunRequest({ ...longer, fork: null }), {
+    t: raftView.position.t,
+    raft: raftView.position,
+  });
   if (isExtended) loadConfig(currentRun.config);
   return isExtended;
 }
@@ -338,24 +436,36 @@ async function openRaftView() {
   ringPlayer.player.stop();
   const [{ t }, { systems }] = [ringPlayer.view, currentRun.config];
   const raft = { t, system: "raft-paper" };
-  if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system)) return raftView.open(raft);
+  if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system))
+    return raftView.open(raft);
   await updateUrl();
   isNewEntry = true;
   loadConfig({ ...currentRun.config, systems: systems.map((system) => (system === "raft" ? raft.system : system)) });
-  return executeRun(config, buildRunRequest({ ...config, fork: null }), { t, raft, status: "The same sale, repeated on Raft as in the paper." });
+  return executeRun(config, buildRunRequest({ ...config, fork: null }), {
+    t,
+    raft,
+    status: "The same sale, repeated on Raft as in the paper.",
+  });
 }
 
-const runTitle = (runConfig) => (runConfig.fork ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}`
-  : isEdited(runConfig) ? runConfig.title ?? `${runConfig.plan.scenario}, edited` : runConfig.plan.title);
+const runTitle = (runConfig) =>
+  runConfig.fork
+    ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}`
+    : isEdited(runConfig)
+      ? (runConfig.title ?? `${runConfig.plan.scenario}, edited`)
+      : runConfig.plan.title;
 
 /** Describes, for each system, how long two runs are identical. */
-const describeCommonPrefixes = (before, after) => after.map((run, index) => {
-  const shared = before[index]?.system === run.system ? commonEventPrefix(before[index], run) : null;
-  if (!shared) return "";
-  // A run that has failed can end before the change.
-  const until = Number.isFinite(shared.until) ? formatShortSeconds(shared.until) : "they end";
-  return `${run.system}: both runs have the same ${shared.events} events until ${until}. `;
-}).join("");
+const describeCommonPrefixes = (before, after) =>
+  after
+    .map((run, index) => {
+      const shared = before[index]?.system === run.system ? commonEventPrefix(before[index], run) : null;
+      if (!shared) return "";
+      // A run that has failed can end before the change.
+      const until = Number.isFinite(shared.until) ? formatShortSeconds(shared.until) : "they end";
+      return `${run.system}: both runs have the same ${shared.events} events until ${until}. `;
+    })
+    .join("");
 
 /** Loads a configuration into the form. */
 function loadConfig(next) {
@@ -390,7 +500,13 @@ let [isNewEntry, urlVersion] = [false, 0];
 /** Returns the URL fragment for a configuration at the current time or step. */
 async function encodeView(runConfig) {
   const raftPosition = raftView.isOpen ? `&${toRaftLink(raftView.position)}` : "";
-  return await encodeShareLink(toEngineConfig(runConfig), runConfig.systems, raftPosition || ringPlayer.headline.isAsking ? null : ringPlayer.view.t) + raftPosition;
+  return (
+    (await encodeShareLink(
+      toEngineConfig(runConfig),
+      runConfig.systems,
+      raftPosition || ringPlayer.headline.isAsking ? null : ringPlayer.view.t,
+    )) + raftPosition
+  );
 }
 
 /** Writes the configuration and the current time to the URL. */
@@ -408,12 +524,21 @@ async function updateUrl() {
 async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases, writes, duration_ms }) {
   const known = catalogue.scenarios.find((plan) => plan.scenario === scenario);
   if (scenario !== undefined && !known) throw new Error(`There is no scenario \`${scenario}\`.`);
-  const plan = toml ? await engine.request({ request: "plan", config: { toml, seed } }) : known ?? catalogue.scenarios[0];
+  const plan = toml
+    ? await engine.request({ request: "plan", config: { toml, seed } })
+    : (known ?? catalogue.scenarios[0]);
   if (plan.kind === "refused") throw new Error(plan.message);
   const config = createConfig(plan, seed, toml);
   if (systems?.length) config.systems = systems;
   if (config.systems.length === 0) config.systems = ["raft", "dual-primary"];
-  return { ...config, sites: sites ?? null, faults: faults ?? null, purchases: purchases ?? null, writes: writes ?? null, duration_ms: duration_ms ?? null };
+  return {
+    ...config,
+    sites: sites ?? null,
+    faults: faults ?? null,
+    purchases: purchases ?? null,
+    writes: writes ?? null,
+    duration_ms: duration_ms ?? null,
+  };
 }
 
 /** Shows the run that the URL specifies, executing it unless it is already stored. */
@@ -444,7 +569,13 @@ async function openLink(recorded = null) {
     await addRun(linkConfig, recorded.answer, null, { isAlreadyShown: true });
     return setBusy(false);
   }
-  ringPlayer.showPlaceholder(runTitle(linkConfig), sitesOf(linkConfig), linkConfig.systems, durationOf(linkConfig), "Running the simulation.");
+  ringPlayer.showPlaceholder(
+    runTitle(linkConfig),
+    sitesOf(linkConfig),
+    linkConfig.systems,
+    durationOf(linkConfig),
+    "Running the simulation.",
+  );
   setBusy(true, true);
   document.documentElement.dataset.ready = "true";
   // Ignore edits made in the meantime, which are not part of the link.
@@ -454,12 +585,14 @@ async function openLink(recorded = null) {
 }
 
 /**
-* Shows the run that was recorded at build time, so that the page has content before the engine loads. Returns that
-* run, or null if it is not shown.
-*/
+ * Shows the run that was recorded at build time, so that the page has content before the engine loads. Returns that
+ * run, or null if it is not shown.
+ */
 async function showRecordedRun() {
   if (isNative || location.hash) return null;
-  const found = await fetch("opening.json").then((response) => (response.ok ? response.json() : null)).catch(() => null);
+  const found = await fetch("opening.json")
+    .then((response) => (response.ok ? response.json() : null))
+    .catch(() => null);
   if (!found || location.hash) return null;
   ringPlayer.show(found.title, await decodeRuns(found.answer), { autoplay: isMotionAllowed(), isAsking: true });
   return found;
@@ -470,8 +603,11 @@ let parity = "";
 /** Returns a sentence that states whether WebAssembly runs are known to match native runs. */
 async function describeParity() {
   if (isNative) return "";
-  const report = await fetch("parity.json").then((response) => (response.ok ? response.json() : null)).catch(() => null);
-  if (!report) return "This build was not tested against the native engine. Compare the digests to check that a run is the same.";
+  const report = await fetch("parity.json")
+    .then((response) => (response.ok ? response.json() : null))
+    .catch(() => null);
+  if (!report)
+    return "This build was not tested against the native engine. Compare the digests to check that a run is the same.";
   const { tested, different } = report;
   return different.length === 0
     ? `For this build, all ${tested} tested WebAssembly runs have the same digests as the native runs.`
@@ -493,16 +629,27 @@ function installListeners() {
     const { url } = byId("page").dataset;
     if (entries.at(-1).isIntersecting && url && byId("page").getAttribute("src") !== url) byId("page").src = url;
   }).observe(byId("page"));
-  byId("seed").onchange = () => { config = { ...config, seed: byId("seed").value.trim() || "0" }; refreshPlan(); };
-  byId("open").onchange = async () => { if (byId("open").files[0]) await openScenarioFile(byId("open").files[0]); byId("open").value = ""; };
+  byId("seed").onchange = () => {
+    config = { ...config, seed: byId("seed").value.trim() || "0" };
+    refreshPlan();
+  };
+  byId("open").onchange = async () => {
+    if (byId("open").files[0]) await openScenarioFile(byId("open").files[0]);
+    byId("open").value = "";
+  };
   byId("at").oninput = () => goTo(Number(byId("at").value));
   byId("at-s").oninput = renderForm;
-  byId("reset").onclick = () => applyEdit((current) => {
-    if (current.fork) throw new Error("leave the fork first");
-    return { ...current, faults: null };
-  });
-  byId("clear").onclick = () => applyEdit((current) => ({ ...current, faults: faultsOf(current).filter((fault) => isBeforeFork(current, fault)) }));
-  byId("setting").onsubmit = (event) => { event.preventDefault(); submitRun(); };
+  byId("reset").onclick = () =>
+    applyEdit((current) => {
+      if (current.fork) throw new Error("leave the fork first");
+      return { ...current, faults: null };
+    });
+  byId("clear").onclick = () =>
+    applyEdit((current) => ({ ...current, faults: faultsOf(current).filter((fault) => isBeforeFork(current, fault)) }));
+  byId("setting").onsubmit = (event) => {
+    event.preventDefault();
+    submitRun();
+  };
   byId("stop").onclick = () => engine.stop();
   byId("instant").onclick = () => {
     // The viewer uses milliseconds, and the field uses seconds.
@@ -518,10 +665,13 @@ async function start() {
   if (showsLessons) return startLessons(engine, engineLocation);
   ringPlayer = createRingPlayer({
     // Offer no actions while the engine is loading or busy.
-    getActions: (run, target, ms) => (byId("crash-leader").disabled ? [] : availableActions(currentRun.config, run, target, ms, catalogue.kinds))
-      .map((action) => ({ label: action.label, act: () => forkCurrentRun(action, ms) })),
+    getActions: (run, target, ms) =>
+      (byId("crash-leader").disabled ? [] : availableActions(currentRun.config, run, target, ms, catalogue.kinds)).map(
+        (action) => ({ label: action.label, act: () => forkCurrentRun(action, ms) }),
+      ),
     onBuy: (client, key, ms) => {
-      if (!byId("crash-leader").disabled) forkCurrentRun({ edit: (current) => withPurchase(current, { at_ms: ms, client, key }) }, ms);
+      if (!byId("crash-leader").disabled)
+        forkCurrentRun({ edit: (current) => withPurchase(current, { at_ms: ms, client, key }) }, ms);
     },
     onSeek: () => updateUrl(),
   });
@@ -536,8 +686,13 @@ async function start() {
   }
   parity = await describeParity();
   byId("engine").textContent = `schism ${catalogue.version} runs ${engineLocation}. No data is sent elsewhere.`;
-  byId("scenario").replaceChildren(...catalogue.scenarios.map(({ scenario }) => createElement("option", { textContent: scenario })));
-  menus = { "link-kind": faultTemplates(catalogue.kinds, "link"), "node-kind": faultTemplates(catalogue.kinds, "node") };
+  byId("scenario").replaceChildren(
+    ...catalogue.scenarios.map(({ scenario }) => createElement("option", { textContent: scenario })),
+  );
+  menus = {
+    "link-kind": faultTemplates(catalogue.kinds, "link"),
+    "node-kind": faultTemplates(catalogue.kinds, "node"),
+  };
   for (const [id, templates] of Object.entries(menus)) {
     byId(id).replaceChildren(...templates.map(({ label }) => createElement("option", { textContent: label })));
   }

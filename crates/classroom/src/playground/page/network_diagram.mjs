@@ -27,30 +27,45 @@ function button(label, className, shapes, onActivate) {
 }
 
 /**
-* Computes the positions of sites and nodes. Two sites are placed side by side. Three or more are placed on a ring, so
-* that no link hides another. Each site's nodes form a ring of their own.
-*/
+ * Computes the positions of sites and nodes. Two sites are placed side by side. Three or more are placed on a ring, so
+ * that no link hides another. Each site's nodes form a ring of their own.
+ */
 export function layoutNetwork(sites) {
   const max = Math.max(1, ...sites.map(({ names }) => names.length));
   const radius = max === 1 ? 0 : Math.max(42, max * 13);
   const isRing = sites.length > 2;
-  const box = isRing ? { width: 2 * radius + 110, height: 2 * radius + 60 } : { width: BOX.width, height: 2 * radius + 2 * BOX.pad + 40 };
-  const [radiusX, radiusY] = isRing ? [sites.length * (box.width / 3.2), sites.length * (box.height / 3.2) + 30] : [0, 0];
+  const box = isRing
+    ? { width: 2 * radius + 110, height: 2 * radius + 60 }
+    : { width: BOX.width, height: 2 * radius + 2 * BOX.pad + 40 };
+  const [radiusX, radiusY] = isRing
+    ? [sites.length * (box.width / 3.2), sites.length * (box.height / 3.2) + 30]
+    : [0, 0];
   // As in the ring diagram, the first site is on the right unless it is the west, and the others follow clockwise.
   const isFirstLeft = sites.length < 2 || sites[0].name.includes("west");
   const angleOf = (index) => (2 * Math.PI * index) / sites.length + (isFirstLeft ? Math.PI : 0);
-  const [left, top] = [Math.cos, Math.sin].map((component) => Math.min(...sites.map((_, index) => component(angleOf(index)))));
+  const [left, top] = [Math.cos, Math.sin].map((component) =>
+    Math.min(...sites.map((_, index) => component(angleOf(index)))),
+  );
   const positions = new Map();
   const boxes = sites.map((site, index) => {
     const column = isFirstLeft ? index : 1 - index;
     const middle = isRing
-      ? { x: 10 + box.width / 2 + radiusX * (Math.cos(angleOf(index)) - left), y: TOP + box.height / 2 + radiusY * (Math.sin(angleOf(index)) - top) }
+      ? {
+          x: 10 + box.width / 2 + radiusX * (Math.cos(angleOf(index)) - left),
+          y: TOP + box.height / 2 + radiusY * (Math.sin(angleOf(index)) - top),
+        }
       : { x: 10 + column * (box.width + GAP) + box.width / 2, y: TOP + box.height / 2 };
-    const rotation = isRing ? angleOf(0) + SITE_ROTATION.ring * (index + 1) : -Math.PI / 2 + SITE_ROTATION.row * (index + 1) * (isFirstLeft ? 1 : -1);
+    const rotation = isRing
+      ? angleOf(0) + SITE_ROTATION.ring * (index + 1)
+      : -Math.PI / 2 + SITE_ROTATION.row * (index + 1) * (isFirstLeft ? 1 : -1);
     site.names.forEach((name, number) => {
       const angle = (2 * Math.PI * number) / site.names.length + rotation;
       const distance = site.names.length === 1 ? 0 : radius;
-      positions.set(name, { x: middle.x + distance * Math.cos(angle), y: middle.y + distance * Math.sin(angle), site: site.name });
+      positions.set(name, {
+        x: middle.x + distance * Math.cos(angle),
+        y: middle.y + distance * Math.sin(angle),
+        site: site.name,
+      });
     });
     return { ...site, x: middle.x - box.width / 2, y: middle.y - box.height / 2, ...box };
   });
@@ -63,7 +78,14 @@ export function layoutNetwork(sites) {
 function hitArea({ x1, y1, x2, y2 }) {
   const length = Math.hypot(x2 - x1, y2 - y1) || 1;
   const [dx, dy] = [((y1 - y2) / length) * 7, ((x2 - x1) / length) * 7];
-  return [[x1 + dx, y1 + dy], [x2 + dx, y2 + dy], [x2 - dx, y2 - dy], [x1 - dx, y1 - dy]].map((point) => point.join()).join(" ");
+  return [
+    [x1 + dx, y1 + dy],
+    [x2 + dx, y2 + dy],
+    [x2 - dx, y2 - dy],
+    [x1 - dx, y1 - dy],
+  ]
+    .map((point) => point.join())
+    .join(" ");
 }
 
 /** Returns every unordered pair of items. */
@@ -78,7 +100,10 @@ const siteShapes = ({ x, y, width, height }, label, isLabelBelow = false) => [
 ];
 
 /** Returns the shapes of a node. */
-const nodeShapes = (name, { x, y }) => [svgElement("circle", { cx: x, cy: y, r: 17 }), svgElement("text", { x, y: y + 5 }, name)];
+const nodeShapes = (name, { x, y }) => [
+  svgElement("circle", { cx: x, cy: y, r: 17 }),
+  svgElement("text", { x, y: y + 5 }, name),
+];
 
 /** Returns a lesson's diagram as an SVG image: the sites and their nodes, and a link from the first site to each other. */
 export function renderLessonDiagram({ sites }) {
@@ -97,9 +122,18 @@ export function renderLessonDiagram({ sites }) {
   });
   const describe = ({ name, nodes }) => `${name} (${nodes.join(", ")})`;
   const description = `From ${describe(from)} ${others.map((to) => `to ${describe(to)}: ${linkLabel(to)}`).join("; ")}`;
-  const svg = svgElement("svg", { class: "network", viewBox: `0 0 ${width} ${height + 12}`, role: "img", "aria-label": description });
+  const svg = svgElement("svg", {
+    class: "network",
+    viewBox: `0 0 ${width} ${height + 12}`,
+    role: "img",
+    "aria-label": description,
+  });
   // The links arrive from above, where they would cross a label.
-  svg.append(...links, ...boxes.flatMap((box) => siteShapes(box, box.name, box.y > from.y)), ...[...positions].map((node) => group("node", ...nodeShapes(...node))));
+  svg.append(
+    ...links,
+    ...boxes.flatMap((box) => siteShapes(box, box.name, box.y > from.y)),
+    ...[...positions].map((node) => group("node", ...nodeShapes(...node))),
+  );
   return svg;
 }
 
@@ -138,7 +172,10 @@ export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
     const [from, to] = [positions.get(a), positions.get(b)];
     const fault = faulty.links.get([a, b].sort().join(" "));
     const line = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
-    const shapes = [svgElement("polygon", { points: hitArea(line), class: "hit" }), svgElement("line", { ...line, class: "wire" })];
+    const shapes = [
+      svgElement("polygon", { points: hitArea(line), class: "hit" }),
+      svgElement("line", { ...line, class: "wire" }),
+    ];
     if (fault) {
       const [x, y] = [(from.x + to.x) / 2, (from.y + to.y) / 2];
       shapes.push(svgElement("path", { class: "cross", d: `M${x - 5} ${y - 5}l10 10m0-10l-10 10` }));
@@ -155,6 +192,9 @@ export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
   }
   // Redrawing replaced the focused element, so focus its replacement.
   const base = focused?.split(",")[0];
-  if (base) [...svg.querySelectorAll("[role=button]")].find((item) => item.getAttribute("aria-label").split(",")[0] === base)?.focus();
+  if (base)
+    [...svg.querySelectorAll("[role=button]")]
+      .find((item) => item.getAttribute("aria-label").split(",")[0] === base)
+      ?.focus();
   return faulty;
 }

@@ -1,7 +1,17 @@
 // The actions of the Raft view. Each edits the run configuration, so that the run forks at the current step. Does not
 // touch the DOM.
 import { activeFaultsOn } from "./fault_actions.mjs";
-import { durationOf, faultsOf, faultTemplates, formatShortSeconds, stoppingKinds, withFault, withFaultEnd, withoutFault, withWrite } from "./run_config.mjs";
+import {
+  durationOf,
+  faultsOf,
+  faultTemplates,
+  formatShortSeconds,
+  stoppingKinds,
+  withFault,
+  withFaultEnd,
+  withoutFault,
+  withWrite,
+} from "./run_config.mjs";
 
 const EXPLORE_SCENARIO = "raft-basics";
 /** The run that `#raft` opens. */
@@ -20,7 +30,8 @@ export function raftActions(config, run, step, { state, rpc }, kinds) {
   const ms = Math.floor(step.until) + 1;
   if (ms >= durationOf(config)) return [];
   if (rpc) return rpc.receivedIn?.index <= step.index ? [] : [dropAction(run, rpc, kinds)];
-  const actions = state ? [...nodeActions(config, run, state, ms, kinds), ...partitionActions(config, run, run.name(state.node), ms, kinds)]
+  const actions = state
+    ? [...nodeActions(config, run, state, ms, kinds), ...partitionActions(config, run, run.name(state.node), ms, kinds)]
     : [...healActions(config, ms), ...writeActions(run, step, ms)];
   return actions.map((action) => ({ ...action, ms, outcome: `${action.outcome} at ${formatShortSeconds(ms)}` }));
 }
@@ -31,26 +42,43 @@ function nodeActions(config, run, { node, up, paused, roles }, ms, kinds) {
   const restart = (current) => stops.reduce((edited, { index }) => withFaultEnd(edited, index, ms), current);
   if (!up) return stops.length ? [{ label: `Restart ${target}`, outcome: `${target} restarts`, edit: restart }] : [];
   const faults = faultTemplates(kinds, "node").map((template) => template.fault(target));
-  const inject = (kind) => (current) => withFault(current, { at_ms: ms, ...faults.find(({ fault }) => fault === kind) }, stopping);
+  const inject = (kind) => (current) =>
+    withFault(current, { at_ms: ms, ...faults.find(({ fault }) => fault === kind) }, stopping);
   const hasTimer = !paused && roles.get("all")?.role !== "leader";
   return [
-    ...(hasTimer ? [{ label: `Time out ${target}`, outcome: `${target} times out`, edit: inject("election_timeout") }] : []),
+    ...(hasTimer
+      ? [{ label: `Time out ${target}`, outcome: `${target} times out`, edit: inject("election_timeout") }]
+      : []),
     { label: `Crash ${target}`, outcome: `${target} crashes`, edit: inject("crash") },
   ];
 }
 
 /** Returns the partitions at `ms`, including those that an earlier action at the same step has added. */
 function partitionsAt(config, ms) {
-  const isActive = ({ fault, at_ms, for_ms }) => fault === "partition" && at_ms <= ms && ms < at_ms + (for_ms ?? Infinity);
-  return faultsOf(config).map((fault, index) => ({ ...fault, index })).filter(isActive);
+  const isActive = ({ fault, at_ms, for_ms }) =>
+    fault === "partition" && at_ms <= ms && ms < at_ms + (for_ms ?? Infinity);
+  return faultsOf(config)
+    .map((fault, index) => ({ ...fault, index }))
+    .filter(isActive);
 }
 
 function withoutPartitions(config, ms) {
-  return partitionsAt(config, ms).reduceRight((edited, { at_ms, index }) => (at_ms === ms ? withoutFault(edited, index) : withFaultEnd(edited, index, ms)), config);
+  return partitionsAt(config, ms).reduceRight(
+    (edited, { at_ms, index }) => (at_ms === ms ? withoutFault(edited, index) : withFaultEnd(edited, index, ms)),
+    config,
+  );
 }
 
 function healActions(config, ms) {
-  return partitionsAt(config, ms).length ? [{ label: "Heal the partition", outcome: "the partition heals", edit: (current) => withoutPartitions(current, ms) }] : [];
+  return partitionsAt(config, ms).length
+    ? [
+        {
+          label: "Heal the partition",
+          outcome: "the partition heals",
+          edit: (current) => withoutPartitions(current, ms),
+        },
+      ]
+    : [];
 }
 
 /** Returns the action that moves a node to the other side of the partition, or starts a partition if there is none. */
@@ -61,12 +89,19 @@ function partitionActions(config, run, target, ms, kinds) {
   if (others.length || sides.length !== 2 || !names.every((name) => sides.flat().includes(name))) return [];
   const groups = sides.map((side) => names.filter((name) => side.includes(name) !== (name === target)));
   if (groups.some((group) => !group.length)) return healActions(config, ms);
-  return [{
-    label: sides[0].length ? `Move ${target} to the other side` : `Partition ${target} from the others`,
-    outcome: `partition ${groups.map((group) => group.join(", ")).join(" | ")}`,
-    // The partition ends with the run, so that the final requests do not wait for a stale leader.
-    edit: (current) => withFault(withoutPartitions(current, ms), { at_ms: ms, for_ms: durationOf(config) - ms, fault: "partition", groups }, stoppingKinds(kinds)),
-  }];
+  return [
+    {
+      label: sides[0].length ? `Move ${target} to the other side` : `Partition ${target} from the others`,
+      outcome: `partition ${groups.map((group) => group.join(", ")).join(" | ")}`,
+      // The partition ends with the run, so that the final requests do not wait for a stale leader.
+      edit: (current) =>
+        withFault(
+          withoutPartitions(current, ms),
+          { at_ms: ms, for_ms: durationOf(config) - ms, fault: "partition", groups },
+          stoppingKinds(kinds),
+        ),
+    },
+  ];
 }
 
 /**
@@ -75,8 +110,18 @@ function partitionActions(config, run, target, ms, kinds) {
  */
 function dropAction(run, { from, to, kind, name, message, sentIn }, kinds) {
   const ms = Math.floor(message.sent);
-  const count = sentIn.sent.filter((other) => other.to === to && other.kind === kind && Math.floor(other.message.sent) === ms).length;
-  const fault = { at_ms: ms, for_ms: 1, fault: "messages", from: [run.name(from)], to: [run.name(to)], kinds: [kind], loss_ppm: 1_000_000 };
+  const count = sentIn.sent.filter(
+    (other) => other.to === to && other.kind === kind && Math.floor(other.message.sent) === ms,
+  ).length;
+  const fault = {
+    at_ms: ms,
+    for_ms: 1,
+    fault: "messages",
+    from: [run.name(from)],
+    to: [run.name(to)],
+    kinds: [kind],
+    loss_ppm: 1_000_000,
+  };
   return {
     label: count > 1 ? `Drop these ${count} messages` : "Drop this message",
     ms,
@@ -88,10 +133,19 @@ function dropAction(run, { from, to, kind, name, message, sentIn }, kinds) {
 /** A client sends one request at a time, so prefer one that is idle, and then one at the leader's site. */
 function writeActions(run, step, ms) {
   if (run.operations.some(({ buyer }) => buyer)) return [];
-  const leader = run.roles.findLast(({ role, term, from }) => role === "leader" && term === step.leaderTerm && from <= ms)?.node;
-  const isBusy = (client) => run.operations.some((operation) => operation.client === client && operation.planned <= ms && ms < operation.end);
+  const leader = run.roles.findLast(
+    ({ role, term, from }) => role === "leader" && term === step.leaderTerm && from <= ms,
+  )?.node;
+  const isBusy = (client) =>
+    run.operations.some((operation) => operation.client === client && operation.planned <= ms && ms < operation.end);
   const cost = (client) => 2 * isBusy(client) + (run.siteOfClient.get(client) !== run.siteOfHost.get(leader));
   const [client] = [...run.siteOfClient.keys()].sort((a, b) => cost(a) - cost(b));
   if (client === undefined) return [];
-  return [{ label: "Submit a write", outcome: `${run.clientName(client)} submits a write`, edit: (current) => withWrite(current, { at_ms: ms, client, node: leader }) }];
+  return [
+    {
+      label: "Submit a write",
+      outcome: `${run.clientName(client)} submits a write`,
+      edit: (current) => withWrite(current, { at_ms: ms, client, node: leader }),
+    },
+  ];
 }

@@ -5,7 +5,13 @@ import { isMotionAllowed, Player } from "#viewer/playback.mjs";
 import { buildElement } from "#viewer/inspector.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import { createOverview, withRingIndexes } from "#viewer/overview.mjs";
-import { adjacentStepTime, playbackStartTime, SLOW_MOTION_SPEED, stepTimes, stillFrameTime } from "#viewer/playback_speed.mjs";
+import {
+  adjacentStepTime,
+  playbackStartTime,
+  SLOW_MOTION_SPEED,
+  stepTimes,
+  stillFrameTime,
+} from "#viewer/playback_speed.mjs";
 import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { placeholderRun } from "#viewer/ring_scene.mjs";
 import { View } from "#viewer/view.mjs";
@@ -23,8 +29,13 @@ export async function decodeRuns(response) {
 
 /** Returns the number of leading events that two runs share, and the time in ms of the first difference. */
 export function commonEventPrefix({ events: a }, { events: b }) {
-  const same = (i) => a.t[i] === b.t[i] && a.host[i] === b.host[i] && a.template(i) === b.template(i)
-    && Object.keys(a.tables[a.name(i)].columns).every((field) => HASH_FIELDS.has(field) || a.field(i, field) === b.field(i, field));
+  const same = (i) =>
+    a.t[i] === b.t[i] &&
+    a.host[i] === b.host[i] &&
+    a.template(i) === b.template(i) &&
+    Object.keys(a.tables[a.name(i)].columns).every(
+      (field) => HASH_FIELDS.has(field) || a.field(i, field) === b.field(i, field),
+    );
   const min = Math.min(a.count, b.count);
   let i = 0;
   while (i < min && same(i)) i += 1;
@@ -54,11 +65,12 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     now.textContent = `${(ringPlayer.view.t / 1000).toFixed(3)} s`;
     time.setAttribute("aria-valuetext", now.textContent);
   };
-  const follow = (view) => view.onChange(() => {
-    ringPlayer.overview?.invalidate();
-    ringPlayer.headline.follow(view.t);
-    updateClock();
-  });
+  const follow = (view) =>
+    view.onChange(() => {
+      ringPlayer.overview?.invalidate();
+      ringPlayer.headline.follow(view.t);
+      updateClock();
+    });
   const buy = (client) => {
     const ms = Math.ceil(ringPlayer.view.t);
     ringPlayer.player.stop();
@@ -73,26 +85,41 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
   /** Makes an available customer request a seat, at the site whose name starts with `letter`. */
   ringPlayer.buyAt = (letter) => {
     const [run] = ringPlayer.runs;
-    const site = run?.scene.featured && run.sites.find(({ name, clients }) => clients.length && name.startsWith(letter));
-    if (site) buy(site.clients.find((client) => isClientAvailable(ringPlayer.runs, client, ringPlayer.view.t)) ?? site.clients[0]);
+    const site =
+      run?.scene.featured && run.sites.find(({ name, clients }) => clients.length && name.startsWith(letter));
+    if (site)
+      buy(
+        site.clients.find((client) => isClientAvailable(ringPlayer.runs, client, ringPlayer.view.t)) ?? site.clients[0],
+      );
   };
 
- /**
-  * Shows runs from time `t`, or from the start of playback if `t` is null. If `isAsking` is set and the prediction
-  * question applies to these runs, asks the question first.
-  */
+  /**
+   * Shows runs from time `t`, or from the start of playback if `t` is null. If `isAsking` is set and the prediction
+   * question applies to these runs, asks the question first.
+   */
   ringPlayer.show = (title, runs, { t = null, autoplay = false, isAsking = false, seat } = {}) => {
     closeMenu();
     ringPlayer.player.stop();
     const view = new View(Math.max(...runs.map(({ end }) => end)));
     const isPlaceholder = runs.some(({ note }) => note);
     Object.assign(ringPlayer, { runs, view, steps: null });
-    ringPlayer.overview = createOverview(byId("opening"), { title, runs, view, seat, onSelect: isPlaceholder ? null : onSelect, heading: ringPlayer.headline.container });
+    ringPlayer.overview = createOverview(byId("opening"), {
+      title,
+      runs,
+      view,
+      seat,
+      onSelect: isPlaceholder ? null : onSelect,
+      heading: ringPlayer.headline.container,
+    });
     const { highlights, endTime } = ringPlayer.overview;
     Object.assign(ringPlayer.player, { view, highlights, endTime });
     time.max = String(Math.ceil(view.end));
     const isAnimated = isMotionAllowed() || endTime < Infinity;
-    view.set({ t: t ?? (isPlaceholder ? 0 : isAnimated ? playbackStartTime(highlights) : stillFrameTime(runs, highlights)), speed: selectedSpeed(), routine: isPressed(all) });
+    view.set({
+      t: t ?? (isPlaceholder ? 0 : isAnimated ? playbackStartTime(highlights) : stillFrameTime(runs, highlights)),
+      speed: selectedSpeed(),
+      routine: isPressed(all),
+    });
     ringPlayer.headline.show(runs, title, { endTime, t: view.t, isAsking });
     follow(view);
     ringPlayer.overview.fit();
@@ -100,7 +127,11 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     if (autoplay && !isPlaceholder && !ringPlayer.headline.isAsking) ringPlayer.player.start();
   };
   /** Shows the hosts of runs that have not finished yet. */
-  ringPlayer.showPlaceholder = (title, sites, systems, end, note) => ringPlayer.show(title, systems.map((system) => withRingIndexes(placeholderRun(system, sites, end, note))));
+  ringPlayer.showPlaceholder = (title, sites, systems, end, note) =>
+    ringPlayer.show(
+      title,
+      systems.map((system) => withRingIndexes(placeholderRun(system, sites, end, note))),
+    );
   ringPlayer.step = (direction) => {
     ringPlayer.player.stop();
     ringPlayer.headline.skip(ringPlayer.view.t);
@@ -136,10 +167,20 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
 
 function handleKey(event, ringPlayer) {
   if (event.key === "Escape") closeMenu();
-  if (event.ctrlKey || event.metaKey || event.altKey || !(event.target === document.body || event.target.closest("#first"))) return;
+  if (
+    event.ctrlKey ||
+    event.metaKey ||
+    event.altKey ||
+    !(event.target === document.body || event.target.closest("#first"))
+  )
+    return;
   if (/^[1-4]$/.test(event.key)) return ringPlayer.headline.choose(Number(event.key) - 1);
   if (/^[a-z]$/.test(event.key)) return ringPlayer.buyAt(event.key);
-  const act = { " ": () => ringPlayer.player.toggle(), ArrowRight: () => ringPlayer.step(1), ArrowLeft: () => ringPlayer.step(-1) }[event.key];
+  const act = {
+    " ": () => ringPlayer.player.toggle(),
+    ArrowRight: () => ringPlayer.step(1),
+    ArrowLeft: () => ringPlayer.step(-1),
+  }[event.key];
   // Buttons and the slider handle these keys themselves.
   if (!act || event.target.closest("button, input")) return;
   event.preventDefault();
@@ -156,16 +197,26 @@ function openMenu(ringPlayer, actions, title, position) {
   menuState = { ringPlayer, wasPlaying: ringPlayer.player.playing, focus: document.activeElement };
   ringPlayer.player.stop();
   const menu = byId("acts");
-  const buttons = actions.map(({ label, act }) => buildElement("button", {
-    type: "button",
-    onclick: () => {
-      const { wasPlaying } = menuState;
-      menuState = null;
-      menu.hidden = true;
-      act(wasPlaying);
-    },
-  }, label));
-  menu.replaceChildren(buildElement("p", {}, `${title}, from ${byId("now").textContent}`), ...buttons, buildElement("button", { type: "button", class: "link", onclick: closeMenu }, "Cancel"));
+  const buttons = actions.map(({ label, act }) =>
+    buildElement(
+      "button",
+      {
+        type: "button",
+        onclick: () => {
+          const { wasPlaying } = menuState;
+          menuState = null;
+          menu.hidden = true;
+          act(wasPlaying);
+        },
+      },
+      label,
+    ),
+  );
+  menu.replaceChildren(
+    buildElement("p", {}, `${title}, from ${byId("now").textContent}`),
+    ...buttons,
+    buildElement("button", { type: "button", class: "link", onclick: closeMenu }, "Cancel"),
+  );
   menu.hidden = false;
   const [width, height] = [menu.offsetWidth, menu.offsetHeight];
   const left = Math.min(Math.max(8, position.x - width / 2), innerWidth - width - 8);

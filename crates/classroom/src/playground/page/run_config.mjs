@@ -13,21 +13,37 @@ export function faultTemplates(kinds, targetType) {
     return Object.fromEntries(Object.entries(template).map(([key, value]) => [key, instantiate(value, targets)]));
   };
   const sorted = [...kinds].sort((a, b) => order.indexOf(a.impact) - order.indexOf(b.impact));
-  return sorted.flatMap((kind) => kind.clicks).filter((click) => click.on === targetType).map(({ label, fault, for_ms }) => ({
-    label,
-    fault: (a, b) => ({ ...instantiate(fault, { "{a}": a, "{b}": b }), ...(for_ms && { for_ms }) }),
-  }));
+  return sorted
+    .flatMap((kind) => kind.clicks)
+    .filter((click) => click.on === targetType)
+    .map(({ label, fault, for_ms }) => ({
+      label,
+      fault: (a, b) => ({ ...instantiate(fault, { "{a}": a, "{b}": b }), ...(for_ms && { for_ms }) }),
+    }));
 }
 
 /** Returns the names of the fault kinds that stop a node. These have no effect on an already stopped node. */
-export const stoppingKinds = (kinds) => new Set(kinds.filter(({ impact }) => impact === "stopped").map(({ name }) => name));
+export const stoppingKinds = (kinds) =>
+  new Set(kinds.filter(({ impact }) => impact === "stopped").map(({ name }) => name));
 
 /** Returns a fault without the fields that the engine derived, in the form that the engine accepts. */
 export const withoutDerivedFields = ({ description, links, nodes, origin, ...fault }) => fault;
 
 /** Creates a configuration from a scenario plan. Its `title` is null until the configuration is edited. */
 export function createConfig(plan, seed, toml) {
-  return { plan, toml, seed, sites: null, faults: null, purchases: null, writes: null, duration_ms: null, title: null, systems: [...plan.systems], fork: null };
+  return {
+    plan,
+    toml,
+    seed,
+    sites: null,
+    faults: null,
+    purchases: null,
+    writes: null,
+    duration_ms: null,
+    title: null,
+    systems: [...plan.systems],
+    fork: null,
+  };
 }
 
 /** Returns the faults of a configuration: the edited ones, or else the scenario's. */
@@ -37,7 +53,8 @@ export const faultsOf = (config) => config.faults ?? config.plan.faults;
  * Returns the configuration with the faults that its run executed, unless its faults were edited. Fault patterns react
  * to the run, so the plan does not list their faults, and a fork without them would differ before the fork point.
  */
-export const withExecutedFaults = (config, faults) => (config.faults ? config : { ...config, plan: { ...config.plan, faults } });
+export const withExecutedFaults = (config, faults) =>
+  config.faults ? config : { ...config, plan: { ...config.plan, faults } };
 
 /** Returns the sites of a configuration: the edited ones, or else the scenario's. */
 export const sitesOf = (config) => config.sites ?? config.plan.sites;
@@ -55,24 +72,31 @@ export function sitesWithNodeNames(config) {
 }
 
 /**
-* Returns whether a configuration differs from its scenario. If it does, the scenario's title, description and
-* expectations no longer apply.
-*/
-export const isEdited = (config) => [config.sites, config.faults, config.purchases, config.writes, config.duration_ms].some((edit) => edit !== null);
+ * Returns whether a configuration differs from its scenario. If it does, the scenario's title, description and
+ * expectations no longer apply.
+ */
+export const isEdited = (config) =>
+  [config.sites, config.faults, config.purchases, config.writes, config.duration_ms].some((edit) => edit !== null);
 
 const byStartTime = (a, b) => a.at_ms - b.at_ms;
 const endOf = ({ at_ms, for_ms }) => (for_ms === undefined || for_ms === null ? Infinity : at_ms + for_ms);
 const hasSameEffect = (a, b, stoppingKindNames) => {
-  const effectKey = ({ at_ms, for_ms, ...fields }) => JSON.stringify(Object.entries(withoutDerivedFields(fields)).sort());
+  const effectKey = ({ at_ms, for_ms, ...fields }) =>
+    JSON.stringify(Object.entries(withoutDerivedFields(fields)).sort());
   // A role is resolved during the run, and may refer to a different node each time.
   if (isRole(a.target) || isRole(b.target)) return false;
-  return stoppingKindNames.has(a.fault) && stoppingKindNames.has(b.fault) ? a.target === b.target : effectKey(a) === effectKey(b);
+  return stoppingKindNames.has(a.fault) && stoppingKindNames.has(b.fault)
+    ? a.target === b.target
+    : effectKey(a) === effectKey(b);
 };
 const isRole = (target) => target?.startsWith("@") ?? false;
 
 /** Returns an existing fault that has the same effect as `fault` and overlaps it in time, if there is one. */
 function findOverlappingFault(config, fault, stoppingKindNames) {
-  return faultsOf(config).find((other) => hasSameEffect(fault, other, stoppingKindNames) && fault.at_ms < endOf(other) && other.at_ms < endOf(fault));
+  return faultsOf(config).find(
+    (other) =>
+      hasSameEffect(fault, other, stoppingKindNames) && fault.at_ms < endOf(other) && other.at_ms < endOf(fault),
+  );
 }
 
 /**
@@ -87,8 +111,12 @@ export function withFault(config, fault, stoppingKindNames) {
   const other = findOverlappingFault(config, fault, stoppingKindNames);
   if (other) {
     const until = endOf(other) === Infinity ? "the end" : formatShortSeconds(endOf(other));
-    const conflict = stoppingKindNames.has(fault.fault) ? `${fault.target} is already stopped` : "the same fault is already active";
-    throw new Error(`${conflict} from ${formatShortSeconds(other.at_ms)} to ${until} (${other.fault.replaceAll("_", " ")}): remove that fault or choose another time`);
+    const conflict = stoppingKindNames.has(fault.fault)
+      ? `${fault.target} is already stopped`
+      : "the same fault is already active";
+    throw new Error(
+      `${conflict} from ${formatShortSeconds(other.at_ms)} to ${until} (${other.fault.replaceAll("_", " ")}): remove that fault or choose another time`,
+    );
   }
   return { ...config, faults: [...faultsOf(config).map(withoutDerivedFields), fault].sort(byStartTime) };
 }
@@ -98,13 +126,18 @@ export const withPurchase = (config, purchase) => ({ ...config, purchases: [...(
 
 /** Returns the configuration with a write, `{ at_ms, client, node }`, added. Keeps the faults, which may depend on the writes. */
 export function withWrite(config, write) {
-  return { ...config, faults: faultsOf(config).length ? faultsOf(config) : config.faults, writes: [...(config.writes ?? []), write] };
+  return {
+    ...config,
+    faults: faultsOf(config).length ? faultsOf(config) : config.faults,
+    writes: [...(config.writes ?? []), write],
+  };
 }
 
 /** Returns the configuration with the scenario's duration added to the run, and to the faults that end with it. */
 export function withLaterEnd(config) {
   const [endMs, extraMs] = [durationOf(config), config.plan.duration_ms];
-  const extend = (fault) => (endOf(fault) === endMs ? { ...fault, for_ms: fault.for_ms + extraMs, description: undefined } : fault);
+  const extend = (fault) =>
+    endOf(fault) === endMs ? { ...fault, for_ms: fault.for_ms + extraMs, description: undefined } : fault;
   return { ...config, duration_ms: endMs + extraMs, faults: config.faults?.map(extend) ?? null };
 }
 
@@ -120,7 +153,12 @@ export function withoutFault(config, index) {
   if (isBeforeFork(config, faultsOf(config)[index])) {
     throw new Error("cannot remove a fault that starts before the fork");
   }
-  return { ...config, faults: faultsOf(config).map(withoutDerivedFields).filter((_, other) => other !== index) };
+  return {
+    ...config,
+    faults: faultsOf(config)
+      .map(withoutDerivedFields)
+      .filter((_, other) => other !== index),
+  };
 }
 
 /**
@@ -129,9 +167,13 @@ export function withoutFault(config, index) {
  * @throws {Error} If `at_ms` is before the fork point.
  */
 export function withFaultEnd(config, index, at_ms) {
-  if (config.fork && at_ms < config.fork.at_ms) throw new Error(`cannot end a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
+  if (config.fork && at_ms < config.fork.at_ms)
+    throw new Error(`cannot end a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
   const faults = faultsOf(config).map(withoutDerivedFields);
-  return { ...config, faults: faults.map((fault, other) => (other === index ? { ...fault, for_ms: at_ms - fault.at_ms } : fault)) };
+  return {
+    ...config,
+    faults: faults.map((fault, other) => (other === index ? { ...fault, for_ms: at_ms - fault.at_ms } : fault)),
+  };
 }
 
 /** Returns the configuration with a different number of nodes or clients at the site `index`. */

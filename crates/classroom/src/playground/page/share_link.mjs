@@ -8,16 +8,27 @@
 // run was extended.
 import { isLessonHash } from "./lesson_url.mjs";
 
-const encodeBase64Url = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""))
-  .replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
-const decodeBase64Url = (text) => Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (character) => character.charCodeAt(0));
-const pipeBytes = async (bytes, stream) => new Uint8Array(await new Response(new Blob([bytes]).stream().pipeThrough(stream)).arrayBuffer());
+const encodeBase64Url = (bytes) =>
+  btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""))
+    .replaceAll("+", "-")
+    .replaceAll("/", "_")
+    .replace(/=+$/, "");
+const decodeBase64Url = (text) =>
+  Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (character) => character.charCodeAt(0));
+const pipeBytes = async (bytes, stream) =>
+  new Uint8Array(await new Response(new Blob([bytes]).stream().pipeThrough(stream)).arrayBuffer());
 
-const compress = async (text) => encodeBase64Url(await pipeBytes(new TextEncoder().encode(text), new CompressionStream("deflate-raw")));
-const decompress = async (text) => new TextDecoder().decode(await pipeBytes(decodeBase64Url(text), new DecompressionStream("deflate-raw")));
+const compress = async (text) =>
+  encodeBase64Url(await pipeBytes(new TextEncoder().encode(text), new CompressionStream("deflate-raw")));
+const decompress = async (text) =>
+  new TextDecoder().decode(await pipeBytes(decodeBase64Url(text), new DecompressionStream("deflate-raw")));
 
 /** Returns the URL fragment for a configuration (as returned by `toEngineConfig`), its systems, and a time in ms. */
-export async function encodeShareLink({ scenario, toml, seed, sites, faults, purchases, writes, duration_ms }, systems, t = null) {
+export async function encodeShareLink(
+  { scenario, toml, seed, sites, faults, purchases, writes, duration_ms },
+  systems,
+  t = null,
+) {
   const parts = toml ? [["toml", await compress(toml)]] : [["run", scenario]];
   parts.push(["seed", String(seed)], ["systems", systems.join()]);
   if (sites) parts.push(["sites", JSON.stringify(sites)]);
@@ -40,11 +51,18 @@ export async function decodeShareLink(hash) {
   const text = hash.replace(/^#/, "");
   if (!text || isLessonHash(hash)) return {};
   if (!text.includes("=")) return { scenario: decodeParam("the scenario", text) };
-  const params = new Map(text.split("&").map((part) => part.split("=")).map(([name, ...value]) => [name, decodeParam(name, value.join("="))]));
+  const params = new Map(
+    text
+      .split("&")
+      .map((part) => part.split("="))
+      .map(([name, ...value]) => [name, decodeParam(name, value.join("="))]),
+  );
   const t = Number(params.get("t")) * 1000;
   return {
     scenario: params.get("run"),
-    toml: params.has("toml") ? await decompress(params.get("toml")).catch(() => throwInvalidParam("toml", "invalid compressed data")) : undefined,
+    toml: params.has("toml")
+      ? await decompress(params.get("toml")).catch(() => throwInvalidParam("toml", "invalid compressed data"))
+      : undefined,
     seed: params.get("seed"),
     systems: params.get("systems")?.split(",").filter(Boolean),
     sites: parseListParam(params, "sites"),
@@ -66,7 +84,9 @@ function decodeParam(name, text) {
 
 function parseIntegerParam(params, name) {
   if (!params.has(name)) return undefined;
-  return /^[1-9]\d*$/.test(params.get(name)) ? Number(params.get(name)) : throwInvalidParam(name, "expected a positive integer");
+  return /^[1-9]\d*$/.test(params.get(name))
+    ? Number(params.get(name))
+    : throwInvalidParam(name, "expected a positive integer");
 }
 
 function parseListParam(params, name) {

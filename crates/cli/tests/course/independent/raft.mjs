@@ -337,8 +337,15 @@ const byPeer = (field) => Object.fromEntries((reign?.peers ?? []).map((peer) => 
 for (const type of Object.keys({ ...PEER_REQUESTS, ...PEER_REPLIES })) node.on(type, onPeer);
 for (const type of [...REQUESTS, "leader"]) node.on(type, onRequest);
 node.reportRaft(() => ({
-  role, term, voted_for: vote, log, commit_index: commit, snapshot_index: image.index, snapshot_term: image.term,
-  next_index: byPeer("next"), match_index: byPeer("match"),
+  role,
+  term,
+  voted_for: vote,
+  log,
+  commit_index: commit,
+  snapshot_index: image.index,
+  snapshot_term: image.term,
+  next_index: byPeer("next"),
+  match_index: byPeer("match"),
 }));
 node.onInit(() => {
   recover();
