@@ -1,7 +1,7 @@
 // The captions of the ring diagrams. A caption is a list of claims. A claim is plain data, `{ kind, ...details }`, which
 // is derived from the trace and the checkers' results and rendered as one sentence. `crates/cli/tests/page/captions.test.mjs`
 // checks every kind of claim against the trace.
-import { missingQuorum } from "#viewer/run_model.mjs";
+
 import {
   capitalizeSentence,
   formatCheckName,
@@ -10,6 +10,7 @@ import {
   formatReceipt,
   formatSeconds,
 } from "#viewer/format.mjs";
+import { missingQuorum } from "#viewer/run_model.mjs";
 
 /** Maximum number of claims in a caption. The first claims are the most important ones. */
 const MAX_CLAIMS = 3;
@@ -79,7 +80,8 @@ function leaderClaim({ run, t, states, blockedLinks }, tenures) {
   const quorum = missingQuorum(run, run.nodes.filter(isReachable), t);
   if (quorum) return { kind: "leader_without_quorum", node, term, ...quorum };
   const isNew = t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from);
-  const [{ standby }, site] = [run.scene, run.sites[run.siteOfHost.get(node)]];
+  const { standby } = run.scene;
+  const site = run.sites[run.siteOfHost.get(node)];
   if (standby !== null && !site.standby && node !== site.nodes[0])
     return { kind: "local_takeover", node, term, site: site.name, standby, isNew };
   return { kind: "leader", node, term, isNew };

@@ -11,7 +11,8 @@ import { buildElement } from "#viewer/inspector.mjs";
 import { certificateTime } from "#viewer/run_model.mjs";
 
 /** The number of operations that are shown on each side of a cited one, and that one click on a gap adds. */
-const [HISTORY_CONTEXT, HISTORY_EXPANSION] = [3, 200];
+const HISTORY_CONTEXT = 3;
+const HISTORY_EXPANSION = 200;
 
 /** Returns the operations on the keys that `certificate` cites, in order of invocation, and the names of those keys. */
 function citedHistory(run, certificate) {
@@ -159,7 +160,8 @@ export function setUpCertificate(container, run, explanation, view, onSelect) {
     t: certificateTime(run, violation.certificate),
   }));
   const title = ({ check, t }) => `${formatCheckName(check)} at ${formatSeconds(t)}`;
-  const [heading, details] = [buildElement("h2"), buildElement("div")];
+  const heading = buildElement("h2");
+  const details = buildElement("div");
   const show = (violation) => {
     heading.textContent = `\u2717 ${run.system} fails the check ${title(violation)}`;
     details.replaceChildren(

@@ -1,6 +1,7 @@
 // Per-site charts of availability and latency.
-import { truncateToWidth } from "#viewer/timeline_layout.mjs";
+
 import { formatOperation } from "#viewer/format.mjs";
+import { truncateToWidth } from "#viewer/timeline_layout.mjs";
 
 /** Returns the operations of each site, sorted by planned start time. */
 export function operationsBySite(run) {

@@ -1,8 +1,8 @@
 // The viewer's controls: search, filters, playback, keyboard shortcuts and theme.
 import { lowerBound } from "#viewer/decode.mjs";
-import { Player } from "#viewer/playback.mjs";
-import { buildElement, isEventVisible } from "#viewer/inspector.mjs";
 import { formatCount, formatEvent, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
+import { buildElement, isEventVisible } from "#viewer/inspector.mjs";
+import { Player } from "#viewer/playback.mjs";
 
 /** Maximum number of search results listed. The rest are only counted. */
 const MAX_SEARCH_RESULTS = 40;
@@ -77,7 +77,8 @@ export function formatMessage(run, message) {
 
 /** Sets up the search box. `reveal(run, match)` scrolls a match into view. */
 export function setUpSearch(view, runs, onSelect, reveal) {
-  const [input, results] = [document.getElementById("search"), document.getElementById("results")];
+  const input = document.getElementById("search");
+  const results = document.getElementById("results");
   const search = () => {
     const found = searchRuns(runs, input.value);
     results.hidden = !input.value.trim();

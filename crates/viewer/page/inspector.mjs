@@ -19,9 +19,9 @@ export function buildElement(name, attributes = {}, ...children) {
     else if (value !== null && value !== false) element.setAttribute(key, value === true ? "" : value);
   }
   // Append one at a time: a table can have more rows than a call can have arguments.
-  children.flat().forEach((child) => {
+  for (const child of children.flat()) {
     if (child !== null && child !== undefined) element.append(child);
-  });
+  }
   return element;
 }
 
@@ -210,7 +210,8 @@ function eventsList(run, view) {
   const { events } = run;
   const now = lowerBound(events.t, view.t + 1e-9) - 1;
   const shows = (i) => isEventVisible(run, view, i);
-  const [before, after] = [[], []];
+  const before = [];
+  const after = [];
   let hidden = 0;
   for (let i = now; i >= 0 && before.length < EVENTS_SHOWN - 3; i--) shows(i) ? before.unshift(i) : hidden++;
   for (let i = now + 1; i < events.count && after.length < 3; i++) shows(i) ? after.push(i) : hidden++;

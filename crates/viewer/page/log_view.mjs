@@ -45,7 +45,8 @@ export function setUpLog(container, log, run, view) {
   });
   const step = (label, by) =>
     buildElement("button", { type: "button", class: "link", onclick: () => show(current + by) }, label);
-  let [entries, current] = [[], 0];
+  let entries = [];
+  let current = 0;
 
   const renderLine = (entry) =>
     buildElement(

@@ -11,22 +11,22 @@ import {
   setUpTheme,
 } from "#viewer/controls.mjs";
 import { inflate } from "#viewer/decode.mjs";
-import { drawTimeline, hitTestTimeline, readTimelineTheme } from "#viewer/timeline.mjs";
-import { isMotionAllowed } from "#viewer/playback.mjs";
+import { formatCount, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
 import { buildElement, renderInspector } from "#viewer/inspector.mjs";
-import { createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
 import { setUpLog } from "#viewer/log_view.mjs";
 import { indexMessages } from "#viewer/messages.mjs";
-import { buildRun, certificateTime } from "#viewer/run_model.mjs";
+import { StateReplay } from "#viewer/node_state.mjs";
 import { createOverview, withRingIndexes } from "#viewer/overview.mjs";
+import { isMotionAllowed } from "#viewer/playback.mjs";
 import { playbackStartTime, stillFrameTime } from "#viewer/playback_speed.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
-import { StateReplay } from "#viewer/node_state.mjs";
+import { buildRun, certificateTime } from "#viewer/run_model.mjs";
 import { renderMinorityOutageNotes, renderTables } from "#viewer/tables.mjs";
+import { drawTimeline, hitTestTimeline, readTimelineTheme } from "#viewer/timeline.mjs";
+import { createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
 import { buildTour } from "#viewer/tour.mjs";
 import { fromHash, fromRaftLink, toHash, toRaftLink, View } from "#viewer/view.mjs";
 import { decodeRequests, renderWaterfall } from "#viewer/waterfall.mjs";
-import { formatCount, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
 
 /** Builds a run together with all the indexes that the viewer needs. */
 export function prepareRun(page, raw, index) {
@@ -83,7 +83,9 @@ async function start() {
   setUpRoutineToggle(view, runs);
   const redraw = () => {
     overview.fit();
-    panes.forEach((pane) => pane.restyle());
+    for (const pane of panes) {
+      pane.restyle();
+    }
   };
   setUpTheme(redraw);
   const overview = createOverview(document.getElementById("opening"), {
@@ -144,10 +146,15 @@ function createPane(run, view, stops, onSelect, shards) {
     panel,
   );
   const context = canvas.getContext("2d");
-  let [rows, colours, frame, isScheduled] = [null, null, null, false];
+  let rows = null;
+  let colours = null;
+  let frame = null;
+  let isScheduled = false;
   // The inspector is redrawn when the time or the filters change, but not when the pointer moves. Redraws are
   // throttled.
-  let [inspected, inspectedAt, shownOperation] = ["", -Infinity, null];
+  let inspected = "";
+  let inspectedAt = -Infinity;
+  let shownOperation = null;
 
   const draw = () => {
     isScheduled = false;
@@ -161,7 +168,8 @@ function createPane(run, view, stops, onSelect, shards) {
     if (stateKey === inspected) return;
     if (performance.now() - inspectedAt > 90) {
       renderInspector(panel, run, view, colours);
-      [inspected, inspectedAt] = [stateKey, performance.now()];
+      inspected = stateKey;
+      inspectedAt = performance.now();
     } else setTimeout(invalidate, 100);
   };
   // During playback, skip redrawing a pane that is off screen.
@@ -336,7 +344,8 @@ function hitText(run, hit) {
 }
 
 function setUpTour(view, runs, stops, flush) {
-  const [container, text] = [document.getElementById("stops"), document.getElementById("stop-text")];
+  const container = document.getElementById("stops");
+  const text = document.getElementById("stop-text");
   const go = (index) => {
     const stop = stops[Math.min(Math.max(index, 0), stops.length - 1)];
     if (!stop) return;
@@ -371,9 +380,9 @@ function setUpTour(view, runs, stops, flush) {
   container.replaceChildren(...buttons);
   const show = () => {
     const stop = view.stop === null ? null : stops[view.stop];
-    buttons.forEach((button, index) =>
-      button.firstChild.setAttribute("aria-current", index === view.stop ? "step" : "false"),
-    );
+    for (const [index, button] of buttons.entries()) {
+      button.firstChild.setAttribute("aria-current", index === view.stop ? "step" : "false");
+    }
     const prefix = stop && stop.system !== null && runs.length > 1 ? `${runs[stop.system].system}. ` : "";
     text.textContent = stop ? `${prefix}${stop.text}` : "Guided tour of the key events: press n, or choose a number.";
   };
@@ -482,7 +491,8 @@ function setUpRoutineToggle(view, runs) {
 /** Switches to the light theme and expands all tables while printing. */
 function setUpPrint(redraw) {
   const { dataset } = document.documentElement;
-  let [theme, opened] = [null, []];
+  let theme = null;
+  let opened = [];
   addEventListener("beforeprint", () => {
     theme = dataset.theme ?? null;
     dataset.theme = "light";

@@ -38,7 +38,8 @@ export function messageFamily(kind) {
 
 /** Returns the end points of a message's arrow, or null if one of its hosts has no row. */
 export function arrowCoordinates(message, rows, scale) {
-  const [from, to] = [rows.rowOf.get(message.from), rows.rowOf.get(message.to)];
+  const from = rows.rowOf.get(message.from);
+  const to = rows.rowOf.get(message.to);
   if (!from || !to) return null;
   const down = to.y > from.y ? 1 : -1;
   const y0 = from.y + (down * from.ribbon) / 2;
@@ -85,7 +86,8 @@ function drawArrow(context, message, line, scale, colours, alpha, heads, width) 
   context.lineWidth = width;
   context.setLineDash(message.held ? [2, 4] : message.delay > 0 ? [7, 3] : []);
   context.beginPath();
-  const [dx, dy] = [line.x1 - line.x0, line.y1 - line.y0];
+  const dx = line.x1 - line.x0;
+  const dy = line.y1 - line.y0;
   // Draw only the ends of a late drop, because the full line would cross the whole pane.
   const stub = isStubbed ? Math.min(0.5, STUB_LENGTH / Math.hypot(dx, dy)) : 0.5;
   context.moveTo(line.x0, line.y0);
@@ -150,7 +152,8 @@ function drawHead(context, { x0, y0, x1, y1 }, hollow) {
 export function drawDensity(context, shown, rows, scale, colours) {
   const { y, height } = rows.density;
   const bins = Math.max(1, Math.floor((scale.right - scale.left) / 3));
-  const [arrived, lost] = [new Uint32Array(bins), new Uint32Array(bins)];
+  const arrived = new Uint32Array(bins);
+  const lost = new Uint32Array(bins);
   const perBin = bins / (scale.until - scale.from);
   for (const message of shown) {
     const bin = Math.floor((message.sent - scale.from) * perBin);
@@ -179,18 +182,23 @@ export function drawDensity(context, shown, rows, scale, colours) {
 
 /** Returns the message whose arrow is nearest to a point, or null if none is within 6 pixels. */
 export function messageAt(shown, rows, scale, x, y) {
-  let [nearest, distance] = [null, 6];
+  let nearest = null;
+  let distance = 6;
   for (const message of shown) {
     const line = arrowCoordinates(message, rows, scale);
     if (!line) continue;
-    const [dx, dy] = [line.x1 - line.x0, line.y1 - line.y0];
+    const dx = line.x1 - line.x0;
+    const dy = line.y1 - line.y0;
     const along = Math.min(1, Math.max(0, ((x - line.x0) * dx + (y - line.y0) * dy) / (dx * dx + dy * dy || 1)));
     const isDrawn =
       !isLateDrop(message) ||
       along * Math.hypot(dx, dy) < STUB_LENGTH ||
       (1 - along) * Math.hypot(dx, dy) < STUB_LENGTH;
     const offset = isDrawn ? Math.hypot(x - line.x0 - along * dx, y - line.y0 - along * dy) : Infinity;
-    if (offset < distance) [nearest, distance] = [message, offset];
+    if (offset < distance) {
+      nearest = message;
+      distance = offset;
+    }
   }
   return nearest;
 }

@@ -125,7 +125,8 @@ export class StateReplay {
 
 function setRole(state, field) {
   const shard = field("scope.shard");
-  const [role, term] = [field("role"), field("term")];
+  const role = field("role");
+  const term = field("term");
   state.roles.set(shard === null ? "all" : String(shard), { role, label: field("label"), term });
   if (shard !== null) return;
   state.term = term;

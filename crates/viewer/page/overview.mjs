@@ -3,10 +3,10 @@
 import { buildElement } from "#viewer/inspector.mjs";
 import { indexMessages } from "#viewer/messages.mjs";
 import { animationTimingAt, findHighlights, playbackSpeedAt } from "#viewer/playback_speed.mjs";
-import { paintRing, readRingTheme } from "#viewer/ring_painter.mjs";
 import { hitTestRing, layoutRing, nodePairs } from "#viewer/ring_layout.mjs";
-import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
+import { paintRing, readRingTheme } from "#viewer/ring_painter.mjs";
 import { describeSaleRule, indexScene, sceneAt, summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
+import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 
 /** Builds the lookup tables that the ring diagram needs and attaches them to `run`. Returns `run`. */
 export function withRingIndexes(run) {
@@ -39,14 +39,18 @@ export function createOverview(container, { title, runs, view, seat, onSelect = 
   let isScheduled = false;
   const paint = () => {
     isScheduled = false;
-    rings.forEach((ring) => ring.paint());
+    for (const ring of rings) {
+      ring.paint();
+    }
   };
   const invalidate = () => {
     if (!isScheduled) requestAnimationFrame(paint);
     isScheduled = true;
   };
   const fit = () => {
-    rings.forEach((ring) => ring.fit());
+    for (const ring of rings) {
+      ring.fit();
+    }
     paint();
   };
   // The room for a ring changes when the question above it is answered, or when its caption needs another line.
@@ -70,10 +74,12 @@ function createRing(run, view, highlights, onSelect) {
     caption,
   );
   const context = canvas.getContext("2d");
-  let [ring, colours] = [null, null];
+  let ring = null;
+  let colours = null;
   const fit = () => {
     const box = canvas.parentElement;
-    const [width, height] = [Math.max(120, box.clientWidth), Math.max(120, box.clientHeight)];
+    const width = Math.max(120, box.clientWidth);
+    const height = Math.max(120, box.clientHeight);
     const ratio = devicePixelRatio || 1;
     Object.assign(canvas, { width: Math.round(width * ratio), height: Math.round(height * ratio) });
     context.setTransform(ratio, 0, 0, ratio, 0, 0);

@@ -19,7 +19,11 @@ export const isMotionAllowed = () => !matchMedia("(prefers-reduced-motion: reduc
  */
 export class Player {
   constructor(view, { highlights, endTime }, onToggle) {
-    Object.assign(this, { view, highlights, endTime, onToggle, last: null });
+    this.view = view;
+    this.highlights = highlights;
+    this.endTime = endTime;
+    this.onToggle = onToggle;
+    this.last = null;
   }
 
   get playing() {

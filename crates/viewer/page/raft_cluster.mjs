@@ -13,30 +13,31 @@ const CARD_SIZE = { width: 9, height: 5.3 };
 /** Messages keep to the right-hand side of their link by this distance, so that the two directions do not coincide. */
 const LANE_OFFSET = 0.5;
 /** The space that a label leaves around a card, so that the heads of arrows stay visible, and around another label. */
-const [CARD_MARGIN, LABEL_MARGIN] = [1.2, 0.3];
+const CARD_MARGIN = 1.2;
+const LABEL_MARGIN = 0.3;
 /** The number of characters after which the label of a message is cut off. */
 const MAX_LABEL_LENGTH = 22;
 
 /** Returns the centre and size of each node's card, on an ellipse. */
 function layoutCards(nodes) {
   const scale = nodes.length > 7 ? 0.78 : nodes.length > 5 ? 0.88 : 1;
-  const [width, height] = [CARD_SIZE.width * scale, CARD_SIZE.height * scale];
+  const width = CARD_SIZE.width * scale;
+  const height = CARD_SIZE.height * scale;
   const angles = nodes.map((_, i) => (2 * Math.PI * i) / nodes.length);
   // Stretch the polygon until the outermost cards touch the edges.
   const spread = (values, length, size) => {
-    const [low, high] = [Math.min(...values), Math.max(...values)];
+    const low = Math.min(...values);
+    const high = Math.max(...values);
     return values.map((value) =>
       high - low < 0.01 ? length / 2 : size / 2 + 0.4 + ((value - low) / (high - low)) * (length - size - 0.8),
     );
   };
-  const [xs, ys] = [
-    spread(angles.map(Math.sin), CLUSTER_SIZE.width, width),
-    spread(
-      angles.map((angle) => -Math.cos(angle)),
-      CLUSTER_SIZE.height,
-      height,
-    ),
-  ];
+  const xs = spread(angles.map(Math.sin), CLUSTER_SIZE.width, width);
+  const ys = spread(
+    angles.map((angle) => -Math.cos(angle)),
+    CLUSTER_SIZE.height,
+    height,
+  );
   return new Map(nodes.map((node, i) => [node, { x: xs[i], y: ys[i], width, height, scale }]));
 }
 
@@ -167,8 +168,10 @@ function segmentsCross([a, b], [c, d]) {
 /** Returns the box for the label of a route: near its link, off the `cards`, and clear of the `others` and their arrows. */
 function placeRpcLabel(route, others, cards) {
   const { from, to, text, status } = route;
-  const [width, height] = [(text.length * 0.5 + 1.2) * from.scale, 1.7 * from.scale];
-  const [dx, dy] = [to.x - from.x, to.y - from.y];
+  const width = (text.length * 0.5 + 1.2) * from.scale;
+  const height = 1.7 * from.scale;
+  const dx = to.x - from.x;
+  const dy = to.y - from.y;
   const length = Math.hypot(dx, dy);
   const fraction = { received: 0.6, sent: 0.44 }[status] ?? 0.5;
   const obstacles = others.flatMap((other) => segmentsOf(other, other.box));
@@ -195,11 +198,13 @@ function placeRpcLabel(route, others, cards) {
 function buildRpcArrow(from, label, to, classes) {
   const offset = LANE_OFFSET / Math.hypot(to.x - from.x, to.y - from.y);
   const edgeOf = (card) => {
-    const [dx, dy] = [label.x - card.x, label.y - card.y];
+    const dx = label.x - card.x;
+    const dy = label.y - card.y;
     const scale = 1 / Math.max(Math.abs(dx) / (card.width / 2 + 0.35), Math.abs(dy) / (card.height / 2 + 0.35), 1);
     return [card.x + dx * scale - (to.y - from.y) * offset, card.y + dy * scale + (to.x - from.x) * offset];
   };
-  const [start, end] = [edgeOf(from), edgeOf(to)];
+  const start = edgeOf(from);
+  const end = edgeOf(to);
   const angle = (Math.atan2(end[1] - label.y, end[0] - label.x) * 180) / Math.PI;
   const head = createSvgElement("path", {
     class: "head",

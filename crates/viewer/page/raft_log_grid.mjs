@@ -39,7 +39,8 @@ const progressOf = (leader, state) => (state === leader ? undefined : leader?.pr
 
 /** Returns the CSS classes of the entry that a node has at `index`. */
 function classifyEntry(state, index, reference, wasCommitted) {
-  const [entry, other] = [state.log[index], reference.log[index]];
+  const entry = state.log[index];
+  const other = reference.log[index];
   // A leader may send an entry before its own copy is durable, so only older entries beyond its log are extraneous.
   const referenceTerm = ["leader", "candidate"].includes(raftRoleOf(reference))
     ? reference.term
@@ -56,12 +57,15 @@ function classifyEntry(state, index, reference, wasCommitted) {
  * with the oldest.
  */
 export function layoutLogColumns({ run: { events }, narrator }, step, states) {
-  const [rows, reference, leader] = [[...states.values()], referenceStateOf(narrator, states), newestLeader(states)];
+  const rows = [...states.values()];
+  const reference = referenceStateOf(narrator, states);
+  const leader = newestLeader(states);
   const appended = new Set(
     step.events.filter((i) => events.name(i) === "append").map((i) => events.field(i, "at.index")),
   );
   const cellAt = (state, index) => {
-    const [entry, progress] = [state.log[index], progressOf(leader, state)];
+    const entry = state.log[index];
+    const progress = progressOf(leader, state);
     const marks = [progress?.next === index && "next", index > 0 && progress?.match === index && "match"];
     const cell = (term, ...classes) => ({ term, classes: [...classes, ...marks].filter(Boolean) });
     if (state.purged > 0 && index <= state.purged) return cell(null, "snapshot");
@@ -102,7 +106,8 @@ export function layoutLogColumns({ run: { events }, narrator }, step, states) {
 
 /** Returns what the classes of the cells mean, in the order of the legend. */
 function describeCellClasses({ run, narrator }, states) {
-  const [reference, leader] = [referenceStateOf(narrator, states), newestLeader(states)];
+  const reference = referenceStateOf(narrator, states);
+  const leader = newestLeader(states);
   const conflict = `conflicts with ${run.name(reference.node)}, ${reference === leader ? "the leader" : raftRoleOf(reference) === "candidate" ? "the candidate" : "the most up-to-date log"}`;
   return {
     "committed-divergent": `was committed, but ${conflict}`,

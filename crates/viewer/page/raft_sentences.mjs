@@ -41,18 +41,18 @@ export class RaftNarrator {
     const { names, tables } = run.events;
     const [voters, joint] = ["voters", "joint"].map((column) => new Set(tables.members?.columns[column]));
     const [bits] = voters;
-    Object.assign(this, {
-      run,
-      hasCommands,
-      hasLog: names.includes("append") || names.includes("members"),
-      hasVotes: names.includes("vote"),
-    });
+    this.run = run;
+    this.hasCommands = hasCommands;
+    this.hasLog = names.includes("append") || names.includes("members");
+    this.hasVotes = names.includes("vote");
     /** Only openraft has an entry at index 0, which holds its first configuration. */
     this.isOpenraft = names.includes("members") && Boolean(tables.append?.columns["at.index"].includes(0));
     /** The voters, or null if the membership changes, in which case no sentence refers to a majority. */
     this.voters = voters.size > 1 || [...joint].some(Boolean) ? null : bits ? decodeNodeSet(bits) : run.nodes;
     /** The first candidate of each voter in each term, and every vote cast or received. These outlast a restart. */
-    [this.firstVotes, this.castVotes, this.receivedVotes] = [new Map(), new Set(), new Set()];
+    this.firstVotes = new Map();
+    this.castVotes = new Set();
+    this.receivedVotes = new Set();
     /** The last index that each follower has acknowledged to each leader, for programs that report no matchIndex. */
     this.acknowledged = new Map();
     /** The entry that was first committed at each index, and the step that committed it. */
@@ -185,7 +185,8 @@ function describeProcess({ narrator, step, self, has, before, after }) {
       hasEffect: isLast,
     };
   }
-  const [text, last] = [`${self} restarts`, lastLogPosition(after).index];
+  const text = `${self} restarts`;
+  const last = lastLogPosition(after).index;
   const { term = 0, vote = 0 } = narrator.promises.get(step.node) ?? {};
   if (after.term !== null && after.term < term)
     return warningClause(
@@ -296,10 +297,12 @@ function compareCandidateLog({ narrator, self, name, before, isLogChanged }, req
 
 function describeGrant(context, request) {
   const { narrator, step, self, name, before, after } = context;
-  const [candidate, term] = [name(request.from), request.term ?? after.term];
+  const candidate = name(request.from);
+  const term = request.term ?? after.term;
   if (request.isPreVote)
     return effectClause(`${self} tells ${candidate} that it would vote for it in term ${term} (a pre-vote)`);
-  const [text, outdated] = [`${self} votes for ${candidate} in term ${term}`, compareCandidateLog(context, request)];
+  const text = `${self} votes for ${candidate} in term ${term}`;
+  const outdated = compareCandidateLog(context, request);
   const earlier = narrator.firstVotes.get(`${step.node} ${term}`);
   narrator.noteVote(step.node, term, request.from);
   if (earlier === request.from) return effectClause(`${self} repeats its vote for ${candidate} in term ${term}`);
@@ -318,7 +321,9 @@ function describeGrant(context, request) {
 
 function describeDenial(context, request) {
   const { narrator, self, name, after } = context;
-  const [candidate, vote, isDenied] = [name(request.from), currentVoteOf(after), request.reply?.isAccepted === false];
+  const candidate = name(request.from);
+  const vote = currentVoteOf(after);
+  const isDenied = request.reply?.isAccepted === false;
   const object = `${candidate}'s ${request.isPreVote ? "pre-vote" : "vote"} request`;
   // A pre-vote changes no state, so only the reply can show whether it was granted.
   if (!isDenied && (!narrator.hasVotes || request.isPreVote || vote === request.from))
@@ -340,7 +345,8 @@ function describeLeaderCommit({ narrator, step, self, has, before, after, states
   const index = after.committed;
   if (index === null || index <= (before.committed ?? 0) || raftRoleOf(after) !== "leader" || has("start")) return null;
   const text = `${self} commits ${index > (before.committed ?? 0) + 1 ? "up to " : ""}index ${index}`;
-  const [entry, holders] = [after.log[index], narrator.holdersOf(after, index, states)];
+  const entry = after.log[index];
+  const holders = narrator.holdersOf(after, index, states);
   if (!entry) return effectClause(text);
   if (narrator.voters && !narrator.isMajority(holders))
     return warningClause(text, `it is on only ${narrator.formatShare(holders)}`, "5.3");
@@ -435,7 +441,8 @@ function describeLogChange(context) {
 function describeReplication({ self, name, before, after, states, appended, receivedFor }, action, firstDeleted) {
   const request = receivedFor("append request").at(-1);
   if (!request) return effectClause(action);
-  const [leader, sender] = [states.get(request.from), name(request.from)];
+  const leader = states.get(request.from);
+  const sender = name(request.from);
   const text = `${action} ${appended.length ? "from" : "after a message from"} ${sender}`;
   if (request.term < before.term)
     return warningClause(text, `${sender}'s term ${request.term} is older than its own term ${before.term}`, "5.1");
@@ -464,11 +471,9 @@ function describeRejections({ self, name, before, after, isLogChanged, receivedF
       return [];
     const text = `${self} ${request.reply?.isAccepted === false ? "rejects" : "appends nothing from"} ${name(request.from)}'s ${request.name}`;
     if (isStale) return withReason(text, `it is from term ${request.term}, and ${self} is in term ${after.term}`);
-    const [index, term, last] = [
-      rpcField(request, "prev_log_index"),
-      rpcField(request, "prev_log_term"),
-      lastLogPosition(before).index,
-    ];
+    const index = rpcField(request, "prev_log_index");
+    const term = rpcField(request, "prev_log_term");
+    const last = lastLogPosition(before).index;
     if (index > last)
       return withReason(
         text,

@@ -61,21 +61,19 @@ export function newestLeader(states) {
 export class RaftSteps {
   constructor(run) {
     const rpcs = collectRpcs(run);
-    Object.assign(this, {
-      run,
-      rpcs: [...rpcs.values()],
-      steps: mergeFaultSteps(groupIntoSteps(run, rpcs)),
-      replay: new StateReplay(run),
-      applied: 0,
-    });
+    this.run = run;
+    this.rpcs = [...rpcs.values()];
+    this.steps = mergeFaultSteps(groupIntoSteps(run, rpcs));
+    this.replay = new StateReplay(run);
+    this.applied = 0;
     this.times = this.steps.map(({ t }) => t);
     this.narrator = new RaftNarrator(run, this.replay.commands.hasCommands);
     this.narrate();
     this.markIdleSteps();
     this.findLastSteps();
-    run.outcome.violations.forEach((violation) =>
-      this.stepOfViolation(violation.certificate).violations.push(violation),
-    );
+    for (const violation of run.outcome.violations) {
+      this.stepOfViolation(violation.certificate).violations.push(violation);
+    }
   }
 
   /** Returns the states of all nodes after step `index`. They are valid until the next call. */
@@ -110,7 +108,8 @@ export class RaftSteps {
   }
 
   narrate() {
-    let [faults, until] = [[], 0];
+    let faults = [];
+    let until = 0;
     this.steps.forEach((step, index) => {
       const state = this.replay.states.get(step.node);
       const before = !step.events.length
@@ -189,7 +188,8 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
     return step;
   };
   for (let i = 0; i < events.count; i++) {
-    const [name, t] = [events.name(i), events.t[i]];
+    const name = events.name(i);
+    const t = events.t[i];
     const fault = name === "fault_start" || name === "fault_end" ? faults[events.field(i, "fault")] : null;
     // The loss of messages is shown on the messages themselves.
     if (fault && fault.kind !== "messages") Object.assign(begin(i), { fault, isFaultEnd: name === "fault_end" });

@@ -35,7 +35,14 @@ const markOf = ({ violations, isWarning }) => (violations.length ? "Violation" :
  */
 export class RaftView {
   constructor(container, { closeLabel, onMove, onClose, getActions = null, onExtend = null, buttons = [] }) {
-    Object.assign(this, { container, onMove, onClose, getActions, onExtend, runs: [], selection: null, timer: null });
+    this.container = container;
+    this.onMove = onMove;
+    this.onClose = onClose;
+    this.getActions = getActions;
+    this.onExtend = onExtend;
+    this.runs = [];
+    this.selection = null;
+    this.timer = null;
     const part = (name, tag, attributes = {}, ...children) =>
       (this.parts[name] = buildElement(tag, { class: `raft-${name}`, ...attributes }, ...children));
     const button = (name, label, onclick, attributes = {}) =>
@@ -251,7 +258,8 @@ export class RaftView {
 
   render() {
     const { model, step, parts } = this;
-    const [hadFocus, focusKey] = [this.container.contains(document.activeElement), document.activeElement?.dataset.key];
+    const hadFocus = this.container.contains(document.activeElement);
+    const focusKey = document.activeElement?.dataset.key;
     const states = model.statesAt(step.index);
     const isNotable = ({ sentIn, receivedIn, message }) =>
       message.reason === "loss" || [sentIn, receivedIn].some((other) => other === step || other?.isIdle === false);

@@ -57,9 +57,9 @@ export function layoutRing(run, width, height) {
   const sites = run.sites.map((site, index) => {
     const from = angle;
     const middle = from + ((slots[index] - 1) / 2) * step;
-    site.nodes.forEach((node, number) =>
-      positions.set(node, isAlone ? { ...centre, out: { x: 0, y: -1 } } : at(inner, from + number * step)),
-    );
+    for (const [number, node] of site.nodes.entries()) {
+      positions.set(node, isAlone ? { ...centre, out: { x: 0, y: -1 } } : at(inner, from + number * step));
+    }
     angle = from + slots[index] * step;
     const shown = visibleClients(
       run,
@@ -78,15 +78,20 @@ export function layoutRing(run, width, height) {
     };
   });
   const ring = { width, height, tall, unit, centre, inner, outer, step, positions, clients: new Map(), sites, at };
-  if (tall) sites.forEach((site) => placeClientsInRow(ring, site));
-  else
+  if (tall) {
+    for (const site of sites) {
+      placeClientsInRow(ring, site);
+    }
+  } else
     for (const side of [-1, 1])
       placeClientsInColumn(
         ring,
         sites.filter(({ rim }) => (rim.out.x < -1e-9 ? -1 : 1) === side),
         side,
       );
-  run.sites.forEach(({ client_host: host }, index) => host !== null && positions.set(host, sites[index].rim));
+  for (const [index, { client_host: host }] of run.sites.entries()) {
+    host !== null && positions.set(host, sites[index].rim);
+  }
   return ring;
 }
 
@@ -138,13 +143,18 @@ export function hitTestRing(run, ring, x, y) {
   const distanceTo = (position) => Math.hypot(position.x - x, position.y - y);
   const node = run.nodes.find((id) => distanceTo(ring.positions.get(id)) <= ring.unit * 1.15);
   if (node !== undefined) return { node };
-  let [nearest, distance] = [null, 9];
+  let nearest = null;
+  let distance = 9;
   for (const link of nodePairs(run)) {
     const [a, b] = link.map((end) => ring.positions.get(end));
-    const [dx, dy] = [b.x - a.x, b.y - a.y];
+    const dx = b.x - a.x;
+    const dy = b.y - a.y;
     const along = ((x - a.x) * dx + (y - a.y) * dy) / (dx * dx + dy * dy || 1);
     const offset = along < 0 || along > 1 ? Infinity : Math.hypot(x - a.x - along * dx, y - a.y - along * dy);
-    if (offset < distance) [nearest, distance] = [link, offset];
+    if (offset < distance) {
+      nearest = link;
+      distance = offset;
+    }
   }
   return nearest && { link: nearest };
 }

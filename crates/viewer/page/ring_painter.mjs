@@ -1,11 +1,12 @@
 // Paints a scene of the ring diagram. Blue marks a leader, green a receipt, red a fault or violation, and grey
 // unavailability. No state is kept between frames.
-import { itemsInRange } from "#viewer/timeline_layout.mjs";
-import { strokeCross } from "#viewer/messages.mjs";
+
 import { formatReceipt } from "#viewer/format.mjs";
+import { strokeCross } from "#viewer/messages.mjs";
 import { nodePairs, partitionSegments } from "#viewer/ring_layout.mjs";
-import { carriesReceipt } from "#viewer/seat_sale.mjs";
 import { isShownOnRing } from "#viewer/ring_scene.mjs";
+import { carriesReceipt } from "#viewer/seat_sale.mjs";
+import { itemsInRange } from "#viewer/timeline_layout.mjs";
 
 const RING_COLOURS = ["ink", "faint", "line", "well", "paper", "bad", "good", "accent"];
 
@@ -104,7 +105,8 @@ function paintLinks({ context, ring, scene, colours, run }) {
   context.beginPath();
   for (const [a, b] of nodePairs(run)) {
     if (scene.blockedLinks.has(`${a} ${b}`) || scene.blockedLinks.has(`${b} ${a}`)) continue;
-    const [from, to] = [ring.positions.get(a), ring.positions.get(b)];
+    const from = ring.positions.get(a);
+    const to = ring.positions.get(b);
     context.moveTo(from.x, from.y);
     context.lineTo(to.x, to.y);
   }
@@ -165,7 +167,8 @@ function paintMessages(paint) {
   );
   for (const message of around) {
     if ((!view.all && !isShownOnRing(run, message)) || isCrowded(paint, message)) continue;
-    const [from, to] = [endpointPosition(paint, message, message.from), endpointPosition(paint, message, message.to)];
+    const from = endpointPosition(paint, message, message.from);
+    const to = endpointPosition(paint, message, message.to);
     if (!from || !to) continue;
     const startTime = Math.min(message.sent, message.end - view.flightMs);
     const elapsed = (t - startTime) / (message.end - startTime);
@@ -434,7 +437,8 @@ function paintTicket(paint, { client, text, tone, since, isVoid }) {
   context.globalAlpha = easeOut(transitionProgress(paint, since));
   context.lineWidth = Math.max(1.5, ring.unit * 0.09);
   setFont(paint, Math.max(13, ring.unit * 0.6), 700);
-  const [width, height] = [context.measureText(text).width + ring.unit * 0.6, ring.unit];
+  const width = context.measureText(text).width + ring.unit * 0.6;
+  const height = ring.unit;
   const x = Math.min(Math.max(anchor.x - width / 2, 3), ring.width - width - 3);
   context.strokeStyle = colour;
   context.fillStyle = colours.paper;

@@ -1,9 +1,9 @@
 // Computes the contents of the ring diagram at a given time, as a pure function of the recorded run.
 import { claimsOf, renderClaim } from "#viewer/captions.mjs";
 import { lowerBound } from "#viewer/decode.mjs";
+import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "#viewer/format.mjs";
 import { isBlockingAt, missingQuorum, partitionSides } from "#viewer/run_model.mjs";
 import { indexSale, isSaleMessage, isSold, saleSceneAt } from "#viewer/seat_sale.mjs";
-import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "#viewer/format.mjs";
 
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;
@@ -53,7 +53,8 @@ export const isShownOnRing = ({ scene }, message) =>
 
 /** Maps each message to the previous message that has the same sender, receiver, kind and appearance. */
 function findPreviousOnRoute(messages) {
-  const [last, previous] = [new Map(), new Map()];
+  const last = new Map();
+  const previous = new Map();
   for (const message of messages) {
     const route = `${message.from} ${message.to} ${message.kind} ${message.isRoutine} ${message.delivery}`;
     previous.set(message, last.get(route));
@@ -81,7 +82,8 @@ function mapMessagesToClients(run, ofClient) {
   const siteOf = new Map(
     run.sites.filter(({ client_host }) => client_host !== null).map((site) => [site.client_host, site]),
   );
-  const [clientOf, lastSent] = [matchResponsesToClients(run, siteOf), new Map()];
+  const clientOf = matchResponsesToClients(run, siteOf);
+  const lastSent = new Map();
   const receiptMessages = new Set([...clientOf.keys()].filter(({ to }) => siteOf.has(to)));
   for (const message of run.messages) {
     if (siteOf.has(message.to) && message.cause && !clientOf.has(message))
@@ -183,7 +185,8 @@ function unavailableSides(run, t, sides, states) {
 
 /** Returns a placeholder run, with hosts but no events, to show until results arrive. `note` is its caption. */
 export function placeholderRun(system, sites, end, note) {
-  let [node, client] = [0, 0];
+  let node = 0;
+  let client = 0;
   const numbered = sites.map(({ name, nodes, clients, standby }) => ({
     name,
     standby,

@@ -30,7 +30,11 @@ export function buildRun(page, raw, index) {
     for (const host of client_host === null ? nodes : [...nodes, client_host]) siteOfHost.set(host, site);
   }
   const siteOfClient = new Map();
-  sites.forEach((site, at) => site.clients.forEach((client) => siteOfClient.set(client, at)));
+  for (const [at, site] of sites.entries()) {
+    for (const client of site.clients) {
+      siteOfClient.set(client, at);
+    }
+  }
   const run = {
     index,
     system: raw.outcome.system,
@@ -104,7 +108,8 @@ function createNamers({ names = { clients: [], keys: [] } }) {
 
 /** Maps each operation ID to the next operation of the same client. */
 function nextOfClient(operations) {
-  const [last, next] = [new Map(), new Map()];
+  const last = new Map();
+  const next = new Map();
   for (const operation of operations) {
     if (last.has(operation.client)) next.set(last.get(operation.client), operation);
     last.set(operation.client, operation.id);
@@ -204,10 +209,12 @@ function buildNodeTimelines({ events, nodes, end }) {
   };
   for (let i = 0; i < events.count; i++) {
     const name = events.name(i);
-    const [t, node] = [events.t[i], events.host[i]];
+    const t = events.t[i];
+    const node = events.host[i];
     if (name === "role") {
       const scope = scopeOf(events, i);
-      const [role, term] = [events.field(i, "role"), events.field(i, "term")];
+      const role = events.field(i, "role");
+      const term = events.field(i, "term");
       begin(open, `${node} ${scope}`, roles, {
         node,
         scope,
@@ -224,7 +231,8 @@ function buildNodeTimelines({ events, nodes, end }) {
           begin(believed, node, beliefs, { node, leader, term, from: t, until: end });
       }
     } else if (name === "vote") {
-      const [term, leader] = [events.field(i, "term"), events.field(i, "candidate")];
+      const term = events.field(i, "term");
+      const leader = events.field(i, "candidate");
       const known = events.field(i, "committed") === 1;
       const last = believed.get(node);
       const now = known ? leader : null;

@@ -54,7 +54,11 @@ export function indexSale(run, clientOf) {
 function traceReplication(run) {
   const { events } = run;
   const byId = new Map(run.messages.map((message) => [message.id, message]));
-  const [last, carried, receivedAt, applied, acknowledged] = [new Map(), new Map(), new Map(), [], new Map()];
+  const last = new Map();
+  const carried = new Map();
+  const receivedAt = new Map();
+  const applied = [];
+  const acknowledged = new Map();
   const recordReceipt = (node, requestId, t) => {
     receivedAt.set(`${node} ${requestId}`, t);
     const message = last.get(node);
@@ -63,7 +67,9 @@ function traceReplication(run) {
     carried.get(requestId).push({ node, message, t });
   };
   for (let i = 0; i < events.count; i++) {
-    const [name, node, t] = [events.name(i), events.host[i], events.t[i]];
+    const name = events.name(i);
+    const node = events.host[i];
+    const t = events.t[i];
     if (name === "deliver") {
       const message = byId.get(`m${events.field(i, "message.host")}.${events.field(i, "message.number")}`);
       if (REPLICATION_KINDS.has(message?.kind)) last.set(node, message);

@@ -1,6 +1,5 @@
 // The contents of the timelines as tables, for screen readers, printing and exact values.
-import { explainMinorityOutage } from "#viewer/tour.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
+
 import {
   formatCheckName,
   formatCount,
@@ -9,6 +8,8 @@ import {
   formatResult,
   formatSeconds,
 } from "#viewer/format.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { explainMinorityOutage } from "#viewer/tour.mjs";
 
 /** Renders the tables of all runs into `container`. `onSelect` is called with the operation that the user clicks. */
 export function renderTables(container, runs, onSelect) {

@@ -1,9 +1,9 @@
 // Draws the timeline of one run on a canvas: axis, faults, node roles, client operations and markers.
 import { drawCharts, operationAt, operationBarLabel } from "#viewer/charts.mjs";
-import { axisLabels, createTimeScale, truncateToWidth } from "#viewer/timeline_layout.mjs";
-import { drawArrows, drawCross, drawDensity, messageAt, messagesInView } from "#viewer/messages.mjs";
-import { isOperationVisible } from "#viewer/view.mjs";
 import { formatOperation } from "#viewer/format.mjs";
+import { drawArrows, drawCross, drawDensity, messageAt, messagesInView } from "#viewer/messages.mjs";
+import { axisLabels, createTimeScale, truncateToWidth } from "#viewer/timeline_layout.mjs";
+import { isOperationVisible } from "#viewer/view.mjs";
 
 const COLOURS = [
   "ink",
@@ -100,12 +100,14 @@ function drawFaults(context, run, rows, scale, colours) {
   const bottom = rows.density.y;
   for (const fault of run.faults) {
     if (fault.until < scale.from || fault.from > scale.until) continue;
-    const [x0, x1] = [Math.max(scale.left, scale.x(fault.from)), Math.min(scale.right, scale.x(fault.until))];
+    const x0 = Math.max(scale.left, scale.x(fault.from));
+    const x1 = Math.min(scale.right, scale.x(fault.until));
     const y = rows.faults.y + rows.faults.laneOf.get(fault.index) * 18;
     if (fault.is_partition) {
       context.fillStyle = colours.cut;
       for (const [from, until] of partitionIntervals(fault)) {
-        const [a, b] = [Math.max(scale.left, scale.x(from)), Math.min(scale.right, scale.x(until))];
+        const a = Math.max(scale.left, scale.x(from));
+        const b = Math.min(scale.right, scale.x(until));
         if (b > a) context.fillRect(a, rows.faults.y, b - a, bottom - rows.faults.y);
         if (b > a) drawPartitionLines(context, fault, rows, a, b, colours);
       }

@@ -1,5 +1,5 @@
 // The guided tour: a short sequence of stops that explains what happened in the runs.
-import { certificateTime } from "#viewer/run_model.mjs";
+
 import {
   capitalizeSentence,
   formatCheckName,
@@ -9,6 +9,7 @@ import {
   formatResult,
   formatSeconds,
 } from "#viewer/format.mjs";
+import { certificateTime } from "#viewer/run_model.mjs";
 
 /**
  * Returns the stops of the tour as `{ title, text, system, t, from, until, operations, nodes }`. `system` is the index

@@ -89,7 +89,10 @@ const CHART_HEIGHT = 120;
 function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
   const { name, unit, values } = series;
   const max = scaleMax(values, unit);
-  const [left, right, upper, lower] = [4, CHART_WIDTH - 4, 22, CHART_HEIGHT - 18];
+  const left = 4;
+  const right = CHART_WIDTH - 4;
+  const upper = 22;
+  const lower = CHART_HEIGHT - 18;
   const step = (right - left) / labels.length;
   const y = (value) => lower - ((lower - upper) * value) / max;
   const title = `${name}${unit ? `, ${unit}` : ""}`;
@@ -258,7 +261,8 @@ function renderClaimRow(claim, variant, max, prediction) {
   const format = (value) => (statement ? (value ? "yes" : "no") : formatQuantity(value, unit));
   const x = (value) => (CHART_WIDTH * Math.min(Math.max(value, 0), max)) / max;
   const svg = createSvgElement("svg", { viewBox: `-6 0 ${CHART_WIDTH + 12} 20`, "aria-hidden": "true" });
-  const [from, until] = [x(predicted - tolerance), x(predicted + tolerance)];
+  const from = x(predicted - tolerance);
+  const until = x(predicted + tolerance);
   svg.append(createSvgElement("rect", { class: "ground", width: CHART_WIDTH, y: 7, height: 6 }));
   svg.append(createSvgElement("rect", { class: "band", x: from, width: Math.max(until - from, 1), y: 1, height: 18 }));
   if (measured !== null)

@@ -1,8 +1,9 @@
 // Entry point of a lesson's HTML report: decodes the embedded data and draws the charts.
-import { inflate } from "#viewer/decode.mjs";
-import { createElement } from "#viewer/elements.mjs";
+
 import { renderClaims, renderEvidenceChart } from "#report/evidence_charts.mjs";
 import { renderRequestChart } from "#report/request_chart.mjs";
+import { inflate } from "#viewer/decode.mjs";
+import { createElement } from "#viewer/elements.mjs";
 
 async function start() {
   const report = JSON.parse(await inflate(document.getElementById("data").textContent));

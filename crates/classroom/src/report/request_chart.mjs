@@ -115,7 +115,8 @@ function drawRequests(svg, all, selected, until) {
   );
   if (selected)
     svg.append(createSvgElement("circle", { class: "chosen", cx: x(selected.at), cy: y(latencyOf(selected)), r: 6 }));
-  const [base, step] = [LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT - 18, (right - PLOT_LEFT) / bins];
+  const base = LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT - 18;
+  const step = (right - PLOT_LEFT) / bins;
   counts.forEach((count, bin) => {
     const high = ((LOAD_PLOT_HEIGHT - 22) * count.served) / max;
     const more = ((LOAD_PLOT_HEIGHT - 22) * count.unserved) / max;

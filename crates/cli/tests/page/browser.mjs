@@ -100,7 +100,8 @@ export async function visit(browser, address, options = {}) {
     ...options,
   });
   const page = await context.newPage();
-  const [errors, requests] = [[], []];
+  const errors = [];
+  const requests = [];
   page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
   page.on("pageerror", (error) => errors.push(String(error)));
   page.on("request", (request) => requests.push(request.url()));

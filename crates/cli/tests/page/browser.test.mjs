@@ -66,7 +66,8 @@ test("the tour visits the partition, the split-brain, the conflict, the lost wri
     assert.match(await page.locator("#stop-text").textContent(), pattern);
     const { stop, t, from, until } = await viewOf(page);
     assert.equal(stop, index);
-    assert.ok(from <= t && t <= until);
+    assert.ok(from <= t);
+    assert.ok(t <= until);
   }
   const outage = page.locator('.pane[data-system="raft"] .refusal');
   assert.match(await outage.textContent(), /received no acknowledgement/);
@@ -91,7 +92,8 @@ test("a click sets the time and updates the inspector", async () => {
   const box = await page.locator(".stage canvas").first().boundingBox();
   await page.mouse.click(box.x + box.width * 0.7, box.y + 60);
   const { t } = await viewOf(page);
-  assert.ok(t > 8200 && t < 8600, `${t}`);
+  assert.ok(t > 8200, `${t}`);
+  assert.ok(t < 8600, `${t}`);
   await waitUntil(
     page,
     (text) => [...document.querySelectorAll(".panel h3")].every((title) => title.textContent === text),
@@ -103,13 +105,15 @@ test("a click sets the time and updates the inspector", async () => {
 test("dragging pans, and Ctrl with the wheel zooms", async () => {
   const { page, context } = await openSplitBrain({ hash: "#t=8&zoom=7-9" });
   const box = await page.locator(".stage canvas").first().boundingBox();
-  const [x, y] = [box.x + box.width / 2, box.y + 120];
+  const x = box.x + box.width / 2;
+  const y = box.y + 120;
   await page.mouse.move(x, y);
   await page.mouse.down();
   await page.mouse.move(x - 100, y, { steps: 4 });
   await page.mouse.up();
   const panned = await viewOf(page);
-  assert.ok(panned.from > 7100 && Math.abs(panned.until - panned.from - 2000) < 1);
+  assert.ok(panned.from > 7100);
+  assert.ok(Math.abs(panned.until - panned.from - 2000) < 1);
   await page.keyboard.down("Control");
   await page.mouse.wheel(0, -200);
   await page.keyboard.up("Control");
@@ -121,7 +125,8 @@ test("the scrubber steps, seeks and plays, and the inspector follows", async () 
   const { page, context } = await openSplitBrain({ hash: "#t=8.45" });
   await page.locator("#forward").click();
   const { t } = await viewOf(page);
-  assert.ok(t > 8450 && t < 8500);
+  assert.ok(t > 8450);
+  assert.ok(t < 8500);
   assert.match(await page.locator("#said").textContent(), /^8\.4\d\d s/);
   await page.locator("#time").fill("9000");
   assert.equal((await viewOf(page)).t, 9000);
@@ -295,13 +300,14 @@ test("on a narrow screen, each tour stop shows its pane and its text", async () 
       await waitForRedraw(page);
       assert.match(await page.locator("#stop-text").textContent(), new RegExp(`^${system}\\. `));
       const { from, until: bottom, top } = await visibleArea(page, system);
-      assert.ok(from > 60 && from < 844 / 2, `the tour ends at ${from}`);
-      assert.ok(
-        top >= from && top < from + 80 && bottom - top > 300,
-        `${system}'s timeline starts at ${top}, below ${from}`,
-      );
+      assert.ok(from > 60, `the tour ends at ${from}`);
+      assert.ok(from < 844 / 2, `the tour ends at ${from}`);
+      assert.ok(top >= from, `${system}'s timeline starts at ${top}, below ${from}`);
+      assert.ok(top < from + 80, `${system}'s timeline starts at ${top}, below ${from}`);
+      assert.ok(bottom - top > 300, `${system}'s timeline starts at ${top}, below ${from}`);
       const current = await page.locator('#stops [aria-current="step"]').boundingBox();
-      assert.ok(current.x >= 0 && current.x + Math.min(current.width, 200) <= 390, "the stop's number is visible");
+      assert.ok(current.x >= 0, "the stop's number is visible");
+      assert.ok(current.x + Math.min(current.width, 200) <= 390, "the stop's number is visible");
     }
     assert.ok((await page.evaluate(() => document.scrollingElement.scrollWidth)) <= 390);
     await context.close();
@@ -320,11 +326,10 @@ test("the timeline starts within one screen of the summary, and the legend is op
     const { top, until: bottom } = await visibleArea(page, "raft");
     if (width > 640) assert.ok(bottom - top > 150, `${bottom - top} pixels of the timeline are visible`);
     // A closed legend is above the first timeline, not beside it.
-    const [legend, pane] = [
-      await page.locator(".legend").boundingBox(),
-      await page.locator(".pane").first().boundingBox(),
-    ];
-    assert.ok(legend.y + legend.height <= pane.y && Math.abs(legend.x - pane.x) < 2);
+    const legend = await page.locator(".legend").boundingBox();
+    const pane = await page.locator(".pane").first().boundingBox();
+    assert.ok(legend.y + legend.height <= pane.y);
+    assert.ok(Math.abs(legend.x - pane.x) < 2);
     await context.close();
   }
 });
@@ -337,10 +342,15 @@ test("a single run opens at its violation, and its log can be searched and filte
   await page.locator("#log-query").fill("PUT k0");
   await page.locator("#log-node").selectOption("4");
   const lines = await page.locator(".log-line:not(.violation)").allTextContents();
-  assert.ok(lines.length > 2 && lines.every((line) => /put k0.* n4/.test(line)), lines.join("\n"));
+  assert.ok(lines.length > 2, lines.join("\n"));
+  assert.ok(
+    lines.every((line) => /put k0.* n4/.test(line)),
+    lines.join("\n"),
+  );
   await page.locator(".log-line").first().click();
   assert.ok((await viewOf(page)).t < first / 1e6);
-  assert.deepEqual([errors, await accessibilityViolations(page)], [[], []]);
+  assert.deepEqual(errors, []);
+  assert.deepEqual(await accessibilityViolations(page), []);
   await context.close();
 });
 
@@ -354,7 +364,8 @@ test("a failure of Raft opens with the rule, steps and logs that the terminal sh
     assert.ok((await shown.first().boundingBox()).y < page.viewportSize().height, selector);
     for (const text of await shown.allTextContents()) assert.ok(printed.includes(withoutSpaces(text)), text);
   }
-  assert.deepEqual([errors, await accessibilityViolations(page)], [[], []]);
+  assert.deepEqual(errors, []);
+  assert.deepEqual(await accessibilityViolations(page), []);
   await context.close();
 });
 
@@ -383,7 +394,8 @@ test("a failing run opens with its certificate and the history of its key, and a
     onKey.map((id) => `#${id}`),
   );
   await page.locator("#certificate td button").first().click();
-  assert.deepEqual([(await viewOf(page)).operation, errors], [onKey[0], []]);
+  assert.deepEqual((await viewOf(page)).operation, onKey[0]);
+  assert.deepEqual(errors, []);
   await context.close();
   const passing = await openFile(browser, pagePath("chaos"));
   assert.equal(await passing.page.locator("#certificate").isVisible(), false);
@@ -404,10 +416,8 @@ test("a search result is scrolled into view", async () => {
       await page.locator("#results button").last().click();
       await waitForRedraw(page);
       const { from, until: bottom, top, bottom: end } = await visibleArea(page, system);
-      assert.ok(
-        top < bottom - 40 && end > from + 40,
-        `${text}: the timeline spans ${top} to ${end}, visible range ${from} to ${bottom}`,
-      );
+      assert.ok(top < bottom - 40, `${text}: the timeline spans ${top} to ${end}, visible range ${from} to ${bottom}`);
+      assert.ok(end > from + 40, `${text}: the timeline spans ${top} to ${end}, visible range ${from} to ${bottom}`);
       assert.equal(await page.locator("#results").isVisible(), false, "the result list is closed");
       if (text !== "#341") continue;
       // The row of the operation's client must be visible too.
@@ -422,7 +432,8 @@ test("a search result is scrolled into view", async () => {
       );
       const charts = 4 * 48;
       const y = rows - charts - 14 - (6 - row) * 15;
-      assert.ok(y > from && y < bottom, `the client's row is at ${y}, visible range ${from} to ${bottom}`);
+      assert.ok(y > from, `the client's row is at ${y}, visible range ${from} to ${bottom}`);
+      assert.ok(y < bottom, `the client's row is at ${y}, visible range ${from} to ${bottom}`);
     }
     await context.close();
   }
@@ -524,10 +535,9 @@ test("the content security policy blocks injected scripts and network requests",
   assert.equal(await page.evaluate(() => globalThis.harmed), undefined);
   const refused = (pattern) =>
     errors.filter((error) => /Content Security Policy/.test(error) && pattern.test(error)).length;
-  assert.ok(
-    refused(/inline script/) >= 1 && refused(/inline event handler/) >= 1 && refused(/connect/i) >= 1,
-    errors.join("\n"),
-  );
+  assert.ok(refused(/inline script/) >= 1, errors.join("\n"));
+  assert.ok(refused(/inline event handler/) >= 1, errors.join("\n"));
+  assert.ok(refused(/connect/i) >= 1, errors.join("\n"));
   await context.close();
 });
 

@@ -21,20 +21,21 @@ const SCENARIOS = [...namesIn("../../../../sims"), ...namesIn("sale_faults").map
 /** The state of a run according to its events. */
 class Oracle {
   constructor(page, raw) {
-    Object.assign(this, {
-      page,
-      raw,
-      t: 0,
-      next: 0,
-      events: decodeEvents(raw.events),
-      operations: decodeOperations(raw.operations),
-    });
+    this.page = page;
+    this.raw = raw;
+    this.t = 0;
+    this.next = 0;
+    this.events = decodeEvents(raw.events);
+    this.operations = decodeOperations(raw.operations);
     this.nodes = Array.from({ length: raw.nodes }, (_, index) => index + 1);
     this.isRaft = this.events.names.includes("append");
     this.isSafe = !raw.safety_checks.includes(true);
     /** The current role of each node in each scope, and every leader so far. */
-    [this.roles, this.elected] = [[], []];
-    [this.down, this.paused, this.faults] = [new Set(), new Set(), new Set()];
+    this.roles = [];
+    this.elected = [];
+    this.down = new Set();
+    this.paused = new Set();
+    this.faults = new Set();
     this.voterSets = [];
   }
 
@@ -66,7 +67,9 @@ class Oracle {
   }
 
   apply(i) {
-    const [name, node, t] = [this.events.name(i), this.events.host[i], this.events.t[i]];
+    const name = this.events.name(i);
+    const node = this.events.host[i];
+    const t = this.events.t[i];
     const field = (key) => this.events.field(i, key);
     if (name === "role") {
       const role = {

@@ -5,7 +5,7 @@ import fs from "node:fs";
 import os from "node:os";
 import path from "node:path";
 import { after, before, test } from "node:test";
-import { accessibilityViolations, schismBinary, launchBrowser, servePlayground, visit, waitUntil } from "./browser.mjs";
+import { accessibilityViolations, launchBrowser, schismBinary, servePlayground, visit, waitUntil } from "./browser.mjs";
 
 const PHONES = 20;
 const GAMES = 10;
@@ -141,7 +141,9 @@ test("a phone says that it is offline, whether its requests fail or hang, and re
 });
 
 test("the results of a full class fit on 1280 x 720, with totals and a note for each different buyer", async () => {
-  const [ana, ben, cem] = ["Anastasia-Marie", "Benedikt-Johann", "Cemal Muhammad 2"];
+  const ana = "Anastasia-Marie";
+  const ben = "Benedikt-Johann";
+  const cem = "Cemal Muhammad 2";
   const others = Array.from({ length: 31 }, (_, number) => `Player ${number}`);
   const result = (list, receipts, waited = []) => ({ list, receipts, waited });
   const soldTwice = result(ben, [ana, ben]);

@@ -29,16 +29,15 @@ const reveal = async (page) => {
 };
 
 test("lesson and case parameters round-trip through the URL fragment", () => {
-  assert.ok(
-    isLessonHash("#lessons") &&
-      isLessonHash("#lesson=retry-storm") &&
-      !isLessonHash("#lessonless") &&
-      !isLessonHash("#split-brain"),
-  );
+  assert.ok(isLessonHash("#lessons"));
+  assert.ok(isLessonHash("#lesson=retry-storm"));
+  assert.ok(!isLessonHash("#lessonless"));
+  assert.ok(!isLessonHash("#split-brain"));
   const params = { lesson: "retry-storm", student: "s.1-2" };
   assert.deepEqual(parseLessonHash(toLessonHash(params)), { ...params, seed: null });
   const progress = { case: "dns-is-slow", requested_evidence: [2, 6], seed: "9", cause: "c" };
-  assert.ok(isLessonHash(toCaseHash(progress)) && parseCaseHash("#lesson=dns-outage") === null);
+  assert.ok(isLessonHash(toCaseHash(progress)));
+  assert.ok(parseCaseHash("#lesson=dns-outage") === null);
   assert.deepEqual(parseCaseHash(toCaseHash(progress)), progress);
   assert.deepEqual(parseCaseHash("#case=dns-is-slow"), { case: "dns-is-slow", requested_evidence: [] });
   assert.deepEqual(buildLessonRequest(parseLessonHash("#lesson=dns-outage&seed=9"), "lesson"), {
@@ -62,7 +61,8 @@ test("slider positions and values round-trip on linear and logarithmic scales", 
     for (const position of [0, 130, 500, 999, 1000])
       assert.ok(Math.abs(valueToSlider(unit, sliderToValue(unit, position)) - position) <= 4, `${unit} ${position}`);
   }
-  assert.ok(sliderToValue("ms", 0) === 0.1 && sliderToValue("ms", 1000) === 100_000);
+  assert.ok(sliderToValue("ms", 0) === 0.1);
+  assert.ok(sliderToValue("ms", 1000) === 100_000);
 });
 
 testWithEngine(
@@ -100,11 +100,10 @@ testWithEngine(
       .trim()
       .split("\n")
       .map((line) => JSON.parse(line));
-    assert.deepEqual(
-      [grade.state, grade.student, grade.score, grade.max_score],
-      ["ok", "ada", 3, 3],
-      graded.stdout + graded.stderr,
-    );
+    assert.equal(grade.state, "ok", graded.stdout + graded.stderr);
+    assert.equal(grade.student, "ada", graded.stdout + graded.stderr);
+    assert.equal(grade.score, 3, graded.stdout + graded.stderr);
+    assert.equal(grade.max_score, 3, graded.stdout + graded.stderr);
     // The command writes an identical file for the same answer.
     const cliDir = fs.mkdtempSync(path.join(scratch, "own-"));
     spawnSync(schismBinary, ["lesson", "retry-storm", "--student", "ada", "--answer", `0,${letters}`, "--out", cliDir]);
@@ -295,11 +294,16 @@ test("radio buttons are aligned with their labels, and an approximate answer is 
     all.map(({ firstChild: radio, lastChild: label }) => {
       const text = document.createRange();
       text.selectNodeContents(label);
-      const [button, firstLine] = [radio.getBoundingClientRect(), text.getClientRects()[0]];
+      const button = radio.getBoundingClientRect();
+      const firstLine = text.getClientRects()[0];
       return button.y + button.height / 2 - (firstLine.y + firstLine.height / 2);
     }),
   );
-  assert.ok(offsets.length && offsets.every((offset) => Math.abs(offset) <= 2), `${offsets}`);
+  assert.ok(offsets.length, `${offsets}`);
+  assert.ok(
+    offsets.every((offset) => Math.abs(offset) <= 2),
+    `${offsets}`,
+  );
   await page.getByRole("spinbutton").fill("4800");
   await page.getByRole("radio").first().check();
   await reveal(page);

@@ -1,8 +1,8 @@
 // Tests of the lesson report and the class report: their data in Node, and both pages in a browser.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { decodeRequests, formatMicros, latencyOf, timeByCategory } from "#viewer/waterfall.mjs";
 import { binRequests, createRequestScale } from "#report/request_chart.mjs";
+import { decodeRequests, formatMicros, latencyOf, timeByCategory } from "#viewer/waterfall.mjs";
 import { accessibilityViolations, launchBrowser, openFile } from "./browser.mjs";
 import { pagePath, readJsonLines, readPageData } from "./pages.mjs";
 
@@ -48,14 +48,18 @@ test("the load histogram counts each request once", () => {
     spans.rows.length,
   );
   // All requests are served before the stall, and none during the retry storm.
-  assert.ok(counts[5].served > 60 && counts[5].unserved === 0 && counts[28].served === 0 && counts[28].unserved > 60);
+  assert.ok(counts[5].served > 60);
+  assert.ok(counts[5].unserved === 0);
+  assert.ok(counts[28].served === 0);
+  assert.ok(counts[28].unserved > 60);
 });
 
 test("the chart handles 300,000 requests and counts unknown results as unserved", () => {
   const rows = Array.from({ length: 300_000 }, (_, at) => [at, at + 50 + at, at % 2 ? 1 : -1]);
   const all = decodeRequests({ span_kinds: [], rows });
   const { low, high: height } = createRequestScale(all, 600_000, 640);
-  assert.deepEqual([low, height], [1, 6]);
+  assert.equal(low, 1);
+  assert.equal(height, 6);
   assert.deepEqual(binRequests(all, 600_000, 1), [{ served: 150_000, unserved: 150_000 }]);
 });
 

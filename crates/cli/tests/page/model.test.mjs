@@ -3,18 +3,18 @@ import assert from "node:assert/strict";
 import fs from "node:fs";
 import path from "node:path";
 import { test } from "node:test";
-import { decodeDeltas, decodeTable, lowerBound, requestIdOf } from "#viewer/decode.mjs";
 import { SITE_CHARTS } from "#viewer/charts.mjs";
-import { axisLabels, axisTicks, createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
+import { searchRuns } from "#viewer/controls.mjs";
+import { decodeDeltas, decodeTable, lowerBound, requestIdOf } from "#viewer/decode.mjs";
+import { formatEvent, formatList } from "#viewer/format.mjs";
 import { chooseLogIndexes, nodesBehind } from "#viewer/inspector.mjs";
 import { prepareRun } from "#viewer/main.mjs";
 import { messagesInView } from "#viewer/messages.mjs";
-import { buildMessages, partitionSides } from "#viewer/run_model.mjs";
 import { StateReplay, writeEffectOf } from "#viewer/node_state.mjs";
+import { buildMessages, partitionSides } from "#viewer/run_model.mjs";
+import { axisLabels, axisTicks, createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
 import { buildTour } from "#viewer/tour.mjs";
 import { fromHash, toHash, View } from "#viewer/view.mjs";
-import { formatEvent, formatList } from "#viewer/format.mjs";
-import { searchRuns } from "#viewer/controls.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
 
 const pages = Object.fromEntries(["split-brain", "chaos"].map((name) => [name, readPageData(name)]));
@@ -50,7 +50,8 @@ test("the page contains every message and operation that the command counted", (
     assert.equal(run.events.tables.drop?.rows ?? 0, outcome.counters.messages_dropped);
     const tally = (status) => run.operations.filter((operation) => operation.status === status).length;
     assert.equal(tally("ok") + tally("fail") + tally("info"), run.operations.length);
-    assert.ok(tally("ok") >= outcome.acked && tally("info") >= outcome.unknown);
+    assert.ok(tally("ok") >= outcome.acked);
+    assert.ok(tally("info") >= outcome.unknown);
     const duplicated = run.messages.filter((message) => message.arrivals.length > 1).length;
     assert.ok(duplicated >= outcome.counters.messages_duplicated);
   }
@@ -67,10 +68,13 @@ test("every message in view is shown, collapsed or filtered", () => {
   };
   const [shown, routine] = count();
   assert.equal(shown + routine, all);
-  assert.ok(routine > 0 && starts.length === chaos.messages.length);
+  assert.ok(routine > 0);
+  assert.ok(starts.length === chaos.messages.length);
   view.set({ kinds: new Set(["request"]) });
   const [fewer, same, filtered] = count();
-  assert.ok(filtered > 0 && same === routine && fewer + filtered === shown);
+  assert.ok(filtered > 0);
+  assert.ok(same === routine);
+  assert.ok(fewer + filtered === shown);
   view.set({ routine: true });
   assert.equal(count()[1], 0);
 });
@@ -132,7 +136,9 @@ test("a partition splits the nodes into sides and identifies the minority's clie
   ];
   assert.deepEqual(partitionSides({ links }, [1, 2, 3]), [[1, 2], [3]]);
   const [outage] = raft.minorityOutages;
-  assert.deepEqual([outage.minority, outage.sites, outage.acknowledged], [[1, 2], ["west"], 0]);
+  assert.deepEqual(outage.minority, [1, 2]);
+  assert.deepEqual(outage.sites, ["west"]);
+  assert.equal(outage.acknowledged, 0);
   assert.ok(outage.operations.every((operation) => operation.status !== "ok" && operation.client < 3));
   assert.deepEqual(dual.minorityOutages, []);
 });
@@ -141,7 +147,8 @@ test("the reconstructed stores agree with the results of reads", () => {
   for (const run of [raft, dual, chaos]) {
     const { events } = run;
     const keys = [...new Set(run.operations.map(({ key }) => key))];
-    let [right, wrong] = [0, 0];
+    let right = 0;
+    let wrong = 0;
     const replay = new StateReplay(run);
     // Recent values of each key at each node. A read takes effect at some point between its start and its end.
     const past = new Map();
@@ -178,11 +185,13 @@ test("a log entry keeps its command, and each apply event refers to the entry th
     const carried = new Map(); // log position -> request ID
     const position = (i, field) =>
       ["index", "term", "leader"].map((part) => events.field(i, `${field}.${part}`)).join(" ");
-    let [withCommand, effects] = [0, 0];
+    let withCommand = 0;
+    let effects = 0;
     for (let i = 0; i < events.count; i++) {
       const name = events.name(i);
       if (name === "append" || name === "apply_entry") {
-        const [at, requestId] = [position(i, "at"), requestIdOf(events, i, "command")];
+        const at = position(i, "at");
+        const requestId = requestIdOf(events, i, "command");
         assert.equal(carried.get(at) ?? requestId, requestId, `event ${i}`);
         carried.set(at, requestId);
         if (requestId) withCommand++;
@@ -192,9 +201,11 @@ test("a log entry keeps its command, and each apply event refers to the entry th
         assert.equal(carried.get(position(i, "entry")), requestIdOf(events, i, "request_id"), `event ${i}`);
       }
     }
-    assert.ok(withCommand >= effects && effects > 500, `${run.system}: ${withCommand} entries, ${effects} effects`);
+    assert.ok(withCommand >= effects, `${run.system}: ${withCommand} entries, ${effects} effects`);
+    assert.ok(effects > 500, `${run.system}: ${withCommand} entries, ${effects} effects`);
   }
-  assert.ok(!dual.replay.commands.hasCommands && dual.events.names.includes("apply"));
+  assert.ok(!dual.replay.commands.hasCommands);
+  assert.ok(dual.events.names.includes("apply"));
 });
 
 test("seeking backwards reproduces the earlier state", () => {
@@ -219,7 +230,8 @@ test("seeking backwards reproduces the earlier state", () => {
 
 test("a node is behind only for the keys whose value differs from the newest", () => {
   const replay = new StateReplay(raft);
-  let [same, different] = [0, 0];
+  let same = 0;
+  let different = 0;
   for (let t = 8000; t < 9000; t += 10) {
     const states = [...replay.at(t).values()];
     const newest = states.reduce((a, b) => (b.applied > a.applied ? b : a));
@@ -229,19 +241,27 @@ test("a node is behind only for the keys whose value differs from the newest", (
       differing.length < states.filter(({ applied }) => applied < newest.applied).length ? same++ : different++;
     }
   }
-  assert.ok(same && different, "nodes that lag have the newest value of some keys, but not of all");
+  assert.ok(same, "nodes that lag have the newest value of some keys, but not of all");
+  assert.ok(different, "nodes that lag have the newest value of some keys, but not of all");
 });
 
 test("the log table shows the end of every log, including a stale leader's uncommitted entries", () => {
   const states = [...new StateReplay(raft).at(16_000).values()];
-  const [stale, leader] = [states[0], states[4]];
-  assert.ok(stale.committed < stale.log.length - 2 && stale.log.length < leader.log.length - 8);
+  const stale = states[0];
+  const leader = states[4];
+  assert.ok(stale.committed < stale.log.length - 2);
+  assert.ok(stale.log.length < leader.log.length - 8);
   const indexes = chooseLogIndexes(
     states.map(({ log }) => log.length - 1),
     8,
   );
-  assert.ok(indexes.length === 8 && states.every(({ log }) => indexes.includes(log.length - 1)), `${indexes}`);
-  assert.deepEqual([chooseLogIndexes([1, 2], 8), chooseLogIndexes([-1], 8)], [[0, 1, 2], []]);
+  assert.ok(indexes.length === 8, `${indexes}`);
+  assert.ok(
+    states.every(({ log }) => indexes.includes(log.length - 1)),
+    `${indexes}`,
+  );
+  assert.deepEqual(chooseLogIndexes([1, 2], 8), [0, 1, 2]);
+  assert.deepEqual(chooseLogIndexes([-1], 8), []);
 });
 
 test("the tour covers the partition, the split-brain, the conflict, the lost write and Raft's outage", () => {
@@ -254,7 +274,10 @@ test("the tour covers the partition, the split-brain, the conflict, the lost wri
   assert.deepEqual(stops[2].operations, split.operations);
   assert.deepEqual(stops[1].nodes, [1, 3]);
   assert.match(stops[4].text, /2 of 5 voters, and a commit needs a quorum \(a majority\) of 3/);
-  for (const stop of stops) assert.ok(stop.from <= stop.t && stop.t <= stop.until, stop.title);
+  for (const stop of stops) {
+    assert.ok(stop.from <= stop.t, stop.title);
+    assert.ok(stop.t <= stop.until, stop.title);
+  }
   assert.ok(buildTour(pages.chaos, [chaos]).length > 1);
 });
 
@@ -290,9 +313,11 @@ test("the view round-trips through the URL fragment", () => {
 test("the view is clamped to the run", () => {
   const view = new View(1000);
   view.show(-500, 100);
-  assert.deepEqual([view.from, view.until], [0, 600]);
+  assert.equal(view.from, 0);
+  assert.equal(view.until, 600);
   view.zoom(10);
-  assert.deepEqual([view.from, view.until], [0, 1000]);
+  assert.equal(view.from, 0);
+  assert.equal(view.until, 1000);
   view.zoom(0.0001, 500);
   assert.ok(view.until - view.from >= 4);
   view.go(2000);
@@ -321,11 +346,9 @@ test("the axis has three distinct, non-overlapping labels for any duration and w
       );
       assert.ok(labels.length >= 3, `${end} ms in ${width} pixels: ${labels.map(({ text }) => text)}`);
       assert.equal(new Set(labels.map(({ text }) => text)).size, labels.length, `${end} ms: duplicate labels`);
-      labels
-        .slice(1)
-        .forEach(({ middle, text }, i) =>
-          assert.ok(middle - labels[i].middle >= text.length * 6.2, `${end} ms: ${text} overlaps another label`),
-        );
+      for (const [i, { middle, text }] of labels.slice(1).entries()) {
+        assert.ok(middle - labels[i].middle >= text.length * 6.2, `${end} ms: ${text} overlaps another label`);
+      }
     }
   }
 });

@@ -65,10 +65,8 @@ async function assertFitsScreen(page, viewport, below) {
   );
   assert.ok(first.height > viewport.height * (isStacked ? 0.2 : 0.4), `rings ${first.height} pixels high`);
   const slider = await page.locator("#time").boundingBox();
-  assert.ok(
-    slider.y > second.bottom && slider.y + slider.height <= viewport.height,
-    "the slider is on the first screen, below the rings",
-  );
+  assert.ok(slider.y > second.bottom, "the slider is on the first screen, below the rings");
+  assert.ok(slider.y + slider.height <= viewport.height, "the slider is on the first screen, below the rings");
   assert.ok((await page.locator(below).first().boundingBox()).y >= viewport.height, `${below} is below the fold`);
   assert.ok(
     (await page.evaluate(() => document.scrollingElement.scrollWidth)) <= viewport.width,
@@ -80,10 +78,8 @@ async function assertFitsScreen(page, viewport, below) {
 async function assertPartitionCaptions(page) {
   assert.match(await page.locator(".headline").textContent(), SENTENCE);
   await seek(page, 5900);
-  assert.deepEqual(
-    [await caption(page, "raft"), await caption(page, "dual-primary")],
-    ["n1 is the leader (term 1).", "n1 is the primary."],
-  );
+  assert.equal(await caption(page, "raft"), "n1 is the leader (term 1).");
+  assert.equal(await caption(page, "dual-primary"), "n1 is the primary.");
   await seek(page, 7203);
   assert.match(await caption(page, "raft"), /^The leader, n1 \(term 1\), reaches only 2 of 5 voters/);
   assert.match(await caption(page, "dual-primary"), /Split-brain: n1 and n3 are both primary/);
@@ -124,11 +120,10 @@ for (const viewport of SCREENS) {
       await seek(page, 5900);
       const before = [await countPixels(page, "raft", "--line"), await countPixels(page, "dual-primary", "--accent")];
       await seek(page, 7300);
-      const [grey, crown] = [
-        await countPixels(page, "raft", "--line"),
-        await countPixels(page, "dual-primary", "--accent"),
-      ];
-      assert.ok(grey > before[0] + 1000 && crown > before[1] * 1.3, `${before} to ${[grey, crown]}`);
+      const grey = await countPixels(page, "raft", "--line");
+      const crown = await countPixels(page, "dual-primary", "--accent");
+      assert.ok(grey > before[0] + 1000, `${before} to ${[grey, crown]}`);
+      assert.ok(crown > before[1] * 1.3, `${before} to ${[grey, crown]}`);
       assert.deepEqual(errors, []);
       await context.close();
     });
@@ -169,16 +164,15 @@ for (const viewport of SCREENS) {
       const { page, context, errors } = await start(engine, { viewport });
       await assertFitsScreen(page, viewport, "#setting");
       const lessons = await page.getByRole("link", { name: "All lessons and cases" }).boundingBox();
-      assert.ok(lessons.y >= 0 && lessons.y + lessons.height <= viewport.height, "the lessons link is visible");
+      assert.ok(lessons.y >= 0, "the lessons link is visible");
+      assert.ok(lessons.y + lessons.height <= viewport.height, "the lessons link is visible");
       // The question is shown without revealing the answer.
       assert.match(
         await headline(page),
         /^The network is about to be partitioned\. Which system will sell a seat twice\?$/,
       );
-      assert.deepEqual(
-        [await caption(page, "raft"), await caption(page, "dual-primary")],
-        ["A sale needs a quorum: 3 of 5 servers.", "The primary sells seats. A standby keeps a copy."],
-      );
+      assert.equal(await caption(page, "raft"), "A sale needs a quorum: 3 of 5 servers.");
+      assert.equal(await caption(page, "dual-primary"), "The primary sells seats. A standby keeps a copy.");
       assert.doesNotMatch(await page.locator("#first").innerText(), /sold|nothing\./);
       await page.keyboard.press("2");
       assert.match(await page.locator(".vote").textContent(), /^You predicted: Dual-primary\. Want a seat/);
@@ -226,10 +220,8 @@ testWithEngine("wasm", "playback starts after the prediction and stops at the en
   await seek(page, 15_000);
   await page.click("#play");
   await waitUntil(page, () => document.querySelector("#play").textContent === "Play");
-  assert.deepEqual(
-    [await headline(page), await page.locator(".vote").textContent()],
-    [VERDICT, "You predicted: Raft. That was incorrect. "],
-  );
+  assert.deepEqual(await headline(page), VERDICT);
+  assert.equal(await page.locator(".vote").textContent(), "You predicted: Raft. That was incorrect. ");
   assert.ok((await currentTime(page)) < 17_000);
   assert.deepEqual(errors, []);
   await context.close();
@@ -293,7 +285,8 @@ testWithEngine("native", "an action on a node or link forks the run, and playbac
   for (const system of ["raft", "dual-primary"]) {
     const [, events, until_s] =
       new RegExp(`${system}: both runs have the same (\\d+) events until ([\\d.]+) s`).exec(past) ?? assert.fail(past);
-    assert.ok(Number(events) > 100 && Math.abs(Number(until_s) - at) < 0.002, past);
+    assert.ok(Number(events) > 100, past);
+    assert.ok(Math.abs(Number(until_s) - at) < 0.002, past);
   }
   assert.match(await headline(page), /^(The network is partitioned\. )?n1 has crashed\.$/);
   assert.match(await page.locator("#faults").textContent(), /crash of n1, from [\d.]+ s/);

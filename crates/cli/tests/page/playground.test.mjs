@@ -311,7 +311,8 @@ test("the server accepts only valid local requests and sheds excess load", async
   const body = JSON.stringify({ request: "run", config: { scenario: "split-brain", seed: 1 }, systems: ["raft"] });
   const responses = await Promise.all(Array.from({ length: 60 }, () => post(json, body)));
   const statuses = responses.map(({ status }) => status);
-  assert.ok(statuses.includes(200) && statuses.includes(503), String(statuses));
+  assert.ok(statuses.includes(200), String(statuses));
+  assert.ok(statuses.includes(503), String(statuses));
   assert.match(responses.find(({ status }) => status === 503).message, /try again/);
   assert.equal((await post(json, body)).kind, "ran");
 });

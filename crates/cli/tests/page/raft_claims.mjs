@@ -148,12 +148,16 @@ export function assertSentencesAgreeWithTrace({ run: { events, nodes: ids }, ste
     const after = nodes[step.node];
     const before = { ...after, terms: after.terms.slice() };
     for (const i of step.events) EFFECTS[events.name(i)]?.(after, (name) => events.field(i, name));
-    const [facts, text] = [{ before, after, nodes, step }, `${step.sentence} ${step.details}`];
+    const facts = { before, after, nodes, step };
+    const text = `${step.sentence} ${step.details}`;
     const where = `at ${step.t} ms: ${text}`;
     assert.doesNotMatch(text, /undefined|null|NaN|false/, where);
     for (const [name, [pattern, holds]] of Object.entries(CLAIMS)) {
       const match = pattern.exec(text);
-      if (match) assert.ok(seen.add(name) && holds(facts, ...match.slice(1).map(Number)), `${name} is wrong ${where}`);
+      if (match) {
+        assert.ok(seen.add(name), `${name} is wrong ${where}`);
+        assert.ok(holds(facts, ...match.slice(1).map(Number)), `${name} is wrong ${where}`);
+      }
     }
     for (const [hasChanged, pattern] of REQUIRED_MENTIONS)
       if (hasChanged(facts)) assert.match(text, pattern, `${pattern} is missing ${where}`);

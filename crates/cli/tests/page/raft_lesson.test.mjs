@@ -40,7 +40,8 @@ async function raftFrame(container) {
 /** Steps to the end of the run, and returns the text of each step on the way. */
 function stepToEnd(frame) {
   return frame.locator(".raft").evaluate((view) => {
-    const [next, texts] = [view.querySelector(".raft-forward"), []];
+    const next = view.querySelector(".raft-forward");
+    const texts = [];
     while (!next.disabled) {
       next.click();
       texts.push(

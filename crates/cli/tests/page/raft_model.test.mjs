@@ -148,7 +148,8 @@ test("a node that acts against a rule gets a warning with the facts instead of a
   ];
   for (const [instants, sentence] of cases) {
     const step = stepsOf(...instants).steps.at(-1);
-    assert.deepEqual([step.sentence, step.isWarning], [sentence, true]);
+    assert.deepEqual(step.sentence, sentence);
+    assert.equal(step.isWarning, true);
   }
 });
 
@@ -161,10 +162,11 @@ test("a node may lose a term and vote on which it has not acted", () => {
     campaign(1, 2, 3),
     [3, deliver(1, 2), vote(2, 1)],
   );
-  assert.deepEqual(
-    [steps.some(({ isWarning }) => isWarning), steps.at(-1).sentence],
-    [false, "n3 votes for n1 in term 2: it has not voted in this term."],
+  assert.equal(
+    steps.some(({ isWarning }) => isWarning),
+    false,
   );
+  assert.equal(steps.at(-1).sentence, "n3 votes for n1 in term 2: it has not voted in this term.");
 });
 
 test("a rejection has a reason only if the state supports one", () => {
@@ -188,7 +190,8 @@ test("an entry of an earlier term may be committed once it is known to be on eve
       [1, role("leader", 2)],
       [1, ...followers.map(progress), commit(1)],
     ).steps.at(-1).isWarning;
-  assert.deepEqual([isWarning(2), isWarning(2, 3)], [true, false]);
+  assert.equal(isWarning(2), true);
+  assert.equal(isWarning(2, 3), false);
 });
 
 test("a pre-vote with an unknown outcome is not described as refused", () => {
@@ -234,10 +237,8 @@ test("an entry stays committed in the grid, and stands out if it conflicts with 
 
 test("knowing the leader is not a vote", () => {
   const model = stepsOf([2, role("follower", 1), ["vote", { term: 1, candidate: 1, committed: 1 }]]);
-  assert.deepEqual(
-    [model.steps[0].sentence, model.statesAt(0).get(2).ballot],
-    ["n2 learns that n1 is the leader of term 1.", null],
-  );
+  assert.equal(model.steps[0].sentence, "n2 learns that n1 is the leader of term 1.");
+  assert.equal(model.statesAt(0).get(2).ballot, null);
 });
 
 test("elections alone are Raft state, and the roles of dual-primary are not", () => {
@@ -246,7 +247,8 @@ test("elections alone are Raft state, and the roles of dual-primary are not", ()
 });
 
 test("the grid covers every index, and marks the entries that conflict with the leader's log", () => {
-  let [divergent, snapshots] = [0, 0];
+  let divergent = 0;
+  let snapshots = 0;
   for (const step of chaos.steps.filter(({ index }) => index % 200 === 0)) {
     const states = chaos.statesAt(step.index);
     const columns = layoutLogColumns(chaos, step, states);
@@ -255,7 +257,8 @@ test("the grid covers every index, and marks the entries that conflict with the 
       ({ roles }) => roles.get("all")?.role === "leader" && roles.get("all").term === step.leaderTerm,
     );
     [...states.values()].forEach(({ log, purged }, row) => {
-      assert.ok(columns.at(-1).last >= log.length - 1 && columns.length < 40);
+      assert.ok(columns.at(-1).last >= log.length - 1);
+      assert.ok(columns.length < 40);
       for (const {
         first,
         last,
@@ -274,7 +277,8 @@ test("the grid covers every index, and marks the entries that conflict with the 
       }
     });
   }
-  assert.ok(divergent > 0 && snapshots > 0);
+  assert.ok(divergent > 0);
+  assert.ok(snapshots > 0);
 });
 
 test("a link leads to its exact step, or else to the last step at or before its time", () => {
@@ -282,7 +286,8 @@ test("a link leads to its exact step, or else to the last step at or before its 
   const position = fromRaftLink(
     `#${toRaftLink({ system: "nodes:python3 a&b=c.py", t: step.t, node: step.node, step: step.index })}`,
   );
-  assert.deepEqual([position.system, chaos.find(position).index], ["nodes:python3 a&b=c.py", step.index]);
+  assert.equal(position.system, "nodes:python3 a&b=c.py");
+  assert.deepEqual(chaos.find(position).index, step.index);
   const indexAt = (parameters) => chaos.find(fromRaftLink(`#view=raft${parameters}`)).index;
   assert.equal(
     indexAt("&t=9.5&step=3"),

@@ -8,8 +8,8 @@ import { hasRaftState, RaftSteps } from "#viewer/raft_steps.mjs";
 import { buildRun } from "#viewer/run_model.mjs";
 import {
   accessibilityViolations,
-  schismBinary,
   openFile,
+  schismBinary,
   setUpPlayground,
   testWithEngine,
   waitUntil,
@@ -28,10 +28,8 @@ const digestOf = (page) => page.locator("#verdicts li").getAttribute("data-diges
 /** Steps forward until the sentence matches. */
 async function stepUntil(page, pattern) {
   const isFound = await page.evaluate((source) => {
-    const [next, matches] = [
-      document.querySelector(".raft-forward"),
-      () => new RegExp(source).test(document.querySelector(".raft-sentence").textContent),
-    ];
+    const next = document.querySelector(".raft-forward");
+    const matches = () => new RegExp(source).test(document.querySelector(".raft-sentence").textContent);
     // At the end of an open-ended run, the button starts a longer run instead of being disabled.
     do next.click();
     while (!matches() && !next.disabled && !("busy" in document.documentElement.dataset));
@@ -42,7 +40,8 @@ async function stepUntil(page, pattern) {
 
 /** Performs an action, and asserts that the run changes while the current step does not. */
 async function fork(page, label) {
-  const [screen, digest] = [await screenOf(page), await digestOf(page)];
+  const screen = await screenOf(page);
+  const digest = await digestOf(page);
   await page.getByRole("button", { name: label, exact: true }).click();
   await waitUntil(
     page,
@@ -89,7 +88,8 @@ testWithEngine(
     await stepUntil(page, /^n2 times out early and starts an election for term 2/);
     await stepUntil(page, /^n2 becomes the leader of term 2/);
     await page.click('[data-key="node 1"]');
-    const [screen, digestBeforeRestart] = [await screenOf(page), await digestOf(page)];
+    const screen = await screenOf(page);
+    const digestBeforeRestart = await digestOf(page);
     await fork(page, "Restart n1");
     assert.deepEqual(await accessibilityViolations(page, "#raft"), []);
     await stepUntil(page, /^n1 restarts with term 1/);
@@ -98,10 +98,8 @@ testWithEngine(
     await waitUntil(page, (t) => location.hash.includes(`&t=${t}&`), seconds);
     const shared = await fixture.visit(engine, { hash: new URL(page.url()).hash, viewport });
     await shared.page.waitForSelector(".raft-sentence");
-    assert.deepEqual(
-      [await screenOf(shared.page), await digestOf(shared.page)],
-      [await screenOf(page), await digestOf(page)],
-    );
+    assert.deepEqual(await screenOf(shared.page), await screenOf(page));
+    assert.deepEqual(await digestOf(shared.page), await digestOf(page));
     await shared.page.getByRole("button", { name: "Playground" }).click();
     const [download] = await Promise.all([shared.page.waitForEvent("download"), shared.page.click("#save")]);
     await download.saveAs(path.join(pagesDir, download.suggestedFilename()));
@@ -116,7 +114,9 @@ testWithEngine(
       digestBeforeRestart,
     );
     await page.getByText(screen[0]).waitFor();
-    assert.deepEqual([await screenOf(page), errors, shared.errors], [screen, [], []]);
+    assert.deepEqual(await screenOf(page), screen);
+    assert.deepEqual(errors, []);
+    assert.deepEqual(shared.errors, []);
     await Promise.all([context.close(), shared.context.close()]);
   },
 );
@@ -154,7 +154,8 @@ testWithEngine(
     await page.click('[data-key="node 2"]');
     await fork(page, "Move n2 to the other side");
     await stepUntil(page, /^n[345] becomes the leader/);
-    const [early, position] = [await screenOf(page), await page.locator(".raft-slider").inputValue()];
+    const early = await screenOf(page);
+    const position = await page.locator(".raft-slider").inputValue();
     for (let endS = 30; endS <= 120; endS += 30) {
       await page.keyboard.press("End");
       await page.click(".raft-forward");
@@ -164,17 +165,15 @@ testWithEngine(
         endS,
       );
     }
-    assert.deepEqual(
-      [await page.locator(".link.cut").count(), await page.locator(".raft-node.leader").count()],
-      [12, 2],
-      "the partition lasts",
-    );
+    assert.equal(await page.locator(".link.cut").count(), 12, "the partition lasts");
+    assert.equal(await page.locator(".raft-node.leader").count(), 2, "the partition lasts");
     await fork(page, "Submit a write");
     await stepUntil(page, /^n[345] appends .* a client's command/);
     await fork(page, "Heal the partition");
     await stepUntil(page, /^n1 steps down/);
     await page.locator(".raft-slider").fill(position);
-    assert.deepEqual([await screenOf(page), errors], [early, []]);
+    assert.deepEqual(await screenOf(page), early);
+    assert.deepEqual(errors, []);
     await context.close();
   },
 );
@@ -209,15 +208,18 @@ test("every system of the playground that has a Raft view supports the action Ti
     );
     supported.push(system);
   }
-  assert.ok(supported.includes("raft") && supported.includes("raft-paper"), String(supported));
+  assert.ok(supported.includes("raft"), String(supported));
+  assert.ok(supported.includes("raft-paper"), String(supported));
 });
 
 test("the sentences tell the commit rule of figure 8 from its violation", () => {
   const data = readPageData("figure-8");
   const [correct, buggy] = data.systems.map((raw, index) => new RaftSteps(buildRun(data, raw, index)));
   const [correctClaims, buggyClaims] = [correct, buggy].map(assertSentencesAgreeWithTrace);
-  assert.ok(correctClaims.has("withheldCommit") && !correct.steps.some(({ isWarning }) => isWarning));
-  assert.ok(buggyClaims.has("oldTermCommit") && !buggyClaims.has("withheldCommit"));
+  assert.ok(correctClaims.has("withheldCommit"));
+  assert.ok(!correct.steps.some(({ isWarning }) => isWarning));
+  assert.ok(buggyClaims.has("oldTermCommit"));
+  assert.ok(!buggyClaims.has("withheldCommit"));
 });
 
 test("the violations of figure 8 are the early commit, and then a leader that lacks the entry", async () => {

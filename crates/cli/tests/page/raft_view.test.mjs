@@ -36,7 +36,9 @@ test("a button opens the view, the keys step through it, and the link restores t
   assert.deepEqual(await positionOf(page), position);
   await page.getByRole("button", { name: "raft-memory" }).click();
   const other = await positionOf(page);
-  assert.ok(other.system === "raft-memory" && other.t <= position.t && other.t > 3000, JSON.stringify(other));
+  assert.ok(other.system === "raft-memory", JSON.stringify(other));
+  assert.ok(other.t <= position.t, JSON.stringify(other));
+  assert.ok(other.t > 3000, JSON.stringify(other));
   await page.keyboard.press("Escape");
   assert.deepEqual(
     await page.evaluate(() => [schism.raftView.isOpen, schism.view.t, location.hash.includes("view=raft")]),

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { searchRuns } from "#viewer/controls.mjs";
+import { formatOperation, formatResult } from "#viewer/format.mjs";
 import { prepareRun } from "#viewer/main.mjs";
 import {
   adjacentStepTime,
@@ -12,21 +13,20 @@ import {
   stepTimes,
   stillFrameTime,
 } from "#viewer/playback_speed.mjs";
-import { paintRing } from "#viewer/ring_painter.mjs";
 import { hitTestRing, layoutRing, partitionSegments } from "#viewer/ring_layout.mjs";
-import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "#viewer/seat_sale.mjs";
+import { paintRing } from "#viewer/ring_painter.mjs";
 import { placeholderRun, sceneAt, summarizeRuns } from "#viewer/ring_scene.mjs";
+import { assignFeaturedSale, isClientAvailable, isSaleMessage, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { availableActions, crashLeaderAction } from "../../../classroom/src/playground/page/fault_actions.mjs";
 import { isLessonHash } from "../../../classroom/src/playground/page/lesson_url.mjs";
 import { layoutNetwork } from "../../../classroom/src/playground/page/network_diagram.mjs";
-import { decodeShareLink, encodeShareLink } from "../../../classroom/src/playground/page/share_link.mjs";
 import {
   createConfig,
   faultsOf,
   forkConfig,
   toEngineConfig,
 } from "../../../classroom/src/playground/page/run_config.mjs";
-import { formatOperation, formatResult } from "#viewer/format.mjs";
+import { decodeShareLink, encodeShareLink } from "../../../classroom/src/playground/page/share_link.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
 
 const page = readPageData("split-brain");
@@ -58,8 +58,12 @@ test("all nodes and clients fit the canvas without overlap, at desktop and phone
       const ring = layoutRing(run, width, height);
       const positions = [...ring.positions.values()];
       const text = `${shape} in ${width} x ${height}`;
-      for (const { x, y } of [...positions, ...ring.clients.values()])
-        assert.ok(x >= 0 && x <= width && y >= 0 && y <= height, `${text}: ${x}, ${y}`);
+      for (const { x, y } of [...positions, ...ring.clients.values()]) {
+        assert.ok(x >= 0, `${text}: ${x}, ${y}`);
+        assert.ok(x <= width, `${text}: ${x}, ${y}`);
+        assert.ok(y >= 0, `${text}: ${x}, ${y}`);
+        assert.ok(y <= height, `${text}: ${x}, ${y}`);
+      }
       for (const [index, a] of positions.entries()) {
         for (const b of positions.slice(index + 1))
           assert.ok(Math.hypot(a.x - b.x, a.y - b.y) > ring.unit * 1.5, `${text}: two nodes overlap`);
@@ -85,11 +89,11 @@ test("a partition line never crosses a node", () => {
       const points = segments.flatMap(([a, b]) =>
         Array.from({ length: 41 }, (_, i) => ({ x: a.x + ((b.x - a.x) * i) / 40, y: a.y + ((b.y - a.y) * i) / 40 })),
       );
+      assert.ok(points.length, `${count} nodes, split ${split}`);
       assert.ok(
-        points.length &&
-          [...ring.positions.values()].every((node) =>
-            points.every(({ x, y }) => Math.hypot(x - node.x, y - node.y) > ring.unit),
-          ),
+        [...ring.positions.values()].every((node) =>
+          points.every(({ x, y }) => Math.hypot(x - node.x, y - node.y) > ring.unit),
+        ),
         `${count} nodes, split ${split}`,
       );
     }
@@ -118,7 +122,8 @@ test("the ring and the fault editor show each site on the same side, with the we
 
 test("hit testing finds the node or link under the pointer", () => {
   const ring = layoutRing(raft, 600, 520);
-  const [a, b] = [ring.positions.get(1), ring.positions.get(3)];
+  const a = ring.positions.get(1);
+  const b = ring.positions.get(3);
   assert.deepEqual(hitTestRing(raft, ring, a.x + 3, a.y), { node: 1 });
   assert.deepEqual(hitTestRing(raft, ring, a.x + (b.x - a.x) * 0.28 + 2, a.y + (b.y - a.y) * 0.28), { link: [1, 3] });
   assert.equal(hitTestRing(raft, ring, 2, 2), null);
@@ -126,11 +131,11 @@ test("hit testing finds the node or link under the pointer", () => {
 
 test("the same partition makes Raft's minority unavailable and gives dual-primary two leaders", () => {
   const at = (run, t) => sceneAt(run, t, 500);
-  assert.deepEqual([leading(at(raft, 5900)), leading(at(dual, 5900))], [[[1, 1]], [[1, 1]]]);
-  assert.deepEqual(
-    [[...at(raft, 5999).unavailable], [...at(raft, 6000).unavailable], [...at(raft, 9000).unavailable]],
-    [[], [1, 2, 3, 4, 5], [1, 2]],
-  );
+  assert.deepEqual(leading(at(raft, 5900)), [[1, 1]]);
+  assert.deepEqual(leading(at(dual, 5900)), [[1, 1]]);
+  assert.deepEqual([...at(raft, 5999).unavailable], []);
+  assert.deepEqual([...at(raft, 6000).unavailable], [1, 2, 3, 4, 5]);
+  assert.deepEqual([...at(raft, 9000).unavailable], [1, 2]);
   assert.equal(
     captionOf(at(raft, 7000)),
     "The leader, n1 (term 1), reaches only 2 of 5 voters. The majority has not elected a leader yet. West cannot write: 2 of 5 voters are not a quorum.",
@@ -153,7 +158,10 @@ test("the same partition makes Raft's minority unavailable and gives dual-primar
 test("conflicting acknowledgements of one key are shown once both have been received", () => {
   const [first] = dual.scene.conflicts;
   const [a, b] = first.operations;
-  assert.deepEqual([a.key === b.key, a.status, b.status, first.at], [true, "ok", "ok", Math.max(a.end, b.end)]);
+  assert.equal(a.key === b.key, true);
+  assert.equal(a.status, "ok");
+  assert.equal(b.status, "ok");
+  assert.deepEqual(first.at, Math.max(a.end, b.end));
   assert.equal(sceneAt(dual, first.at - 1, 40).pair, null);
   assert.match(
     captionOf(sceneAt(dual, first.at, 40)),
@@ -239,10 +247,10 @@ test("labels stay inside the canvas, and messages are too few to merge into line
       for (const {
         args: [text, x, y],
       } of calls.filter(({ name }) => name === "fillText")) {
-        assert.ok(
-          x >= text.length * 4 && x <= ring.width - text.length * 4 && y > 0 && y < ring.height,
-          `${text} at ${t} ms`,
-        );
+        assert.ok(x >= text.length * 4, `${text} at ${t} ms`);
+        assert.ok(x <= ring.width - text.length * 4, `${text} at ${t} ms`);
+        assert.ok(y > 0, `${text} at ${t} ms`);
+        assert.ok(y < ring.height, `${text} at ${t} ms`);
       }
       const dots = calls.filter(({ name, args }) => name === "arc" && args[2] === ring.unit * 0.13).length;
       assert.ok(dots < 60, `${dots} messages at ${t} ms`);
@@ -293,20 +301,21 @@ test("playback slows at highlights, changes speed smoothly and reaches the split
     );
     assert.ok(playbackSpeedAt(highlights, time) <= 0.05);
   }
-  let [t, realMs, jump] = [playbackStartTime(highlights), 0, 1];
+  let t = playbackStartTime(highlights);
+  let realMs = 0;
+  let jump = 1;
   const seen = new Map();
   while (t < raft.end) {
     const speed = playbackSpeedAt(highlights, t);
     const after = t + speed * (1000 / 60);
     jump = Math.max(jump, playbackSpeedAt(highlights, after) / speed, speed / playbackSpeedAt(highlights, after));
     for (const { at } of highlights) if (t < at && at <= after) seen.set(at, realMs / 1000);
-    [t, realMs] = [after, realMs + 1000 / 60];
+    t = after;
+    realMs = realMs + 1000 / 60;
   }
   assert.ok(jump < 1.7, `a frame changes the speed by ${jump}`);
-  assert.ok(
-    seen.get(7202) < 9 && realMs < 60_000,
-    `split-brain appears after ${seen.get(7202)} s of ${realMs / 1000} s`,
-  );
+  assert.ok(seen.get(7202) < 9, `split-brain appears after ${seen.get(7202)} s of ${realMs / 1000} s`);
+  assert.ok(realMs < 60_000, `split-brain appears after ${seen.get(7202)} s of ${realMs / 1000} s`);
   assert.ok(sceneAt(dual, stillFrameTime([raft, dual], highlights), 40).pair, "the still shows the conflict");
 });
 
@@ -320,24 +329,18 @@ const ticketsOf = (index, t) =>
   ]);
 
 test("dual-primary has one leader before the partition and two during it", () => {
-  for (const t of [4300, 6400, 7400])
-    assert.deepEqual([leading(saleScene(0, t)), leading(saleScene(1, t))], [[[1, 1]], [[1, 1]]], `${t}`);
-  assert.deepEqual(
-    [leading(saleScene(0, 8500)), leading(saleScene(1, 8500))],
-    [
-      [[1, 1]],
-      [
-        [1, 1],
-        [4, 1],
-      ],
-    ],
-  );
+  for (const t of [4300, 6400, 7400]) {
+    assert.deepEqual(leading(saleScene(0, t)), [[1, 1]], `${t}`);
+    assert.deepEqual(leading(saleScene(1, t)), [[1, 1]], `${t}`);
+  }
+  assert.deepEqual(leading(saleScene(0, 8500)), [[1, 1]]);
+  assert.deepEqual(leading(saleScene(1, 8500)), [
+    [1, 1],
+    [4, 1],
+  ]);
   assert.equal(captionOf(saleScene(1, 7530)), "The standby has taken over. Split-brain: n1 and n4 are both primary.");
-  assert.deepEqual(
-    [leading(saleScene(0, featured.until)), leading(saleScene(1, featured.until))],
-    [[[1, 1]], [[1, 1]]],
-    "each system ends with one leader",
-  );
+  assert.deepEqual(leading(saleScene(0, featured.until)), [[1, 1]], "each system ends with one leader");
+  assert.deepEqual(leading(saleScene(1, featured.until)), [[1, 1]], "each system ends with one leader");
 });
 
 test("dual-primary gives two customers a receipt for one seat and keeps only one purchase", () => {
@@ -385,22 +388,20 @@ test("a node whose shards are in different terms has a range of terms", () => {
     scene: { ...dual.scene, roles: new Map(dual.scene.roles).set(1, [span("0", 2), span("1", 0)]) },
   };
   const { lowestTerm, term } = sceneAt(run, 1000, 500).states.get(1);
-  assert.deepEqual([lowestTerm, term], [0, 2]);
+  assert.equal(lowestTerm, 0);
+  assert.equal(term, 2);
 });
 
 test("a purchase of a sold seat yields no receipt in the ring or the tables", () => {
   assert.equal(captionOf(saleScene(0, 5950)), "Eva is told: already sold to Finn.");
   assert.deepEqual(ticketsOf(0, 5950).at(-1), ["Eva", "taken", "grey", false]);
   const late = sale[0].operations.find(({ buyer }) => buyer === "Eva");
-  assert.ok(
-    searchRuns(sale, "14b").length >= 4 &&
-      searchRuns(sale, "eva").some(({ label }) => label.includes("seat 14B: Eva of Eva: already sold to Finn")),
-  );
-  assert.deepEqual([formatOperation(late), formatResult(sale[0], late)], ["seat 14B: Eva", "already sold to Finn"]);
-  assert.deepEqual(
-    [formatOperation(raft.operations[0]).includes("k"), raft.operations[0].clientName],
-    [true, `client ${raft.operations[0].client}`],
-  );
+  assert.ok(searchRuns(sale, "14b").length >= 4);
+  assert.ok(searchRuns(sale, "eva").some(({ label }) => label.includes("seat 14B: Eva of Eva: already sold to Finn")));
+  assert.equal(formatOperation(late), "seat 14B: Eva");
+  assert.equal(formatResult(sale[0], late), "already sold to Finn");
+  assert.equal(formatOperation(raft.operations[0]).includes("k"), true);
+  assert.equal(raft.operations[0].clientName, `client ${raft.operations[0].client}`);
 });
 
 test("only the featured purchase's request, replication and response messages are shown", () => {
@@ -413,7 +414,8 @@ test("only the featured purchase's request, replication and response messages ar
     [sale[1], "replicate"],
   ]) {
     for (const route of copies(kind)) assert.ok(routes(run).includes(route), `${route} in ${routes(run)}`);
-    assert.ok(routes(run).length <= 9 && routes(run).at(-1).endsWith("east.clients"), `${routes(run)}`);
+    assert.ok(routes(run).length <= 9, `${routes(run)}`);
+    assert.ok(routes(run).at(-1).endsWith("east.clients"), `${routes(run)}`);
   }
   const count = (t) => saleScene(0, t).notes.map(({ text }) => text);
   const counts = new Set(Array.from({ length: 300 }, (_, ms) => count(8200 + ms).join()));
@@ -425,7 +427,8 @@ test("only the featured purchase's request, replication and response messages ar
 
 test("a sale plays in under 45 seconds, and each message is visible long enough to follow", () => {
   const highlights = findHighlights(sale, featured);
-  let [t, realMs] = [playbackStartTime(highlights), 0];
+  let t = playbackStartTime(highlights);
+  let realMs = 0;
   const taken = new Map();
   for (; t < featured.until; t += playbackSpeedAt(highlights, t) * 10, realMs += 10) {
     for (const run of sale)
@@ -455,7 +458,8 @@ test("a user's purchase targets the seat on sale and uses an available customer"
 test("a step seeks to the next visible change", () => {
   const steps = stepTimes([raft, dual]);
   assert.equal(adjacentStepTime(steps, 5999.5, 1), 6000);
-  assert.ok(adjacentStepTime(steps, 6000, 1) > 6000 && adjacentStepTime(steps, 6000, -1) < 6000);
+  assert.ok(adjacentStepTime(steps, 6000, 1) > 6000);
+  assert.ok(adjacentStepTime(steps, 6000, -1) < 6000);
   assert.equal(adjacentStepTime(steps, 1e9, 1), 1e9);
 });
 
@@ -514,22 +518,18 @@ test("a configuration round-trips through a share link", async () => {
     const back = await decodeShareLink(link);
     const { systems: named, t: at, ...rest } = back;
     assert.deepEqual(JSON.parse(JSON.stringify(rest)), JSON.parse(JSON.stringify(config)));
-    assert.deepEqual([named, at ?? null], [systems, t === null ? null : Math.round(t)]);
+    assert.deepEqual(named, systems);
+    assert.deepEqual(at ?? null, t === null ? null : Math.round(t));
   }
 });
 
 test("bare, empty and lesson links are accepted, and truncated links are rejected", async () => {
   assert.deepEqual(await decodeShareLink("#chaos"), { scenario: "chaos" });
-  assert.deepEqual(
-    [
-      await decodeShareLink(""),
-      await decodeShareLink("#lesson=retry-storm"),
-      isLessonHash("#lesson=x"),
-      isLessonHash("#lessons"),
-      isLessonHash("#lessened"),
-    ],
-    [{}, {}, true, true, false],
-  );
+  assert.deepEqual(await decodeShareLink(""), {});
+  assert.deepEqual(await decodeShareLink("#lesson=retry-storm"), {});
+  assert.equal(isLessonHash("#lesson=x"), true);
+  assert.equal(isLessonHash("#lessons"), true);
+  assert.equal(isLessonHash("#lessened"), false);
   for (const broken of [
     "#run=x&faults=%5B%7B",
     "#run=x&faults=7",

@@ -1,6 +1,8 @@
 // Tests of the playground's run configuration and its edits. They need no browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { layoutNetwork } from "../../../classroom/src/playground/page/network_diagram.mjs";
+import { raftActions } from "../../../classroom/src/playground/page/raft_actions.mjs";
 import {
   activeFaultsAt,
   buildRunRequest,
@@ -16,8 +18,6 @@ import {
   withoutFault,
   withSite,
 } from "../../../classroom/src/playground/page/run_config.mjs";
-import { layoutNetwork } from "../../../classroom/src/playground/page/network_diagram.mjs";
-import { raftActions } from "../../../classroom/src/playground/page/raft_actions.mjs";
 import { readJsonLines } from "./pages.mjs";
 
 const kinds = readJsonLines("faults").filter(({ kind }) => kind === "fault_kind");
@@ -28,7 +28,8 @@ const click =
     faultTemplates(kinds, on)
       .find((template) => template.label === label)
       .fault(...targets);
-const [onLink, onNode] = [click("link"), click("node")];
+const onLink = click("link");
+const onNode = click("node");
 const add = (config, fault) => withFault(config, fault, stoppingKindNames);
 
 const east = ["n1", "n2", "n3"];
@@ -112,10 +113,8 @@ test("overlapping faults with the same effect are rejected", () => {
 });
 
 test("a node can be made to time out more than once", () => {
-  const [run, state] = [
-    { nodes: [1, 2], name: (node) => `n${node}` },
-    { node: 2, up: true, roles: new Map() },
-  ];
+  const run = { nodes: [1, 2], name: (node) => `n${node}` };
+  const state = { node: 2, up: true, roles: new Map() };
   const timeOut = (config, until) =>
     raftActions(config, run, { until }, { state }, kinds)
       .find(({ label }) => label === "Time out n2")
@@ -165,10 +164,10 @@ test("the faulty links and nodes at a time match the active faults", () => {
 });
 
 test("milliseconds are formatted as seconds", () => {
-  assert.deepEqual(
-    [formatShortSeconds(0), formatShortSeconds(6000), formatShortSeconds(6050), formatShortSeconds(10)],
-    ["0 s", "6 s", "6.05 s", "0.01 s"],
-  );
+  assert.equal(formatShortSeconds(0), "0 s");
+  assert.equal(formatShortSeconds(6000), "6 s");
+  assert.equal(formatShortSeconds(6050), "6.05 s");
+  assert.equal(formatShortSeconds(10), "0.01 s");
 });
 
 test("no node lies on a link between two others, for any cluster shape", () => {

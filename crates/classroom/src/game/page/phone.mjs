@@ -25,7 +25,8 @@ let pollController = new AbortController();
 
 /** Long-polls the server and renders each update. */
 async function pollForUpdates() {
-  let [version, isSelling] = ["", false];
+  let version = "";
+  let isSelling = false;
   while (true) {
     pollController = new AbortController();
     // If packets are dropped silently, a request hangs instead of failing. A late poll is followed by a refresh, and a
@@ -41,7 +42,8 @@ async function pollForUpdates() {
       const response = await fetch(urlFor(`news?${version}`), { signal: pollController.signal });
       if (!response.ok) throw new Error(response.status);
       const { name, view } = await response.json();
-      [version, isSelling] = [name, view?.phase === "selling"];
+      version = name;
+      isSelling = view?.phase === "selling";
       byId("offline").hidden = true;
       render(view);
     } catch (error) {

@@ -1,7 +1,8 @@
 // The projector page of the classroom game, with the teacher's controls.
-import { setUpCopyButton } from "./copy_link.mjs";
+
 import { createElement, createSvgElement } from "#viewer/elements.mjs";
 import { formatList } from "#viewer/format.mjs";
+import { setUpCopyButton } from "./copy_link.mjs";
 import { encodeShareLink } from "./share_link.mjs";
 
 const byId = (id) => document.getElementById(id);
@@ -60,7 +61,8 @@ function render(view) {
     byId("refused").hidden = true;
   currentView = view;
   const { phase, length_s: length } = view;
-  const [isSelling, isOver] = [phase === "selling", ["closed", "replaying", "compared"].includes(phase)];
+  const isSelling = phase === "selling";
+  const isOver = ["closed", "replaying", "compared"].includes(phase);
   byId("headline").textContent = headline(view);
   byId("clock").textContent = isSelling ? `${view.left_s} s` : "";
   byId("invitation").hidden = phase !== "joining";
@@ -98,7 +100,8 @@ function render(view) {
 const isAnySeatSold = (sheet) => sheet.some(({ runs }) => runs.some(({ receipts }) => receipts.length));
 
 function headline({ phase, seat, holders, players, sheet }) {
-  const [isSold, { invalid, soldTwice }] = [isAnySeatSold(sheet), totals(sheet, 0)];
+  const isSold = isAnySeatSold(sheet);
+  const { invalid, soldTwice } = totals(sheet, 0);
   return {
     joining: () => (players.length ? `Players: ${players.length}` : "Waiting for players"),
     selling: () => {

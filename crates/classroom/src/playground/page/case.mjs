@@ -1,9 +1,10 @@
 // The page of a diagnostic case. The student gathers evidence within a time budget, names the cause, and runs a fix.
 // Progress is stored in the URL, and the engine reveals only the results of steps that the student has taken.
-import { toCaseHash } from "./lesson_url.mjs";
-import { createElement } from "#viewer/elements.mjs";
+
 import { renderRequestChart } from "#report/request_chart.mjs";
+import { createElement } from "#viewer/elements.mjs";
 import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
+import { toCaseHash } from "./lesson_url.mjs";
 
 /** Renders a case at its current progress. `advance(progress, focusId)` loads and renders the next step. */
 export function renderCase(main, progress, caseData, advance) {

@@ -38,7 +38,9 @@ export function createWasmEngine(start = () => new Worker("worker.mjs", { type: 
     worker = undefined;
     const aborted = pending;
     pending = [];
-    aborted.forEach(({ reject }) => reject(error));
+    for (const { reject } of aborted) {
+      reject(error);
+    }
   };
   const startWorker = () => {
     worker = start();

@@ -27,15 +27,13 @@ export class Headline {
   /** Shows the headline for new runs, with the prediction question if `isAsking` is set and the question applies. */
   show(runs, title, { endTime, t, isAsking }) {
     const options = [...runs.map(systemTitle), "Both", "Neither"];
-    Object.assign(this, {
-      runs,
-      title,
-      endTime,
-      options,
-      guess: null,
-      isAsking: isAsking && canAsk(runs, t),
-      invitation: buyingInstructions(runs[0]),
-    });
+    this.runs = runs;
+    this.title = title;
+    this.endTime = endTime;
+    this.options = options;
+    this.guess = null;
+    this.isAsking = isAsking && canAsk(runs, t);
+    this.invitation = buyingInstructions(runs[0]);
     this.choices.replaceChildren(
       ...(this.isAsking
         ? options.map((text, index) =>
@@ -53,7 +51,8 @@ export class Headline {
 
   choose(index) {
     if (!this.isAsking || !this.options[index]) return;
-    Object.assign(this, { guess: index, isAsking: false });
+    this.guess = index;
+    this.isAsking = false;
     this.onGuess();
   }
 

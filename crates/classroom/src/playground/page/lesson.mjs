@@ -1,6 +1,18 @@
 // The lesson pages: background, evidence, the student's prediction, and then the results. `#lessons` lists the lessons
 // and `#lesson=retry-storm` opens one. `&student=ID` derives the seed from an ID and enables the answer file.
 // `#case=NAME` opens a case.
+
+import { renderClaims, renderEvidenceChart } from "#report/evidence_charts.mjs";
+import { renderRequestChart } from "#report/request_chart.mjs";
+import { createElement } from "#viewer/elements.mjs";
+import { buildElement } from "#viewer/inspector.mjs";
+import { createOverview } from "#viewer/overview.mjs";
+import { Player } from "#viewer/playback.mjs";
+import { playbackStartTime } from "#viewer/playback_speed.mjs";
+import { View } from "#viewer/view.mjs";
+import { renderCase } from "./case.mjs";
+import { setUpCopyButton } from "./copy_link.mjs";
+import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 import {
   buildLessonRequest,
   isLessonHash,
@@ -11,19 +23,8 @@ import {
   toLessonHash,
   valueToSlider,
 } from "./lesson_url.mjs";
-import { createElement } from "#viewer/elements.mjs";
-import { renderClaims, renderEvidenceChart } from "#report/evidence_charts.mjs";
-import { setUpCopyButton } from "./copy_link.mjs";
-import { renderCase } from "./case.mjs";
 import { renderLessonDiagram } from "./network_diagram.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
-import { Player } from "#viewer/playback.mjs";
-import { createOverview } from "#viewer/overview.mjs";
-import { playbackStartTime } from "#viewer/playback_speed.mjs";
-import { View } from "#viewer/view.mjs";
 import { decodeRuns } from "./ring_player.mjs";
-import { renderRequestChart } from "#report/request_chart.mjs";
-import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 
 let engine;
 let main;
@@ -78,9 +79,13 @@ const loadStylesheet = (href) =>
   });
 
 async function render() {
-  const [hash, params, progress] = [location.hash, parseLessonHash(location.hash), parseCaseHash(location.hash)];
+  const hash = location.hash;
+  const params = parseLessonHash(location.hash);
+  const progress = parseCaseHash(location.hash);
   currentHash = hash;
-  replayUrls.splice(0).forEach((url) => URL.revokeObjectURL(url));
+  for (const url of replayUrls.splice(0)) {
+    URL.revokeObjectURL(url);
+  }
   delete document.documentElement.dataset.ready;
   // Keep a case visible while its next step loads.
   if (!main.hasAttribute("aria-busy"))
@@ -210,7 +215,8 @@ function renderPausedRun({ background: paragraphs, replays: [replay] }, backgrou
 /** Renders one paragraph at a time, and reveals `form` with the last. `onMove` receives the index of the paragraph. */
 function renderGuide(paragraphs, onMove, form) {
   let at = 0;
-  const [text, progress] = [createElement("p", { ariaLive: "polite" }), createElement("span", { className: "faint" })];
+  const text = createElement("p", { ariaLive: "polite" });
+  const progress = createElement("span", { className: "faint" });
   const [back, next] = [
     ["Back", -1],
     ["Continue", 1],
@@ -234,8 +240,10 @@ function renderGuide(paragraphs, onMove, form) {
     text,
   );
   const update = () => {
-    [text.textContent, progress.textContent] = [paragraphs[at], `${at + 1} of ${paragraphs.length}`];
-    [back.disabled, form.hidden] = [at === 0, at < paragraphs.length - 1];
+    text.textContent = paragraphs[at];
+    progress.textContent = `${at + 1} of ${paragraphs.length}`;
+    back.disabled = at === 0;
+    form.hidden = at < paragraphs.length - 1;
   };
   update();
   return guide;
@@ -365,7 +373,9 @@ function renderPredictionForm(params, lesson, result) {
     const hash = currentHash;
     const answer = fields.map((field) => field.read());
     const lock = (on) => {
-      fields.forEach(({ element }) => (element.disabled = on));
+      for (const { element } of fields) {
+        element.disabled = on;
+      }
       run.disabled = on;
       stop.hidden = !on;
     };
@@ -526,10 +536,8 @@ function renderOutcome(lesson, answer, graded, result) {
 
 /** Renders the lesson's scenario as an animated ring diagram with a Play button. */
 function renderAnimation({ animation: scenario, seed }) {
-  const [container, play] = [
-    createElement("div", { className: "opening" }),
-    createElement("button", { type: "button", textContent: "Play" }),
-  ];
+  const container = createElement("div", { className: "opening" });
+  const play = createElement("button", { type: "button", textContent: "Play" });
   const request = { config: { scenario, seed } };
   const load = async () => {
     const { title, systems } = await engine.request({ request: "plan", ...request });
@@ -572,7 +580,8 @@ function renderVariantRequests({ variants, until_us }) {
 function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
   const explanation = choices.length ? [] : [createElement("p", { textContent: grade.explanation })];
   const lines = reasons.map((reason, number) => {
-    const [letter, mark] = [CHOICE_LETTERS[number], []];
+    const letter = CHOICE_LETTERS[number];
+    const mark = [];
     if (letter === grade.solution) mark.push("correct");
     if (letter === grade.answer) mark.push("your choice");
     const label = mark.length ? `${letter}) (${mark.join(", ")}) ` : `${letter}) `;

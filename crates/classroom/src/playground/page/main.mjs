@@ -1,14 +1,15 @@
 // Entry point of the playground: connects the ring player, the configuration form, the network diagram and the results.
-import { setUpCopyButton } from "./copy_link.mjs";
-import { availableActions, crashLeaderAction } from "./fault_actions.mjs";
-import * as engines from "./engine.mjs";
-import { isLessonHash } from "./lesson_url.mjs";
-import { startLessons } from "./lesson.mjs";
-import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
-import { drawNetwork } from "./network_diagram.mjs";
+
 import { RaftView } from "#viewer/raft_view.mjs";
 import { fromRaftLink, toRaftLink } from "#viewer/view.mjs";
+import { setUpCopyButton } from "./copy_link.mjs";
+import * as engines from "./engine.mjs";
+import { availableActions, crashLeaderAction } from "./fault_actions.mjs";
+import { startLessons } from "./lesson.mjs";
+import { isLessonHash } from "./lesson_url.mjs";
+import { drawNetwork } from "./network_diagram.mjs";
 import { EXPLORE_RAFT_LINK, isOpenEnded, raftActions } from "./raft_actions.mjs";
+import { commonEventPrefix, createRingPlayer, decodeRuns, isMotionAllowed } from "./ring_player.mjs";
 import {
   buildRunRequest,
   createConfig,
@@ -29,7 +30,7 @@ import {
   withPurchase,
   withSite,
 } from "./run_config.mjs";
-import { commonEventPrefix, createRingPlayer, decodeRuns, isMotionAllowed } from "./ring_player.mjs";
+import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 
 const byId = (id) => document.getElementById(id);
 const createElement = (name, properties = {}, ...children) => {
@@ -95,9 +96,9 @@ function renderForm() {
   byId("at").max = durationOf(config);
   byId("at").value = faultStartMs();
   renderSites();
-  byId("systems")
-    .querySelectorAll("input")
-    .forEach((box) => (box.checked = config.systems.includes(box.value)));
+  for (const box of byId("systems").querySelectorAll("input")) {
+    box.checked = config.systems.includes(box.value);
+  }
   const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value).fault;
   const handlers = {
     onLink: (a, b) => addFault(chosen("link-kind")(a, b)),
@@ -283,7 +284,8 @@ async function addRun(requested, response, duration, display) {
     config = runConfig;
     renderForm();
   }
-  const [url, file] = [createBlobUrl(response.html, "text/html"), createBlobUrl(response.toml, "application/toml")];
+  const url = createBlobUrl(response.html, "text/html");
+  const file = createBlobUrl(response.toml, "application/toml");
   const link = await encodeShareLink(toEngineConfig(runConfig), runConfig.systems);
   runs.push({ config: runConfig, answer: response, url, file, duration, link });
   await showRun(runs.length - 1, display);
@@ -434,7 +436,8 @@ async function extendCurrentRun() {
 /** Opens the Raft view. A sale is for beginners, so it is first repeated on the system that follows the Raft paper. */
 async function openRaftView() {
   ringPlayer.player.stop();
-  const [{ t }, { systems }] = [ringPlayer.view, currentRun.config];
+  const { t } = ringPlayer.view;
+  const { systems } = currentRun.config;
   const raft = { t, system: "raft-paper" };
   if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system))
     return raftView.open(raft);
@@ -495,7 +498,8 @@ async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true })
 }
 
 /** Whether the next URL update adds a history entry, and a counter that identifies the latest update. */
-let [isNewEntry, urlVersion] = [false, 0];
+let isNewEntry = false;
+let urlVersion = 0;
 
 /** Returns the URL fragment for a configuration at the current time or step. */
 async function encodeView(runConfig) {
@@ -546,12 +550,16 @@ async function openLink(recorded = null) {
   if (isLessonHash(location.hash)) return;
   const hash = location.hash === "#raft" ? EXPLORE_RAFT_LINK : location.hash;
   await cancelRun();
-  let [params, linkConfig, linkError] = [{}, null, null];
+  let params = {};
+  let linkConfig = null;
+  let linkError = null;
   try {
     params = await decodeShareLink(hash);
     linkConfig = await configFromLink(params);
   } catch (error) {
-    [params, linkConfig, linkError] = [{}, await configFromLink({}), error.message];
+    params = {};
+    linkConfig = await configFromLink({});
+    linkError = error.message;
   }
   loadConfig(linkConfig);
   const { faults } = linkConfig.faults ? linkConfig : linkConfig.plan;

@@ -2,7 +2,9 @@
 import { activeFaultsAt, sitesWithNodeNames } from "./run_config.mjs";
 
 const SVG_NAMESPACE = "http://www.w3.org/2000/svg";
-const [BOX, GAP, TOP] = [{ width: 210, pad: 24 }, 150, 34];
+const BOX = { width: 210, pad: 24 };
+const GAP = 150;
+const TOP = 34;
 /** The angle by which each site's ring is rotated from the previous one, in radians, by layout. Keeps nodes clear of links. */
 const SITE_ROTATION = { row: 0.35, ring: -1.45 };
 
@@ -77,7 +79,8 @@ export function layoutNetwork(sites) {
 /** Returns the points of a polygon around a line, wide enough to be a touch target. */
 function hitArea({ x1, y1, x2, y2 }) {
   const length = Math.hypot(x2 - x1, y2 - y1) || 1;
-  const [dx, dy] = [((y1 - y2) / length) * 7, ((x2 - x1) / length) * 7];
+  const dx = ((y1 - y2) / length) * 7;
+  const dy = ((x2 - x1) / length) * 7;
   return [
     [x1 + dx, y1 + dy],
     [x2 + dx, y2 + dy],
@@ -169,7 +172,8 @@ export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
     svg.append(button(`the link ${name}`, "between", shapes, () => onLink(a.name, b.name)));
   }
   for (const [a, b] of pairs([...positions.keys()])) {
-    const [from, to] = [positions.get(a), positions.get(b)];
+    const from = positions.get(a);
+    const to = positions.get(b);
     const fault = faulty.links.get([a, b].sort().join(" "));
     const line = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
     const shapes = [
@@ -177,7 +181,8 @@ export function drawNetwork(svg, config, at_ms, { onLink, onNode }) {
       svgElement("line", { ...line, class: "wire" }),
     ];
     if (fault) {
-      const [x, y] = [(from.x + to.x) / 2, (from.y + to.y) / 2];
+      const x = (from.x + to.x) / 2;
+      const y = (from.y + to.y) / 2;
       shapes.push(svgElement("path", { class: "cross", d: `M${x - 5} ${y - 5}l10 10m0-10l-10 10` }));
     }
     const label = `the link ${a} to ${b}${fault ? `, ${fault.fault.replace("_", " ")}` : ""}`;

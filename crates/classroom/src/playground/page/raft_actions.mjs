@@ -37,7 +37,8 @@ export function raftActions(config, run, step, { state, rpc }, kinds) {
 }
 
 function nodeActions(config, run, { node, up, paused, roles }, ms, kinds) {
-  const [target, stopping] = [run.name(node), stoppingKinds(kinds)];
+  const target = run.name(node);
+  const stopping = stoppingKinds(kinds);
   const stops = activeFaultsOn(config, run, { node }, ms).filter(({ fault }) => stopping.has(fault.fault));
   const restart = (current) => stops.reduce((edited, { index }) => withFaultEnd(edited, index, ms), current);
   if (!up) return stops.length ? [{ label: `Restart ${target}`, outcome: `${target} restarts`, edit: restart }] : [];

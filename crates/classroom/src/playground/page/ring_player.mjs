@@ -1,10 +1,9 @@
 // The ring player at the top of the playground: ring diagrams, playback controls, and the action menu of nodes and
 // links.
 import { inflate } from "#viewer/decode.mjs";
-import { isMotionAllowed, Player } from "#viewer/playback.mjs";
 import { buildElement } from "#viewer/inspector.mjs";
-import { buildRun } from "#viewer/run_model.mjs";
 import { createOverview, withRingIndexes } from "#viewer/overview.mjs";
+import { isMotionAllowed, Player } from "#viewer/playback.mjs";
 import {
   adjacentStepTime,
   playbackStartTime,
@@ -12,8 +11,9 @@ import {
   stepTimes,
   stillFrameTime,
 } from "#viewer/playback_speed.mjs";
-import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { placeholderRun } from "#viewer/ring_scene.mjs";
+import { buildRun } from "#viewer/run_model.mjs";
+import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { View } from "#viewer/view.mjs";
 import { Headline } from "./headline.mjs";
 
@@ -218,7 +218,8 @@ function openMenu(ringPlayer, actions, title, position) {
     buildElement("button", { type: "button", class: "link", onclick: closeMenu }, "Cancel"),
   );
   menu.hidden = false;
-  const [width, height] = [menu.offsetWidth, menu.offsetHeight];
+  const width = menu.offsetWidth;
+  const height = menu.offsetHeight;
   const left = Math.min(Math.max(8, position.x - width / 2), innerWidth - width - 8);
   const top = Math.min(Math.max(8, position.y + 8), innerHeight - height - 8);
   Object.assign(menu.style, { left: `${left}px`, top: `${top}px` });

@@ -135,7 +135,8 @@ export function withWrite(config, write) {
 
 /** Returns the configuration with the scenario's duration added to the run, and to the faults that end with it. */
 export function withLaterEnd(config) {
-  const [endMs, extraMs] = [durationOf(config), config.plan.duration_ms];
+  const endMs = durationOf(config);
+  const extraMs = config.plan.duration_ms;
   const extend = (fault) =>
     endOf(fault) === endMs ? { ...fault, for_ms: fault.for_ms + extraMs, description: undefined } : fault;
   return { ...config, duration_ms: endMs + extraMs, faults: config.faults?.map(extend) ?? null };

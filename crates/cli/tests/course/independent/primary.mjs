@@ -1,7 +1,7 @@
 // Step 1: the first node serves all requests, and the others redirect to it.
 
 import { Node } from "./node.mjs";
-import { REQUESTS, Store, commandOf } from "./store.mjs";
+import { commandOf, REQUESTS, Store } from "./store.mjs";
 
 const node = new Node();
 const store = new Store();

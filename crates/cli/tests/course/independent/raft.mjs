@@ -8,7 +8,7 @@
 //   outdated            the response to a request from an earlier term
 
 import { Node } from "./node.mjs";
-import { REQUESTS, Store, commandOf } from "./store.mjs";
+import { commandOf, REQUESTS, Store } from "./store.mjs";
 
 const LOG_EVERYTHING = process.argv.includes("--log-everything"); // Steps 3 and 4: no ReadIndex and no snapshots.
 const BATCH = 50; // Most entries in one message.
@@ -21,7 +21,7 @@ const node = new Node();
 let term = 0;
 let vote = null;
 let image = { index: 0, term: 0, state: {} };
-let log = [];
+const log = [];
 
 // Volatile state. Entries are applied as soon as they commit, so `commit` is also lastApplied.
 let role = "follower";
@@ -61,7 +61,8 @@ function tell(dest, type, fields) {
 }
 
 function setBallot(newTerm, newVote) {
-  [term, vote] = [newTerm, newVote];
+  term = newTerm;
+  vote = newVote;
   save("ballot", { term, vote });
 }
 
@@ -78,7 +79,9 @@ function truncateAfter(index) {
 function compact(next) {
   const covered = log.splice(0, next.index - image.index);
   save("image", next);
-  covered.forEach((_, at) => save(`e${image.index + 1 + at}`, null));
+  for (const [at, _] of covered.entries()) {
+    save(`e${image.index + 1 + at}`, null);
+  }
   image = next;
 }
 
@@ -133,7 +136,8 @@ function isUpToDate({ tip, tipEpoch }) {
 }
 
 function follow(newLeader) {
-  [role, leader] = ["follower", newLeader];
+  role = "follower";
+  leader = newLeader;
   if (reign) {
     // Pending writes may still commit, so they get no response.
     for (const { request } of reign.reads) redirect(request);
@@ -157,7 +161,9 @@ function onStraw(src, body) {
 
 function onStrawYes(src) {
   if (!straws || !isMajority(straws.add(src).size)) return;
-  [role, straws, pledges] = ["candidate", null, new Set()];
+  role = "candidate";
+  straws = null;
+  pledges = new Set();
   setBallot(term + 1, node.id);
   postponeElection();
   for (const id of node.peers) tell(id, "canvass", logTip());
@@ -177,7 +183,9 @@ function onPledge(src) {
 }
 
 function lead() {
-  [role, leader, pledges] = ["leader", node.id, null];
+  role = "leader";
+  leader = node.id;
+  pledges = null;
   const next = lastIndex() + 1;
   reign = {
     // `sent` and `acked` are serial numbers. `isBusy` means that a message is in flight.
