@@ -12,28 +12,37 @@ import {
 } from "#viewer/format.mjs";
 import { missingQuorum } from "#viewer/run_model.mjs";
 
+/** @import { Site } from "#viewer/types/data.d.ts" */
+/** @import { Operation, Run, Tenure, VoteCount } from "#viewer/types/model.d.ts" */
+/** @import { Claim, ClaimKind, ClaimSentences, Cluster, Scene, TonedText } from "#viewer/types/ring.d.ts" */
+
 /** Maximum number of claims in a caption. The first claims are the most important ones. */
 const MAX_CLAIMS = 3;
 /** Simulated time in ms for which a new leader is announced. */
 const NEW_LEADER_MS = 2000;
 
-/** Returns the claims of a scene's caption. */
+/**
+ * Returns the claims of a scene's caption.
+ * @param {Scene} scene
+ * @returns {Claim[]}
+ */
 export function claimsOf(scene) {
   const { run, t } = scene;
   const leadership = leadershipClaims(scene);
   if (scene.saleClaims?.length) {
     // The sale is the subject, so only a change of leader is added.
-    const isChange = ({ kind, isNew }) =>
-      ["leader_down", "election", "no_leader"].includes(kind) || (isNew && (run.isRaft || kind === "local_takeover"));
-    return [
-      ...scene.saleClaims,
-      ...(scene.saleClaims[0].kind === "sold_once" ? [] : leadership.filter(isChange)),
-    ].slice(0, MAX_CLAIMS);
+    const changes = leadership.filter((claim) => isChangeOfLeader(claim, run));
+    const isSettled = scene.saleClaims[0].kind === "sold_once";
+    const claims = isSettled ? scene.saleClaims : [...scene.saleClaims, ...changes];
+    return claims.slice(0, MAX_CLAIMS);
   }
+
   const isIntroduction =
     run.scene.featured && (run.isRaft || run.scene.standby !== null) && run.faults.every(({ from }) => t < from);
   if (isIntroduction)
     return [run.isRaft ? { kind: "quorum_rule", voters: run.nodes.length } : { kind: "standby_rule" }];
+
+  /** @param {number} node */
   const isMentioned = (node) => leadership.some((claim) => claim.kind === "leader_down" && claim.node === node);
   const claims = [
     ...violationClaims(scene),
@@ -45,7 +54,21 @@ export function claimsOf(scene) {
   return claims.length ? claims.slice(0, MAX_CLAIMS) : [{ kind: "running" }];
 }
 
-/** Returns claims about the safety violations that the checkers found and that have occurred by the scene's time. */
+/**
+ * @param {Claim} claim
+ * @param {Run} run
+ */
+function isChangeOfLeader(claim, run) {
+  if (claim.kind === "leader") return claim.isNew && run.isRaft;
+  if (claim.kind === "local_takeover") return claim.isNew;
+  return ["leader_down", "election", "no_leader"].includes(claim.kind);
+}
+
+/**
+ * Returns claims about the safety violations that the checkers found and that have occurred by the scene's time.
+ * @param {Scene} scene
+ * @returns {Claim[]}
+ */
 function violationClaims({ run, t, pair }) {
   if (pair) return [{ kind: "conflict", operations: pair.operations }];
   const occurred = run.safetyViolations.filter(({ at }) => at <= t);
@@ -54,15 +77,22 @@ function violationClaims({ run, t, pair }) {
   return occurred.slice(0, 1).map(({ check, at }) => ({ kind: "violation", check, at }));
 }
 
-/** Returns claims about the leaders and, if none of them can commit, about the election. */
+/**
+ * Returns claims about the leaders and, if none of them can commit, about the election.
+ * @param {Scene} scene
+ * @returns {Claim[]}
+ */
 function leadershipClaims(scene) {
   const { run, t } = scene;
   if (!run.roles.length) return [];
+
   const overlap = run.overlaps.find(({ from, until, isSplitBrain }) => isSplitBrain && from <= t && t < until);
   if (overlap) {
+    /** @type {Claim[]} */
     const takeover = overlap.nodes.includes(run.scene.standby) ? [{ kind: "takeover", node: run.scene.standby }] : [];
     return [...takeover, { kind: "split_brain", nodes: overlap.nodes }];
   }
+
   const tenures = run.tenures.filter(({ from, until }) => from <= t && t < until);
   const stale = tenures.filter(({ staleFrom }) => staleFrom <= t);
   const current = tenures.filter((tenure) => !stale.includes(tenure));
@@ -71,14 +101,22 @@ function leadershipClaims(scene) {
   return stale.length ? [...claims, staleLeaderClaim(scene, stale)] : claims;
 }
 
-/** Returns the claim about the leaders that have not been replaced. */
+/**
+ * Returns the claim about the leaders that have not been replaced.
+ * @param {Cluster} cluster
+ * @param {Tenure[]} tenures
+ * @returns {Claim}
+ */
 function leaderClaim({ run, t, states, blockedLinks }, tenures) {
   const nodes = [...new Set(tenures.map(({ node }) => node))].sort((a, b) => a - b);
   if (nodes.length > 1 || tenures.length < run.scene.shards) return { kind: "leaders", nodes };
+
   const [{ node, term, from }] = tenures;
+  /** @param {number} peer */
   const isReachable = (peer) => peer === node || (states.get(peer).stop === null && isLinked(blockedLinks, node, peer));
   const quorum = missingQuorum(run, run.nodes.filter(isReachable), t);
   if (quorum) return { kind: "leader_without_quorum", node, term, ...quorum };
+
   const isNew = t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from);
   const { standby } = run.scene;
   const site = run.sites[run.siteOfHost.get(node)];
@@ -87,9 +125,18 @@ function leaderClaim({ run, t, states, blockedLinks }, tenures) {
   return { kind: "leader", node, term, isNew };
 }
 
+/**
+ * @param {Set<string>} blockedLinks
+ * @param {number} a
+ * @param {number} b
+ */
 const isLinked = (blockedLinks, a, b) => !blockedLinks.has(`${a} ${b}`) && !blockedLinks.has(`${b} ${a}`);
 
-/** Returns a claim if the latest leader crashed while it was leader, and is still down. */
+/**
+ * Returns a claim if the latest leader crashed while it was leader, and is still down.
+ * @param {Cluster} cluster
+ * @returns {Claim[]}
+ */
 function leaderDownClaims({ run, t }) {
   const { node, term, until } = run.tenures.findLast(({ from }) => from <= t) ?? {};
   const isDown = run.downtimes.some(
@@ -98,7 +145,12 @@ function leaderDownClaims({ run, t }) {
   return isDown ? [{ kind: "leader_down", node, term }] : [];
 }
 
-/** Returns the candidates that can win an election or, if there are none, which nodes lack a leader. */
+/**
+ * Returns the candidates that can win an election or, if there are none, which nodes lack a leader.
+ * @param {Cluster} cluster
+ * @param {Tenure[]} tenures
+ * @returns {Claim[]}
+ */
 function electionClaims({ run, t, sides, states }, tenures) {
   const running = sides.map((side) => side.filter((node) => states.get(node).stop === null));
   const majority = run.isRaft ? running.find((side) => !missingQuorum(run, side, t)) : undefined;
@@ -108,6 +160,7 @@ function electionClaims({ run, t, sides, states }, tenures) {
     return [
       { kind: "election", term, nodes: candidates.filter((state) => state.term === term).map(({ node }) => node) },
     ];
+
   if (!tenures.length) return [{ kind: "no_leader" }];
   return majority && !tenures.some(({ node }) => majority.includes(node))
     ? [{ kind: "leaderless_majority", nodes: majority }]
@@ -118,8 +171,12 @@ function electionClaims({ run, t, sides, states }, tenures) {
  * Returns the claim about leaders that another node has replaced. `acknowledged` counts the operations that were
  * invoked since then and that they acknowledged. It is null if there are several shards, because the history does not
  * record an operation's shard.
+ * @param {Cluster} cluster
+ * @param {Tenure[]} tenures
+ * @returns {Claim}
  */
 function staleLeaderClaim({ run, t }, tenures) {
+  /** @param {Operation} operation */
   const byStaleLeader = ({ by, start, end }) =>
     end <= t && tenures.some(({ node, staleFrom }) => by === node && start > staleFrom);
   const nodes = [...new Set(tenures.map(({ node }) => node))].sort((a, b) => a - b);
@@ -131,34 +188,41 @@ function staleLeaderClaim({ run, t }, tenures) {
   };
 }
 
-/** Returns claims about the clients that are not served. */
+/**
+ * Returns claims about the clients that are not served.
+ * @param {Scene} scene
+ * @returns {Claim[]}
+ */
 function availabilityClaims(scene) {
   const { run, t, blockedLinks, states } = scene;
   const stall = run.stalls.find(({ from, until }) => from < t && t < until);
   if (stall) return [{ kind: "stall", nodes: stall.nodes }];
+
   const { standby } = run.scene;
   const primaries = [...states.values()].filter(({ leaderFraction }) => leaderFraction > 0);
   if (primaries.length && primaries.every(({ node }) => blockedLinks.has(`${node} ${standby}`)))
     return [{ kind: "standby_isolated", node: standby }];
+
   const sites = run.sites
     .filter(({ clients }) => clients.length)
     .map((site) => ({ name: site.name, ...missingQuorumAt(scene, site) }))
     .filter(({ voters }) => voters);
-  return sites.length
-    ? [
-        {
-          kind: "no_quorum",
-          sites: sites.map(({ name }) => name),
-          votes: Math.max(...sites.map(({ votes }) => votes)),
-          voters: sites[0].voters,
-        },
-      ]
-    : [];
+  if (!sites.length) return [];
+  return [
+    {
+      kind: "no_quorum",
+      sites: sites.map(({ name }) => name),
+      votes: Math.max(...sites.map(({ votes }) => votes)),
+      voters: sites[0].voters,
+    },
+  ];
 }
 
 /**
  * Returns `{ votes, voters }` for the largest side that a site's clients can reach if no such side is a quorum, and
  * null otherwise. Also returns null for a run that violated safety, because its system may commit without a quorum.
+ * @param {Cluster} cluster
+ * @param {Site} site
  */
 export function missingQuorumAt({ run, t, sides, states, blockedLinks }, { client_host: host }) {
   if (run.safetyViolations.length) return null;
@@ -168,16 +232,26 @@ export function missingQuorumAt({ run, t, sides, states, blockedLinks }, { clien
   return missing.includes(null) ? null : missing.reduce((a, b) => (b.votes > a.votes ? b : a));
 }
 
-/** Returns claims about the crashed and the paused nodes, except those for which `isOmitted` is true. */
+/**
+ * Returns claims about the crashed and the paused nodes, except those for which `isOmitted` is true.
+ * @param {Cluster} cluster
+ * @param {(node: number) => boolean} [isOmitted]
+ * @returns {Claim[]}
+ */
 export function stoppedNodeClaims({ run, states }, isOmitted = () => false) {
-  const claims = ["down", "paused"].map((kind) => ({
+  const kinds = /** @type {const} */ (["down", "paused"]);
+  const claims = kinds.map((kind) => ({
     kind,
     nodes: run.nodes.filter((node) => states.get(node).stop === kind && !isOmitted(node)),
   }));
   return claims.filter(({ nodes }) => nodes.length);
 }
 
-/** Returns a claim about the blocked links, if there are any. A link counts if either direction is blocked. */
+/**
+ * Returns a claim about the blocked links, if there are any. A link counts if either direction is blocked.
+ * @param {Cluster} cluster
+ * @returns {Claim[]}
+ */
 export function networkClaims({ run, sides, blockedLinks }) {
   if (sides.length > 1) return [{ kind: "partition" }];
   const count = run.nodes.flatMap((a) => run.nodes.filter((b) => a < b && !isLinked(blockedLinks, a, b))).length;
@@ -185,21 +259,44 @@ export function networkClaims({ run, sides, blockedLinks }) {
   return blockedLinks.size ? [{ kind: "client_links_down" }] : [];
 }
 
+/**
+ * @param {number} count
+ * @param {string} singular
+ * @param {string} plural
+ */
 const choose = (count, singular, plural) => (count === 1 ? singular : plural);
+/**
+ * @param {Run} run
+ * @param {number[]} nodes
+ */
 const formatNodes = (run, nodes) => formatList(nodes.map(run.name));
+/** @param {Operation[]} purchases */
 const formatBuyers = (purchases) => formatList(purchases.map(({ clientName }) => clientName));
+/**
+ * @param {VoteCount} count
+ * @param {Run} run
+ */
 const formatVotes = ({ votes, voters }, run) =>
   `${votes} of ${formatCount(voters, run.scene.featured ? "server" : "voter")}`;
+/**
+ * @param {VoteCount} quorum
+ * @param {Run} run
+ */
 const formatNoQuorum = (quorum, run) =>
   quorum.votes
     ? `${formatVotes(quorum, run)} ${choose(quorum.votes, "is", "are")} not a quorum`
     : "no quorum is reachable";
-/** Returns a term in parentheses. Terms are omitted for systems other than Raft, in which they decide no election. */
+/**
+ * Returns a term in parentheses. Terms are omitted for systems other than Raft, in which they decide no election.
+ * @param {number} term
+ * @param {Run} run
+ */
 const formatTerm = (term, run) => (run.isRaft ? ` (term ${term})` : "");
 
 /**
  * The tone and the sentence of each kind of claim. The tone is `bad` for a safety violation, `good` for a receipt and
  * `grey` for unavailability.
+ * @type {ClaimSentences}
  */
 const CLAIM_SENTENCES = {
   conflict: ["bad", ({ operations }) => `Conflicting acknowledgements: ${formatList(operations.map(formatReceipt))}.`],
@@ -258,7 +355,9 @@ const CLAIM_SENTENCES = {
           ? `${formatNodes(run, nodes)}${formatTerm(term, run)} is a stale ${run.leaderLabel}`
           : `${formatNodes(run, nodes)} are stale leaders`;
       if (acknowledged === null) return `${subject} for some keys.`;
-      return `${subject} and ${acknowledged ? `${choose(nodes.length, "has", "have")} acknowledged ${formatCount(acknowledged, "operation")}` : `${choose(nodes.length, "acknowledges", "acknowledge")} nothing`}.`;
+      if (!acknowledged) return `${subject} and ${choose(nodes.length, "acknowledges", "acknowledge")} nothing.`;
+      const operations = formatCount(acknowledged, "operation");
+      return `${subject} and ${choose(nodes.length, "has", "have")} acknowledged ${operations}.`;
     },
   ],
   stall: ["grey", ({ nodes }, run) => `A connected majority (${formatNodes(run, nodes)}) is not serving its clients.`],
@@ -302,7 +401,13 @@ const CLAIM_SENTENCES = {
   ],
 };
 
-/** Renders a claim about `run` as `{ text, tone }`. */
+/**
+ * Renders a claim about `run` as `{ text, tone }`.
+ * @template {ClaimKind} Kind
+ * @param {Claim<Kind>} claim
+ * @param {Run} run
+ * @returns {TonedText}
+ */
 export function renderClaim(claim, run) {
   const [tone, render] = CLAIM_SENTENCES[claim.kind];
   return { text: render(claim, run), tone };

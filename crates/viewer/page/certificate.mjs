@@ -1,4 +1,6 @@
 // The first section of the report of a failing run: the certificate of a violation, its explanation, and the history of its key.
+
+import { buildElement } from "#viewer/elements.mjs";
 import {
   formatCheckName,
   formatCount,
@@ -7,16 +9,27 @@ import {
   formatResult,
   formatSeconds,
 } from "#viewer/format.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
 import { certificateTime } from "#viewer/run_model.mjs";
+
+/** @import { Certificate, Explanation, LogTable, Violation } from "#viewer/types/data.d.ts" */
+/** @import { Child } from "#viewer/types/dom.d.ts" */
+/** @import { Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { SelectOperation } from "#viewer/types/timeline.d.ts" */
+/** @import { View } from "#viewer/view.mjs" */
 
 /** The number of operations that are shown on each side of a cited one, and that one click on a gap adds. */
 const HISTORY_CONTEXT = 3;
 const HISTORY_EXPANSION = 200;
 
-/** Returns the operations on the keys that `certificate` cites, in order of invocation, and the names of those keys. */
+/**
+ * Returns the operations on the keys that `certificate` cites, in order of invocation, and the names of those keys.
+ * @param {Run} run
+ * @param {Certificate} certificate
+ */
 function citedHistory(run, certificate) {
-  const cited = (certificate.operations ?? []).flatMap((id) => run.byId.get(id) ?? []);
+  const cited = (certificate.operations ?? [])
+    .map((id) => run.byId.get(id))
+    .filter((operation) => operation !== undefined);
   // The operations of other models have no meaningful keys.
   if (cited.some(({ request }) => request)) return { operations: run.operations, subject: "the service" };
   const keys = [...new Set(cited.map(({ key }) => key))];
@@ -26,17 +39,36 @@ function citedHistory(run, certificate) {
   };
 }
 
-/** Returns a table of the cited operations and their neighbours, with the faults that start between them. */
+/**
+ * Returns a table of the cited operations and their neighbours, with the faults that start between them.
+ * @param {Run} run
+ * @param {Certificate} certificate
+ * @param {SelectOperation} onSelect
+ */
 function historyTable(run, certificate, onSelect) {
   const { operations, subject } = citedHistory(run, certificate);
   if (!operations.length) return null;
+
   const isCited = operations.map(({ id }) => certificate.operations.includes(id));
   const isShown = isCited.map((_, at) =>
     isCited.slice(Math.max(at - HISTORY_CONTEXT, 0), at + HISTORY_CONTEXT + 1).includes(true),
   );
+
   const body = buildElement("tbody");
+  /**
+   * @param {string} text
+   * @param {() => void} onclick
+   */
   const link = (text, onclick) => buildElement("button", { type: "button", class: "link", onclick }, text);
+  /**
+   * @param {string} kind
+   * @param {Child} content
+   */
   const wideRow = (kind, content) => buildElement("tr", { class: kind }, buildElement("td", { colspan: 6 }, content));
+  /**
+   * @param {Operation} operation
+   * @param {number} at
+   */
   const operationLine = (operation, at) =>
     buildElement(
       "tr",
@@ -50,6 +82,8 @@ function historyTable(run, certificate, onSelect) {
         formatResult(run, operation),
       ].map((cell) => buildElement("td", {}, cell)),
     );
+
+  /** @param {number} from */
   const gapLine = (from) => {
     const next = isShown.indexOf(true, from);
     const until = next < 0 ? operations.length : next;
@@ -63,6 +97,7 @@ function historyTable(run, certificate, onSelect) {
       }),
     );
   };
+
   const render = () => {
     let faults = run.faults.toSorted((a, b) => a.from - b.from);
     body.replaceChildren(
@@ -77,6 +112,7 @@ function historyTable(run, certificate, onSelect) {
     );
   };
   render();
+
   const columns = ["operation", "client", "request", "from", "until", "result"].map((name) =>
     buildElement("th", { scope: "col" }, name),
   );
@@ -93,7 +129,12 @@ function historyTable(run, certificate, onSelect) {
   );
 }
 
-/** Returns a table of the steps that led to a violation. A click on a time moves the view there. */
+/**
+ * Returns a table of the steps that led to a violation. A click on a time moves the view there.
+ * @param {Run} run
+ * @param {Explanation} explanation
+ * @param {View} view
+ */
 function stepsTable(run, { steps, omitted }, view) {
   const rows = steps.map(({ t_ns, actor, text, is_evidence }) => {
     const time = buildElement(
@@ -116,7 +157,10 @@ function stepsTable(run, { steps, omitted }, view) {
   );
 }
 
-/** Returns a table with the log of each node in a column. */
+/**
+ * Returns a table with the log of each node in a column.
+ * @param {LogTable} table
+ */
 function nodeLogsTable({ caption, rows: [names, ...rows] }) {
   const head = buildElement(
     "tr",
@@ -142,7 +186,12 @@ function nodeLogsTable({ caption, rows: [names, ...rows] }) {
   return buildElement("div", { class: "scroll", tabindex: "0", role: "region", "aria-label": "Logs" }, table);
 }
 
-/** Returns the rule, steps and logs that `replay` also prints. */
+/**
+ * Returns the rule, steps and logs that `replay` also prints.
+ * @param {Run} run
+ * @param {Explanation} explanation
+ * @param {View} view
+ */
 function explanationSection(run, explanation, view) {
   const rule = buildElement("p", { class: "broken-rule" }, buildElement("b", {}, "Rule: "), explanation.rule);
   const steps = explanation.steps.length ? stepsTable(run, explanation, view) : "";
@@ -153,15 +202,23 @@ function explanationSection(run, explanation, view) {
 /**
  * Shows the most specific violation of `run` and its `explanation` in `container`, with a menu of the other violations.
  * `onSelect` receives a clicked operation.
+ * @param {HTMLElement} container
+ * @param {Run} run
+ * @param {Explanation} explanation
+ * @param {View} view
+ * @param {SelectOperation} onSelect
  */
 export function setUpCertificate(container, run, explanation, view, onSelect) {
   const violations = run.outcome.violations.map((violation) => ({
     ...violation,
     t: certificateTime(run, violation.certificate),
   }));
+  /** @param {Violation & { t: number }} violation */
   const title = ({ check, t }) => `${formatCheckName(check)} at ${formatSeconds(t)}`;
+
   const heading = buildElement("h2");
   const details = buildElement("div");
+  /** @param {Violation & { t: number }} violation */
   const show = (violation) => {
     heading.textContent = `\u2717 ${run.system} fails the check ${title(violation)}`;
     details.replaceChildren(
@@ -170,20 +227,21 @@ export function setUpCertificate(container, run, explanation, view, onSelect) {
       historyTable(run, violation.certificate, onSelect) ?? "",
     );
   };
-  const onchange = ({ target }) => {
-    show(violations[target.selectedIndex]);
-    view.go(violations[target.selectedIndex].t);
+
+  const onchange = () => {
+    const violation = violations[select.selectedIndex];
+    show(violation);
+    view.go(violation.t);
   };
+  const options = violations.map((violation) => buildElement("option", {}, title(violation)));
+  const select = buildElement("select", { onchange }, options);
   const menu = buildElement(
     "label",
     { hidden: violations.length < 2 },
     `${formatCount(violations.length, "violation")} `,
-    buildElement(
-      "select",
-      { onchange },
-      violations.map((violation) => buildElement("option", {}, title(violation))),
-    ),
+    select,
   );
+
   show(violations[0]);
   container.replaceChildren(buildElement("div", { class: "heading" }, heading, menu), details);
   container.hidden = false;

@@ -1,61 +1,100 @@
 // The viewer's controls: search, filters, playback, keyboard shortcuts and theme.
 import { lowerBound } from "#viewer/decode.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { formatCount, formatEvent, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
-import { buildElement, isEventVisible } from "#viewer/inspector.mjs";
+import { isEventVisible } from "#viewer/inspector.mjs";
 import { Player } from "#viewer/playback.mjs";
+
+/** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { Overview } from "#viewer/types/ring.d.ts" */
+/** @import { SearchMatch, SelectOperation } from "#viewer/types/timeline.d.ts" */
+/** @import { View } from "#viewer/view.mjs" */
 
 /** Maximum number of search results listed. The rest are only counted. */
 const MAX_SEARCH_RESULTS = 40;
 
-/** Searches all runs and returns the matches in time order, as `{ run, t, label, operation?, node? }`. */
+/**
+ * Searches all runs and returns the matches in time order, as `{ run, t, label, operation?, node? }`.
+ * @param {Run[]} runs
+ * @param {string} text
+ */
 export function searchRuns(runs, text) {
   const query = text.trim().toLowerCase();
   if (!query) return [];
-  const id = /^#?(\d+)$/.exec(query);
-  const key = /^k(\d+)$/.exec(query);
-  const found = [];
-  for (const run of runs) {
-    const isNamed = ({ seat, clientName }) => [seat, clientName].some((name) => name.toLowerCase() === query);
-    if (id || key || run.operations.some(isNamed)) {
-      const isMatch = id
-        ? ({ id: item, value }) => [item, value].includes(Number(id[1]))
-        : key
-          ? (operation) => operation.key === Number(key[1])
-          : isNamed;
-      for (const operation of run.operations.filter(isMatch)) {
-        found.push({
-          run,
-          t: operation.start,
-          operation,
-          label: `#${operation.id} ${formatOperation(operation)} of ${operation.clientName}: ${formatResult(run, operation)}`,
-        });
-      }
-      continue;
-    }
-    const node = run.nodes.find((item) => run.name(item).toLowerCase() === query);
-    if (node) {
-      for (const span of run.roles.filter((role) => role.node === node && role.role !== "follower")) {
-        found.push({ run, t: span.from, node, label: formatEvent(run, span.event) });
-      }
-      found.push({ run, t: 0, node, label: `${run.name(node)} at the start of the run` });
-      continue;
-    }
-    const kind = query.replaceAll(" ", "_");
-    const matches = /^m\d+\.\d+$/.test(query)
-      ? (message) => message.id === query
-      : (message) => message.type.toLowerCase().startsWith(kind) || message.delivery === kind;
-    for (const message of run.messages.filter(matches)) {
-      found.push({ run, t: message.sent, message, label: formatMessage(run, message) });
-    }
-    if (!run.events.names.includes(kind)) continue;
-    for (let i = 0; i < run.events.count; i++)
-      if (run.events.name(i) === kind)
-        found.push({ run, t: run.events.t[i], host: run.events.host[i], label: formatEvent(run, i) });
-  }
+
+  const found = runs.flatMap((run) => searchRun(run, query));
   return found.sort((a, b) => a.t - b.t);
 }
 
-/** Formats a message and its delivery status. */
+/**
+ * @param {Run} run
+ * @param {string} query
+ * @returns {SearchMatch[]}
+ */
+function searchRun(run, query) {
+  const operations = searchOperations(run, query);
+  if (operations) {
+    return operations.map((operation) => ({
+      run,
+      t: operation.start,
+      operation,
+      label: `#${operation.id} ${formatOperation(operation)} of ${operation.clientName}: ${formatResult(run, operation)}`,
+    }));
+  }
+
+  const node = run.nodes.find((item) => run.name(item).toLowerCase() === query);
+  if (node) {
+    const spans = run.roles.filter((role) => role.node === node && role.role !== "follower");
+    const roles = spans.map((span) => ({ run, t: span.from, node, label: formatEvent(run, span.event) }));
+    return [...roles, { run, t: 0, node, label: `${run.name(node)} at the start of the run` }];
+  }
+
+  return searchMessagesAndEvents(run, query);
+}
+
+/**
+ * Returns the operations with an ID, value, key or client, or null if `query` is none of these.
+ * @param {Run} run
+ * @param {string} query
+ */
+function searchOperations(run, query) {
+  const id = /^#?(\d+)$/.exec(query);
+  if (id) return run.operations.filter((operation) => [operation.id, operation.value].includes(Number(id[1])));
+
+  const key = /^k(\d+)$/.exec(query);
+  if (key) return run.operations.filter((operation) => operation.key === Number(key[1]));
+
+  const named = run.operations.filter(({ seat, clientName }) =>
+    [seat, clientName].some((name) => name.toLowerCase() === query),
+  );
+  return named.length ? named : null;
+}
+
+/**
+ * @param {Run} run
+ * @param {string} query
+ */
+function searchMessagesAndEvents(run, query) {
+  const kind = query.replaceAll(" ", "_");
+  const isMessageId = /^m\d+\.\d+$/.test(query);
+  const messages = run.messages.filter(({ id, type, delivery }) =>
+    isMessageId ? id === query : type.toLowerCase().startsWith(kind) || delivery === kind,
+  );
+  /** @type {SearchMatch[]} */
+  const found = messages.map((message) => ({ run, t: message.sent, message, label: formatMessage(run, message) }));
+  if (!run.events.names.includes(kind)) return found;
+
+  for (let i = 0; i < run.events.count; i++)
+    if (run.events.name(i) === kind)
+      found.push({ run, t: run.events.t[i], host: run.events.host[i], label: formatEvent(run, i) });
+  return found;
+}
+
+/**
+ * Formats a message and its delivery status.
+ * @param {Run} run
+ * @param {Message} message
+ */
 export function formatMessage(run, message) {
   const statuses = {
     delivered: `delivered after ${Math.round(message.end - message.sent)} ms`,
@@ -75,42 +114,45 @@ export function formatMessage(run, message) {
   ].join(", ");
 }
 
-/** Sets up the search box. `reveal(run, match)` scrolls a match into view. */
+/**
+ * Sets up the search box. `reveal(run, match)` scrolls a match into view.
+ * @param {View} view
+ * @param {Run[]} runs
+ * @param {SelectOperation} onSelect
+ * @param {(run: Run, match: SearchMatch) => void} reveal
+ */
 export function setUpSearch(view, runs, onSelect, reveal) {
-  const input = document.getElementById("search");
+  const input = /** @type {HTMLInputElement} */ (document.getElementById("search"));
   const results = document.getElementById("results");
+
+  /** @param {SearchMatch} match */
+  const choose = (match) => {
+    // Hide the list, which would cover the match.
+    results.hidden = true;
+    if (match.operation) return onSelect(match.operation);
+    view.go(match.t, match.node ? { node: match.node } : {});
+    reveal(match.run, match);
+  };
+  /** @param {SearchMatch} match */
+  const buildItem = (match) => {
+    const link = buildElement(
+      "button",
+      { type: "button", class: "link", onclick: () => choose(match) },
+      formatSeconds(match.t),
+    );
+    return buildElement("li", {}, link, runs.length > 1 ? ` ${match.run.system}: ` : " ", match.label);
+  };
   const search = () => {
     const found = searchRuns(runs, input.value);
     results.hidden = !input.value.trim();
-    const items = found.slice(0, MAX_SEARCH_RESULTS).map((match) =>
-      buildElement(
-        "li",
-        {},
-        buildElement(
-          "button",
-          {
-            type: "button",
-            class: "link",
-            onclick: () => {
-              // Hide the list, which would cover the match.
-              results.hidden = true;
-              if (match.operation) return onSelect(match.operation);
-              view.go(match.t, match.node ? { node: match.node } : {});
-              reveal(match.run, match);
-            },
-          },
-          formatSeconds(match.t),
-        ),
-        runs.length > 1 ? ` ${match.run.system}: ` : " ",
-        match.label,
-      ),
-    );
+    const items = found.slice(0, MAX_SEARCH_RESULTS).map(buildItem);
     const rest = found.length - items.length;
     const note = found.length
       ? `${formatCount(found.length, "match").replace("matchs", "matches")}${rest > 0 ? `, the first ${MAX_SEARCH_RESULTS} listed` : ""}`
       : "No matches. Try #341, k0, n4, vote, dropped, crash or m4.17.";
     results.replaceChildren(buildElement("p", {}, note), buildElement("ul", {}, items));
   };
+
   input.addEventListener("input", search);
   input.addEventListener("focus", search);
   input.addEventListener("keydown", (event) => {
@@ -124,43 +166,43 @@ export function setUpSearch(view, runs, onSelect, reveal) {
   });
 }
 
-/** Sets up the filters for keys, clients and message kinds. */
+/**
+ * Sets up the filters for keys, clients and message kinds.
+ * @param {View} view
+ * @param {Run[]} runs
+ */
 export function setUpFilters(view, runs) {
   const container = document.getElementById("filters");
+  /** @type {Map<string, number>} */
   const tally = new Map();
   for (const run of runs) for (const { type: kind } of run.messages) tally.set(kind, (tally.get(kind) ?? 0) + 1);
   const kinds = [...tally.keys()].sort();
-  const box = (kind) =>
-    buildElement(
-      "label",
-      {},
-      buildElement("input", {
-        type: "checkbox",
-        checked: true,
-        "data-kind": kind,
-        onchange: (event) => {
-          const hidden = new Set(view.kinds);
-          event.target.checked ? hidden.delete(kind) : hidden.add(kind);
-          view.set({ kinds: hidden });
-        },
-      }),
-      ` ${kind.replaceAll("_", " ")} (${tally.get(kind).toLocaleString("en")})`,
-    );
-  const dropdown = (label, name, values, format) =>
-    buildElement(
-      "label",
-      {},
-      `${label} `,
-      buildElement(
-        "select",
-        {
-          onchange: (event) => view.set({ [name]: event.target.value === "" ? null : Number(event.target.value) }),
-        },
-        buildElement("option", { value: "" }, "all"),
-        values.map((value) => buildElement("option", { value }, format(value))),
-      ),
-    );
+
+  /** @param {string} kind */
+  const box = (kind) => {
+    const input = buildElement("input", { type: "checkbox", checked: true, "data-kind": kind });
+    input.addEventListener("change", () => {
+      const hidden = new Set(view.kinds);
+      if (input.checked) hidden.delete(kind);
+      else hidden.add(kind);
+      view.set({ kinds: hidden });
+    });
+    return buildElement("label", {}, input, ` ${kind.replaceAll("_", " ")} (${tally.get(kind).toLocaleString("en")})`);
+  };
+  /**
+   * @param {"key" | "client"} name
+   * @param {number[]} values
+   * @param {(value: number) => string} format
+   */
+  const dropdown = (name, values, format) => {
+    const options = values.map((value) => buildElement("option", { value }, format(value)));
+    const select = buildElement("select", {}, buildElement("option", { value: "" }, "all"), options);
+    select.addEventListener("change", () => view.set({ [name]: select.value === "" ? null : Number(select.value) }));
+    return buildElement("label", {}, `${name} `, select);
+  };
+  /** @param {(operation: Operation) => number} pick */
   const numbers = (pick) => [...new Set(runs.flatMap((run) => run.operations.map(pick)))].sort((a, b) => a - b);
+
   container.replaceChildren(
     buildElement(
       "fieldset",
@@ -168,12 +210,10 @@ export function setUpFilters(view, runs) {
       buildElement("legend", {}, "Operations"),
       dropdown(
         "key",
-        "key",
         numbers((operation) => operation.key),
         runs[0].seat,
       ),
       dropdown(
-        "client",
         "client",
         numbers((operation) => operation.client),
         runs[0].clientName,
@@ -186,15 +226,23 @@ export function setUpFilters(view, runs) {
 /**
  * Sets up the playback controls. Returns the `player` and two functions: `toggle` plays or pauses, and `step` seeks to
  * the next or previous visible event.
+ * @param {View} view
+ * @param {Run[]} runs
+ * @param {Overview} overview
  */
 export function setUpPlayback(view, runs, overview) {
-  const [play, slider, speedMenu, status] = ["play", "time", "speed", "said"].map((id) => document.getElementById(id));
+  const play = document.getElementById("play");
+  const slider = /** @type {HTMLInputElement} */ (document.getElementById("time"));
+  const speedMenu = /** @type {HTMLSelectElement} */ (document.getElementById("speed"));
+  const status = document.getElementById("said");
   slider.max = String(Math.ceil(view.end));
+
   const player = new Player(view, overview, () => {
     play.textContent = player.playing ? "Pause" : "Play";
     play.setAttribute("aria-pressed", String(player.playing));
   });
   const toggle = () => player.toggle();
+  /** @param {number} direction */
   const step = (direction) => {
     const next = runs
       .map((run) => adjacentEvent(run, view, direction))
@@ -204,6 +252,7 @@ export function setUpPlayback(view, runs, overview) {
     view.go(next.t);
     status.textContent = `${formatSeconds(next.t)} ${runs.length > 1 ? `${next.run.system}: ` : ""}${formatEvent(next.run, next.i)}`;
   };
+
   play.addEventListener("click", toggle);
   speedMenu.addEventListener("change", () => view.set({ speed: speedMenu.value ? Number(speedMenu.value) : null }));
   slider.addEventListener("input", () => view.go(Number(slider.value)));
@@ -217,7 +266,12 @@ export function setUpPlayback(view, runs, overview) {
   return { toggle, step, player };
 }
 
-/** Returns the nearest visible event after or before the current time, or null. */
+/**
+ * Returns the nearest visible event after or before the current time, or null.
+ * @param {Run} run
+ * @param {View} view
+ * @param {number} direction
+ */
 function adjacentEvent(run, view, direction) {
   const { events } = run;
   let i = direction > 0 ? lowerBound(events.t, view.t + 1e-6) : lowerBound(events.t, view.t - 1e-6) - 1;
@@ -226,9 +280,15 @@ function adjacentEvent(run, view, direction) {
   return null;
 }
 
-/** Sets up the keyboard shortcuts. */
+/**
+ * Sets up the keyboard shortcuts.
+ * @param {View} view
+ * @param {ReturnType<typeof setUpPlayback>} playback
+ * @param {{ go(index: number): void }} tour
+ */
 export function setUpKeys(view, { toggle, step }, tour) {
-  const help = document.getElementById("help");
+  const help = /** @type {HTMLDialogElement} */ (document.getElementById("help"));
+  /** @type {Record<string, () => void>} */
   const keys = {
     " ": toggle,
     ArrowRight: () => step(1),
@@ -247,10 +307,13 @@ export function setUpKeys(view, { toggle, step }, tour) {
     "?": () => help.showModal(),
     Escape: () => view.set({ operation: null, node: null, stop: null }),
   };
+
   document.addEventListener("keydown", (event) => {
-    const typing = event.target.closest("input:not([type=checkbox]), select, textarea, dialog[open]");
+    const target = /** @type {Element} */ (event.target);
+    const typing = target.closest("input:not([type=checkbox]), select, textarea, dialog[open]");
     if (typing || event.ctrlKey || event.metaKey || event.altKey) return;
-    if (event.key === " " && event.target.closest("button, summary, input")) return;
+    if (event.key === " " && target.closest("button, summary, input")) return;
+
     const number = /^[1-9]$/.test(event.key) ? Number(event.key) : null;
     const act = number ? () => tour.go(number - 1) : keys[event.key];
     if (!act) return;
@@ -260,12 +323,16 @@ export function setUpKeys(view, { toggle, step }, tour) {
   document.getElementById("keys").addEventListener("click", () => help.showModal());
 }
 
-/** Sets up the light/dark switch, which defaults to the system preference. The choice is not stored. */
+/**
+ * Sets up the light/dark switch, which defaults to the system preference. The choice is not stored.
+ * @param {() => void} redraw
+ */
 export function setUpTheme(redraw) {
   const button = document.getElementById("theme");
   const dark = matchMedia("(prefers-color-scheme: dark)");
   const isDark = () => (document.documentElement.dataset.theme ?? (dark.matches ? "dark" : "light")) === "dark";
   const updateLabel = () => (button.textContent = isDark() ? "Light" : "Dark");
+
   button.addEventListener("click", () => {
     document.documentElement.dataset.theme = isDark() ? "light" : "dark";
     updateLabel();

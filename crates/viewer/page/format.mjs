@@ -1,10 +1,18 @@
 // Formats events, operations and times as text. Event templates come from Rust and are embedded in the page.
 import { decodeNodeSet, requestIdOf } from "#viewer/decode.mjs";
 
-/** Formats milliseconds as seconds, for example `4.210 s`. */
+/** @import { Operation, Run } from "#viewer/types/model.d.ts" */
+
+/**
+ * Formats milliseconds as seconds, for example `4.210 s`.
+ * @param {number} t
+ */
 export const formatSeconds = (t) => `${(t / 1000).toFixed(3)} s`;
 
-/** Formats an operation, for example `put k0=341`, `cas k3 absent->7` or, for a purchase, `seat 14C: Ana`. */
+/**
+ * Formats an operation, for example `put k0=341`, `cas k3 absent->7` or, for a purchase, `seat 14C: Ana`.
+ * @param {Operation} operation
+ */
 export function formatOperation({ op, request, seat, buyer, value, expected }) {
   if (request) return request;
   if (buyer) return `seat ${seat}: ${buyer}`;
@@ -14,7 +22,11 @@ export function formatOperation({ op, request, seat, buyer, value, expected }) {
   return `cas ${seat} ${expected ?? "absent"}->${value}`;
 }
 
-/** Formats the result of an operation, for example `done at n4` or `read 7 at n1`. */
+/**
+ * Formats the result of an operation, for example `done at n4` or `read 7 at n1`.
+ * @param {Run} run
+ * @param {Operation} operation
+ */
 export function formatResult(run, { request, response, status, result, found, by, buyer }) {
   if (status === "fail") return "failed: it did not take effect";
   if (status === "info") return "unknown: it may or may not take effect";
@@ -27,17 +39,26 @@ export function formatResult(run, { request, response, status, result, found, by
   return `${result}${at}`;
 }
 
-/** Formats an acknowledged write as the text of a receipt. */
+/**
+ * Formats an acknowledged write as the text of a receipt.
+ * @param {Operation} operation
+ */
 export const formatReceipt = ({ op, seat, value }) =>
   op === "delete" ? `${seat} deleted` : `${seat}\u00a0=\u00a0${value}`;
 
-/** Formats a bit set of nodes. */
+/**
+ * Formats a bit set of nodes.
+ * @param {number} bits
+ */
 const formatNodeSet = (bits) =>
   decodeNodeSet(bits)
     .map((node) => `n${node}`)
     .join(", ");
 
-/** Formatters for the `{field:format}` placeholders of event templates. */
+/**
+ * Formatters for the `{field:format}` placeholders of event templates.
+ * @type {Record<string, (value: number, run: Run) => string>}
+ */
 const FIELD_FORMATTERS = {
   host: (host, run) => run.name(host),
   nodes: formatNodeSet,
@@ -47,11 +68,20 @@ const FIELD_FORMATTERS = {
   fault: (index, run) => `fault ${index}${run.faults[index] ? ` (${run.faults[index].name})` : ""}`,
 };
 
+/**
+ * @param {Run} run
+ * @param {number} id
+ */
 function formatOperationById(run, id) {
   const operation = run.byId.get(id);
   return operation ? `#${id} ${formatOperation(operation)}` : `#${id}`;
 }
 
+/**
+ * @param {Run} run
+ * @param {number} i
+ * @param {string} path
+ */
 function formatCommand(run, i, path) {
   const requestId = requestIdOf(run.events, i, path);
   const operation = run.byRequestId.get(requestId);
@@ -60,7 +90,11 @@ function formatCommand(run, i, path) {
   return key === null ? requestId : `${requestId} on ${run.seat(key)}`;
 }
 
-/** Formats event `i` of a run, without its time. */
+/**
+ * Formats event `i` of a run, without its time.
+ * @param {Run} run
+ * @param {number} i
+ */
 export function formatEvent(run, i) {
   const { events } = run;
   const text = events.template(i).replaceAll(/\{([\w.]+)(?::(\w+))?\}/g, (_, path, format) => {
@@ -68,21 +102,34 @@ export function formatEvent(run, i) {
     // Some systems have their own labels for messages and roles.
     const label = path === "class" || path === "role" ? events.field(i, "label") : null;
     const value = label ?? events.field(i, path);
-    return format ? FIELD_FORMATTERS[format](value, run) : value;
+    return format ? FIELD_FORMATTERS[format](Number(value), run) : String(value);
   });
   return `${run.name(events.host[i])} ${text}`;
 }
 
-/** Formats the identifier of a check for display. */
+/**
+ * Formats the identifier of a check for display.
+ * @param {string} check
+ */
 export const formatCheckName = (check) => check.replaceAll("_", " ");
 
-/** Formats a number followed by a noun, adding `s` for the plural. */
+/**
+ * Formats a number followed by a noun, adding `s` for the plural.
+ * @param {number} number
+ * @param {string} noun
+ */
 export const formatCount = (number, noun) => `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
 
-/** Capitalizes the first letter of a sentence, unless the sentence starts with the name of a node. */
+/**
+ * Capitalizes the first letter of a sentence, unless the sentence starts with the name of a node.
+ * @param {string} text
+ */
 export const capitalizeSentence = (text) => (/^n\d/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1));
 
-/** Joins items as an English list, for example `n1, n4 and n5`. */
+/**
+ * Joins items as an English list, for example `n1, n4 and n5`.
+ * @param {string[]} items
+ */
 export function formatList(items) {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }

@@ -1,6 +1,11 @@
 // The state inspector: tables below a timeline that show the nodes' state at the current time.
 import { lowerBound } from "#viewer/decode.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { formatEvent, formatOperation, formatSeconds } from "#viewer/format.mjs";
+
+/** @import { TimelineTheme } from "#viewer/timeline.mjs" */
+/** @import { NodeState, Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { View } from "#viewer/view.mjs" */
 
 /** Width of an entry in the log table, in pixels. */
 const ENTRY_WIDTH = 74;
@@ -8,24 +13,12 @@ const ENTRY_WIDTH = 74;
 const EVENTS_SHOWN = 9;
 
 /**
- * Creates an HTML element with attributes, `on*` listeners and children. Strings are inserted as text, not as markup.
+ * Renders the state of a run at the view's current time into `panel`.
+ * @param {HTMLElement} panel
+ * @param {Run} run
+ * @param {View} view
+ * @param {TimelineTheme} colours
  */
-export function buildElement(name, attributes = {}, ...children) {
-  const element = document.createElement(name);
-  for (const [key, value] of Object.entries(attributes)) {
-    if (key.startsWith("on")) element.addEventListener(key.slice(2), value);
-    // The content security policy forbids the `style` attribute but allows the property.
-    else if (key === "style") element.style.cssText = value;
-    else if (value !== null && value !== false) element.setAttribute(key, value === true ? "" : value);
-  }
-  // Append one at a time: a table can have more rows than a call can have arguments.
-  for (const child of children.flat()) {
-    if (child !== null && child !== undefined) element.append(child);
-  }
-  return element;
-}
-
-/** Renders the state of a run at the view's current time into `panel`. */
 export function renderInspector(panel, run, view, colours) {
   const states = [...run.replay.at(view.t).values()];
   const parts = [
@@ -37,6 +30,7 @@ export function renderInspector(panel, run, view, colours) {
   panel.replaceChildren(buildElement("h3", {}, `State at ${formatSeconds(view.t)}`), ...parts.filter(Boolean));
 }
 
+/** @param {...string} names */
 const tableHead = (...names) =>
   buildElement(
     "thead",
@@ -48,6 +42,12 @@ const tableHead = (...names) =>
     ),
   );
 
+/**
+ * @param {string} caption
+ * @param {HTMLElement} header
+ * @param {HTMLElement[]} rows
+ * @param {string} [kind]
+ */
 function captionedTable(caption, header, rows, kind = "") {
   return buildElement(
     "div",
@@ -62,18 +62,28 @@ function captionedTable(caption, header, rows, kind = "") {
   );
 }
 
+/**
+ * @param {Run} run
+ * @param {NodeState} state
+ */
 function rolesText(run, { up, paused, roles }) {
   if (!up) return "× crashed";
   const all = [...roles].map(([scope, { role, label, term }]) => {
-    const of = scope === "all" ? "" : ` of ${run.sites[scope]?.name ?? scope}'s keys`;
+    const of = scope === "all" ? "" : ` of ${run.sites[Number(scope)]?.name ?? scope}'s keys`;
     const name = label ?? role;
     return `${name}${of} (T${term})`;
   });
   return `${paused ? "‖ paused; " : ""}${all.join(", ") || "no role yet"}`;
 }
 
+/**
+ * @param {Run} run
+ * @param {NodeState[]} states
+ * @param {View} view
+ */
 function nodesTable(run, states, view) {
   const raft = run.isRaft;
+  /** @param {number | null} index */
   const position = (index) => (index === null || index === undefined ? "–" : String(index));
   const rows = states.map((state) => {
     const last = Math.max(state.log.length - 1, state.purged, state.applied ?? 0);
@@ -89,11 +99,16 @@ function nodesTable(run, states, view) {
       buildElement("td", {}, diskText(state, raft)),
     );
   });
+
   const columns = raft ? ["voted for", "follows", "last entry", "committed", "applied"] : [];
   return captionedTable("Nodes", tableHead("node", "role", ...columns, "disk"), rows);
 }
 
-/** Describes which of a node's data would survive a power loss, according to the recorded events. */
+/**
+ * Describes which of a node's data would survive a power loss, according to the recorded events.
+ * @param {NodeState} state
+ * @param {boolean} raft
+ */
 function diskText({ synced, lost, log }, raft) {
   const parts = [];
   if (synced !== null)
@@ -106,14 +121,18 @@ function diskText({ synced, lost, log }, raft) {
  * Returns a table of every key's value at every node, and marks the rows in which running nodes differ. In Raft, a
  * difference may only mean that a node has applied fewer entries. Dual-primary has no log, so neither node can be said
  * to lag behind the other.
+ * @param {Run} run
+ * @param {NodeState[]} states
  */
 function storesTable(run, states) {
   const keys = [...new Set(states.flatMap(({ store }) => [...store.keys()]))].sort((a, b) => a - b);
   if (!keys.length) return buildElement("p", { class: "faint" }, "No node has reported a stored value.");
+
   const rows = keys.map((key) => {
     const values = states.map(({ store }) => store.get(key) ?? null);
     const differ = new Set(values.filter((_, i) => states[i].up)).size > 1;
     const behind = run.isRaft ? nodesBehind(states, key) : [];
+    const difference = behind.length ? `${behind.map(run.name).join(", ")} behind` : "≠";
     return buildElement(
       "tr",
       { class: differ && !behind.length ? "differ" : null },
@@ -121,9 +140,10 @@ function storesTable(run, states) {
       values.map((value, i) =>
         buildElement("td", { class: states[i].up ? null : "faint" }, value === null ? "–" : String(run.buyerOf(value))),
       ),
-      buildElement("td", {}, !differ ? "=" : behind.length ? `${behind.map(run.name).join(", ")} behind` : "≠"),
+      buildElement("td", {}, differ ? difference : "="),
     );
   });
+
   return captionedTable(
     "Stores: the value of each key at each node",
     tableHead("key", ...states.map(({ node }) => run.name(node)), ""),
@@ -132,7 +152,11 @@ function storesTable(run, states) {
   );
 }
 
-/** Returns the running nodes whose value of `key` is older than that of the running node that has applied the most. */
+/**
+ * Returns the running nodes whose value of `key` is older than that of the running node that has applied the most.
+ * @param {NodeState[]} states
+ * @param {number} key
+ */
 export function nodesBehind(states, key) {
   const running = states.filter(({ up }) => up).sort((a, b) => (b.applied ?? 0) - (a.applied ?? 0));
   const [newest] = running;
@@ -145,8 +169,11 @@ export function nodesBehind(states, key) {
 /**
  * Returns about `count` log indexes in ascending order. They are chosen backwards from the last index of each log
  * (`ends`), so that a short log, such as that of a stale leader, is shown too.
+ * @param {number[]} ends
+ * @param {number} count
  */
 export function chooseLogIndexes(ends, count) {
+  /** @type {Set<number>} */
   const indexes = new Set();
   for (let back = 0; indexes.size < count && back < count; back++) {
     for (const end of ends) if (end >= back && (back === 0 || indexes.size < count)) indexes.add(end - back);
@@ -154,7 +181,14 @@ export function chooseLogIndexes(ends, count) {
   return [...indexes].sort((a, b) => a - b);
 }
 
-/** Returns a table of the last entries of each node's log, coloured by term like the role bars. */
+/**
+ * Returns a table of the last entries of each node's log, coloured by term like the role bars.
+ * @param {Run} run
+ * @param {NodeState[]} states
+ * @param {View} view
+ * @param {TimelineTheme} colours
+ * @param {number} maxEntries
+ */
 function logsTable(run, states, view, colours, maxEntries) {
   // One entry's width is reserved for the last column, and one for the gaps.
   const indexes = chooseLogIndexes(
@@ -162,7 +196,9 @@ function logsTable(run, states, view, colours, maxEntries) {
     maxEntries - 2,
   );
   if (!run.isRaft || !indexes.length) return null;
+
   const columns = indexes.flatMap((index, at) => (index > (indexes[at - 1] ?? -1) + 1 ? [null, index] : [index]));
+  /** @param {NodeState} state */
   const uncommitted = ({ log, committed }) =>
     committed === null ? "–" : String(Math.max(0, log.length - 1 - committed));
   const rows = states.map((state) =>
@@ -174,18 +210,26 @@ function logsTable(run, states, view, colours, maxEntries) {
       buildElement("td", {}, uncommitted(state)),
     ),
   );
+
   return captionedTable(
     "Logs: the last entries of each log. The colour and the number after T show an entry's term. Underlined entries are committed at that node, • marks applied entries, and (…) marks entries in a snapshot.",
-    tableHead("log", ...columns.map((index) => index ?? "…"), "uncommitted"),
+    tableHead("log", ...columns.map((index) => String(index ?? "…")), "uncommitted"),
     rows,
     "grid logs",
   );
 }
 
+/**
+ * @param {Run} run
+ * @param {NodeState} state
+ * @param {number} index
+ * @param {TimelineTheme} colours
+ */
 function entryCell(run, state, index, colours) {
   const entry = state.log[index];
   if (index <= state.purged && state.purged > 0) return buildElement("td", { class: "faint" }, "(…)");
   if (!entry) return buildElement("td", { class: "faint" }, "");
+
   const operation = run.byRequestId.get(entry.requestId);
   // Commands are unknown if the application does not report them.
   const text = operation
@@ -201,20 +245,34 @@ function entryCell(run, state, index, colours) {
   );
 }
 
+/** @param {Operation} operation */
 function shortText({ op, seat, buyer, value }) {
   return op === "get" ? `${seat}?` : op === "delete" ? `${seat}−` : `${seat}=${buyer ?? value}`;
 }
 
-/** Returns a list of the visible events around the current time, with the number of hidden ones. */
+/**
+ * Returns a list of the visible events around the current time, with the number of hidden ones.
+ * @param {Run} run
+ * @param {View} view
+ */
 function eventsList(run, view) {
   const { events } = run;
   const now = lowerBound(events.t, view.t + 1e-9) - 1;
+  /** @param {number} i */
   const shows = (i) => isEventVisible(run, view, i);
   const before = [];
   const after = [];
   let hidden = 0;
-  for (let i = now; i >= 0 && before.length < EVENTS_SHOWN - 3; i--) shows(i) ? before.unshift(i) : hidden++;
-  for (let i = now + 1; i < events.count && after.length < 3; i++) shows(i) ? after.push(i) : hidden++;
+  for (let i = now; i >= 0 && before.length < EVENTS_SHOWN - 3; i--) {
+    if (shows(i)) before.unshift(i);
+    else hidden++;
+  }
+  for (let i = now + 1; i < events.count && after.length < 3; i++) {
+    if (shows(i)) after.push(i);
+    else hidden++;
+  }
+
+  /** @param {number} i */
   const item = (i) =>
     buildElement(
       "li",
@@ -239,7 +297,12 @@ const MESSAGE_EVENT_KINDS = new Set(["send", "deliver", "discard", "drop", "dela
 /** Event kinds that mainly serve the checkers and are hidden by default. */
 const DETAIL_EVENT_KINDS = new Set(["sync", "final"]);
 
-/** Returns whether event `i` passes the view's filters. */
+/**
+ * Returns whether event `i` passes the view's filters.
+ * @param {Run} run
+ * @param {View} view
+ * @param {number} i
+ */
 export function isEventVisible(run, view, i) {
   const { events } = run;
   const name = events.name(i);
@@ -248,6 +311,7 @@ export function isEventVisible(run, view, i) {
     if (!message) return true;
     return (view.routine || !message.isRoutine) && !view.kinds.has(message.type);
   }
+
   if (DETAIL_EVENT_KINDS.has(name) && !view.routine) return false;
   if (view.node !== null && run.nodes.includes(events.host[i]) && events.host[i] !== view.node) return false;
   const key = events.field(i, "key");
@@ -259,7 +323,11 @@ export function isEventVisible(run, view, i) {
   );
 }
 
-/** Returns the message that event `i` refers to, or null. */
+/**
+ * Returns the message that event `i` refers to, or null.
+ * @param {Run} run
+ * @param {number} i
+ */
 export function messageOfEvent(run, i) {
   return (
     run.messageById.get(`m${run.events.field(i, "message.host")}.${run.events.field(i, "message.number")}`) ?? null

@@ -11,8 +11,9 @@ import {
   setUpTheme,
 } from "#viewer/controls.mjs";
 import { inflate } from "#viewer/decode.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { formatCount, formatOperation, formatResult, formatSeconds } from "#viewer/format.mjs";
-import { buildElement, renderInspector } from "#viewer/inspector.mjs";
+import { renderInspector } from "#viewer/inspector.mjs";
 import { setUpLog } from "#viewer/log_view.mjs";
 import { indexMessages } from "#viewer/messages.mjs";
 import { StateReplay } from "#viewer/node_state.mjs";
@@ -28,17 +29,34 @@ import { buildTour } from "#viewer/tour.mjs";
 import { fromHash, fromRaftLink, toHash, toRaftLink, View } from "#viewer/view.mjs";
 import { decodeRequests, renderWaterfall } from "#viewer/waterfall.mjs";
 
-/** Builds a run together with all the indexes that the viewer needs. */
+/** @import { Player } from "#viewer/playback.mjs" */
+/** @import { TimelineTheme } from "#viewer/timeline.mjs" */
+/** @import { PageData, RunData } from "#viewer/types/data.d.ts" */
+/** @import { Interval, Operation, Run, TracedRequest } from "#viewer/types/model.d.ts" */
+/** @import { Overview } from "#viewer/types/ring.d.ts" */
+/** @import { HostRow, SelectOperation, TimelineFrame } from "#viewer/types/timeline.d.ts" */
+/** @import { TimelineItem, TimelineRows, TourStop, VisibleMessages } from "#viewer/types/timeline.d.ts" */
+
+/**
+ * Builds a run together with all the indexes that the viewer needs.
+ * @param {PageData} page
+ * @param {RunData} raw
+ * @param {number} index
+ */
 export function prepareRun(page, raw, index) {
   const run = buildRun(page, raw, index);
   run.messageIndex = indexMessages(run.messages);
   run.messageById = new Map(run.messages.map((message) => [message.id, message]));
   run.siteOperations = operationsBySite(run);
   run.replay = new StateReplay(run);
+
   // Decoded lazily, when the first operation is selected.
+  /** @type {Map<number, TracedRequest> | null} */
   let requests = null;
-  run.requestSpansOf = (id) =>
-    (requests ??= new Map(decodeRequests(raw.spans).map((request, at) => [run.operations[at].id, request]))).get(id);
+  run.requestSpansOf = (id) => {
+    requests ??= new Map(decodeRequests(raw.spans).map((request, at) => [run.operations[at].id, request]));
+    return requests.get(id);
+  };
   return withRingIndexes(run);
 }
 
@@ -46,10 +64,13 @@ export function prepareRun(page, raw, index) {
 const VIOLATION_LEAD_MS = 2000;
 
 async function start() {
+  /** @type {PageData} */
   const page = JSON.parse(await inflate(document.getElementById("data").textContent));
   const runs = page.systems.map((raw, index) => prepareRun(page, raw, index));
   const view = new View(Math.max(...runs.map((run) => run.end)));
-  const stops = buildTour(page, runs);
+  const stops = buildTour(runs);
+
+  /** @param {Operation} operation */
   const onSelect = (operation) => {
     const margin = Math.max(150, (operation.end - operation.start) * 1.5);
     view.show(operation.start - margin, operation.end + margin, {
@@ -62,17 +83,29 @@ async function start() {
       { operation },
     );
   };
+  /**
+   * @param {number} index
+   * @param {TimelineItem} target
+   */
   const reveal = (index, target) => {
     flush();
     panes[index].reveal(target);
   };
   // The tables must have their final height before the page scrolls to a position below them.
-  const flush = () => panes.forEach((pane) => pane.flush());
+  const flush = () => {
+    for (const pane of panes) pane.flush();
+  };
+
   const shards = Math.max(...runs.map((run) => run.scopes.filter((scope) => scope !== "all").length));
   const panes = runs.map((run) => createPane(run, view, stops, onSelect, shards));
   document.getElementById("panes").replaceChildren(...panes.map(({ container }) => container));
   document.getElementById("panes").classList.add(`n${runs.length}`);
+
   const tour = setUpTour(view, runs, stops, flush);
+  /**
+   * @param {Run} run
+   * @param {TimelineItem} target
+   */
   const find = (run, target) => reveal(run.index, target);
   setUpDifferences(page, runs, onSelect);
   for (const run of runs) run.differenceMarks = findDifferenceMarks(page);
@@ -81,6 +114,7 @@ async function start() {
   setUpFilters(view, runs);
   setUpCopyButton();
   setUpRoutineToggle(view, runs);
+
   const redraw = () => {
     overview.fit();
     for (const pane of panes) {
@@ -96,6 +130,7 @@ async function start() {
   const playback = setUpPlayback(view, runs, overview);
   setUpKeys(view, playback, tour);
   setUpZoom(view);
+
   view.set({ t: stops[0]?.t ?? 0 });
   const violation = page.explanation && runs[0].outcome.violations[0];
   if (page.log) setUpLog(document.getElementById("log"), page.log, runs[0], view);
@@ -104,19 +139,30 @@ async function start() {
     const t = certificateTime(runs[0], violation.certificate);
     view.show(t - VIOLATION_LEAD_MS, t + VIOLATION_LEAD_MS / 4, { t });
   }
+
   setUpOverview(view, runs, overview, violation ? null : playback.player);
   const raftView = setUpRaftView(page.scenario.title || page.scenario.name, view, runs, playback.player);
   syncHash(view, raftView);
   addEventListener("resize", redraw);
   setUpPrint(redraw);
-  view.onChange(() => panes.forEach((pane) => pane.invalidate()));
+  view.onChange(() => {
+    for (const pane of panes) pane.invalidate();
+  });
   redraw();
   openLegendIfRoom();
+
   // Exposed for the browser console and for tests.
   globalThis.schism = { runs, view, stops, raftView };
   document.documentElement.dataset.ready = "true";
 }
 
+/**
+ * @param {Run} run
+ * @param {View} view
+ * @param {TourStop[]} stops
+ * @param {SelectOperation} onSelect
+ * @param {number} shards
+ */
 function createPane(run, view, stops, onSelect, shards) {
   const canvas = buildElement("canvas", {
     tabindex: "0",
@@ -145,15 +191,20 @@ function createPane(run, view, stops, onSelect, shards) {
     renderMinorityOutageNotes(run, onSelect),
     panel,
   );
+
   const context = canvas.getContext("2d");
+  /** @type {TimelineRows | null} */
   let rows = null;
+  /** @type {TimelineTheme | null} */
   let colours = null;
+  /** @type {TimelineFrame | null} */
   let frame = null;
   let isScheduled = false;
   // The inspector is redrawn when the time or the filters change, but not when the pointer moves. Redraws are
   // throttled.
   let inspected = "";
   let inspectedAt = -Infinity;
+  /** @type {number | null} */
   let shownOperation = null;
 
   const draw = () => {
@@ -164,6 +215,7 @@ function createPane(run, view, stops, onSelect, shards) {
       shownOperation = view.operation;
       waterfallBox.replaceChildren(...operationWaterfall(run, shownOperation));
     }
+
     const stateKey = [view.t, view.node, view.routine, [...view.kinds], view.key, view.client].join("|");
     if (stateKey === inspected) return;
     if (performance.now() - inspectedAt > 90) {
@@ -172,6 +224,7 @@ function createPane(run, view, stops, onSelect, shards) {
       inspectedAt = performance.now();
     } else setTimeout(invalidate, 100);
   };
+
   // During playback, skip redrawing a pane that is off screen.
   let isVisible = true;
   new IntersectionObserver((entries) => {
@@ -183,6 +236,7 @@ function createPane(run, view, stops, onSelect, shards) {
     requestAnimationFrame(draw);
     isScheduled = true;
   };
+
   const restyle = () => {
     const width = Math.floor(stage.clientWidth);
     rows = layoutTimeline(run, { width, shards, charts: SITE_CHARTS });
@@ -197,11 +251,13 @@ function createPane(run, view, stops, onSelect, shards) {
     // Draw immediately, because no animation frame runs before printing.
     draw();
   };
+
+  /** @param {TimelineItem} item */
   const reveal = ({ operation, node, host, message }) => {
     const y = operation ? rows.laneOf.get(operation.client) : rows.rowOf.get(node ?? host ?? message?.from)?.y;
     scrollRowIntoView(container, stage, y ?? 0);
   };
-  setUpPointer(canvas, { run, view, onSelect, hoverText, rows: () => rows, frame: () => frame });
+  setUpPointer(canvas, { run, view, hoverText, rows: () => rows, frame: () => frame });
   const flush = () => {
     inspectedAt = -Infinity;
     draw();
@@ -209,7 +265,11 @@ function createPane(run, view, stops, onSelect, shards) {
   return { container, invalidate, restyle, reveal, flush };
 }
 
-/** Returns the waterfall chart of an operation, or no elements if the run has no such operation. */
+/**
+ * Returns the waterfall chart of an operation, or no elements if the run has no such operation.
+ * @param {Run} run
+ * @param {number} id
+ */
 function operationWaterfall(run, id) {
   const operation = run.byId.get(id);
   return operation
@@ -220,9 +280,16 @@ function operationWaterfall(run, id) {
 /** Margin in pixels around an item that is scrolled into view. */
 const SCROLL_MARGIN = 40;
 
-/** Scrolls, if necessary, so that a pane's row at `y` is visible between the tour and the scrubber. */
+/**
+ * Scrolls, if necessary, so that a pane's row at `y` is visible between the tour and the scrubber.
+ * @param {HTMLElement} container
+ * @param {HTMLElement} stage
+ * @param {number} y
+ */
 function scrollRowIntoView(container, stage, y) {
-  const top = document.querySelector(".tour").offsetHeight;
+  /** @type {HTMLElement} */
+  const tour = document.querySelector(".tour");
+  const top = tour.offsetHeight;
   const bottom = document.querySelector(".scrubber").getBoundingClientRect().top - SCROLL_MARGIN;
   const row = stage.getBoundingClientRect().top + y;
   if (row >= top + SCROLL_MARGIN && row <= bottom) return;
@@ -232,13 +299,17 @@ function scrollRowIntoView(container, stage, y) {
 
 /** Opens the legend if the first timeline remains visible with it open. */
 function openLegendIfRoom() {
+  /** @type {HTMLDetailsElement} */
   const legend = document.querySelector(".legend");
   legend.open = true;
   const top = document.querySelector(".top").getBoundingClientRect().top;
   legend.open = document.querySelector(".stage").getBoundingClientRect().top - top < innerHeight / 2;
 }
 
-/** Returns a one-sentence text alternative for a run's timeline. */
+/**
+ * Returns a one-sentence text alternative for a run's timeline.
+ * @param {Run} run
+ */
 function timelineAltText(run) {
   const leaders = run.roles.filter(({ role }) => role === "leader").length;
   return (
@@ -247,6 +318,12 @@ function timelineAltText(run) {
   );
 }
 
+/**
+ * @param {Run} run
+ * @param {HostRow} row
+ * @param {View} view
+ * @param {TimelineRows} rows
+ */
 function hostLabel(run, row, view, rows) {
   const name = run.name(row.host);
   const style = `top: ${row.y - 11}px; width: ${rows.gutter - 8}px`;
@@ -271,6 +348,7 @@ function hostLabel(run, row, view, rows) {
   );
 }
 
+/** @param {VisibleMessages} messages */
 function countsText({ shown, routine, filtered, arrows }) {
   const parts = [
     arrows
@@ -283,14 +361,22 @@ function countsText({ shown, routine, filtered, arrows }) {
   return parts.join(" ");
 }
 
-/** Installs the pointer and wheel handlers of a timeline: hovering, dragging, zooming and selecting. */
-function setUpPointer(canvas, { run, view, onSelect, hoverText, rows, frame }) {
+/**
+ * Installs the pointer and wheel handlers of a timeline: hovering, dragging, zooming and selecting.
+ * @param {HTMLCanvasElement} canvas
+ * @param {{ run: Run, view: View, hoverText: HTMLElement, rows(): TimelineRows, frame(): TimelineFrame }} pane
+ */
+function setUpPointer(canvas, { run, view, hoverText, rows, frame }) {
+  /** @type {(Interval & { x: number, moved: boolean }) | null} */
   let drag = null;
+  /** @param {MouseEvent} event */
   const at = (event) => {
     const box = canvas.getBoundingClientRect();
     return [event.clientX - box.left, event.clientY - box.top];
   };
+  /** @param {number} x */
   const timeAt = (x) => createTimeScale(view, rows()).t(x);
+
   canvas.addEventListener("pointermove", (event) => {
     const [x, y] = at(event);
     if (drag) {
@@ -301,7 +387,7 @@ function setUpPointer(canvas, { run, view, onSelect, hoverText, rows, frame }) {
     }
     const t = timeAt(x);
     view.set({ hover: t >= view.from && t <= view.until ? t : null });
-    hoverText.textContent = `${formatSeconds(t)}  ${hitText(run, hitTestTimeline(run, view, rows(), frame(), x, y))}`;
+    hoverText.textContent = `${formatSeconds(t)}  ${hitText(run, hitTestTimeline(run, rows(), frame(), x, y))}`;
   });
   canvas.addEventListener("pointerleave", () => view.set({ hover: null }));
   canvas.addEventListener("pointerdown", (event) => {
@@ -314,7 +400,7 @@ function setUpPointer(canvas, { run, view, onSelect, hoverText, rows, frame }) {
     drag = null;
     if (moved) return;
     const [x, y] = at(event);
-    const hit = hitTestTimeline(run, view, rows(), frame(), x, y);
+    const hit = hitTestTimeline(run, rows(), frame(), x, y);
     if (hit?.operation) view.set({ operation: hit.operation.id, t: hit.operation.end });
     else view.go(timeAt(x), hit?.node ? { node: hit.node } : {});
   });
@@ -334,18 +420,37 @@ function setUpPointer(canvas, { run, view, onSelect, hoverText, rows, frame }) {
   );
 }
 
+/**
+ * @param {Run} run
+ * @param {TimelineItem} hit
+ */
 function hitText(run, hit) {
   if (!hit) return "";
-  if (hit.operation)
-    return `#${hit.operation.id} ${hit.operation.clientName}: ${formatOperation(hit.operation)}, ${formatResult(run, hit.operation)}, ${Math.round(hit.operation.end - hit.operation.start)} ms, ${formatCount(hit.operation.attempts, "attempt")}`;
+  if (hit.operation) {
+    const { id, clientName, start, end, attempts } = hit.operation;
+    const details = [
+      formatOperation(hit.operation),
+      formatResult(run, hit.operation),
+      `${Math.round(end - start)} ms`,
+      formatCount(attempts, "attempt"),
+    ];
+    return `#${id} ${clientName}: ${details.join(", ")}`;
+  }
   if (hit.message) return formatMessage(run, hit.message);
   if (hit.fault) return hit.fault.text;
   return run.name(hit.node);
 }
 
+/**
+ * @param {View} view
+ * @param {Run[]} runs
+ * @param {TourStop[]} stops
+ * @param {() => void} flush
+ */
 function setUpTour(view, runs, stops, flush) {
   const container = document.getElementById("stops");
   const text = document.getElementById("stop-text");
+  /** @param {number} index */
   const go = (index) => {
     const stop = stops[Math.min(Math.max(index, 0), stops.length - 1)];
     if (!stop) return;
@@ -357,14 +462,19 @@ function setUpTour(view, runs, stops, flush) {
       hover: null,
     });
     flush();
-    // If the panes are stacked, scroll to the pane that this tour stop refers to. Leave room above it for the tour bar.
+
+    /** @type {HTMLElement} */
     const nav = container.closest(".tour");
-    const target = innerWidth < 1000 ? document.querySelectorAll(".pane")[stop.system ?? 0] : nav;
+    /** @type {NodeListOf<HTMLElement>} */
+    const panes = document.querySelectorAll(".pane");
+    // If the panes are stacked, scroll to the pane that this tour stop refers to. Leave room above it for the tour bar.
+    const target = innerWidth < 1000 ? panes[stop.system ?? 0] : nav;
     target.style.scrollMarginTop = target === nav ? "" : `${nav.offsetHeight}px`;
     target.scrollIntoView({ block: "start" });
-    const button = container.children[stop.number - 1];
+    const button = buttons[stop.number - 1];
     container.scrollLeft = button.offsetLeft - container.offsetLeft - SCROLL_MARGIN;
   };
+
   const buttons = stops.map((stop, index) =>
     buildElement(
       "li",
@@ -381,11 +491,12 @@ function setUpTour(view, runs, stops, flush) {
   const show = () => {
     const stop = view.stop === null ? null : stops[view.stop];
     for (const [index, button] of buttons.entries()) {
-      button.firstChild.setAttribute("aria-current", index === view.stop ? "step" : "false");
+      button.firstElementChild.setAttribute("aria-current", index === view.stop ? "step" : "false");
     }
     const prefix = stop && stop.system !== null && runs.length > 1 ? `${runs[stop.system].system}. ` : "";
     text.textContent = stop ? `${prefix}${stop.text}` : "Guided tour of the key events: press n, or choose a number.";
   };
+
   document.getElementById("previous").addEventListener("click", () => go((view.stop ?? 1) - 1));
   document.getElementById("next").addEventListener("click", () => go((view.stop ?? -1) + 1));
   view.onChange((changed) => changed.includes("stop") && show());
@@ -396,41 +507,37 @@ function setUpTour(view, runs, stops, flush) {
 /**
  * Returns a map from operation ID to marker letters. "A" marks the first difference in availability between the
  * systems, and "S" marks the first difference in safety.
+ * @param {PageData} page
  */
 function findDifferenceMarks({ comparison }) {
+  /** @type {Map<number, string>} */
   const marks = new Map();
-  for (const [letter, found] of [
-    ["A", comparison?.availability],
-    ["S", comparison?.safety],
-  ]) {
+  const differences = { A: comparison?.availability, S: comparison?.safety };
+  for (const [letter, found] of Object.entries(differences)) {
     if (found) marks.set(found.operation, (marks.get(found.operation) ?? "") + letter);
   }
   return marks;
 }
 
-/** Lists the first availability and safety differences, each with a link to its operation. */
+/**
+ * Lists the first availability and safety differences, each with a link to its operation.
+ * @param {PageData} page
+ * @param {Run[]} runs
+ * @param {SelectOperation} onSelect
+ */
 function setUpDifferences(page, runs, onSelect) {
   const container = document.getElementById("differences");
-  const named = [
-    ["First availability difference", page.comparison?.availability],
-    ["First safety difference", page.comparison?.safety],
-  ];
-  container.replaceChildren(
-    ...named
-      .filter(([, found]) => found)
-      .map(([name, { operation, sentence }]) =>
-        buildElement(
-          "p",
-          {},
-          buildElement(
-            "button",
-            { type: "button", class: "link", onclick: () => onSelect(runs[0].byId.get(operation)) },
-            name,
-          ),
-          `: ${sentence}.`,
-        ),
-      ),
-  );
+  const differences = {
+    "First availability difference": page.comparison?.availability,
+    "First safety difference": page.comparison?.safety,
+  };
+  for (const [name, found] of Object.entries(differences)) {
+    if (!found) continue;
+
+    const onclick = () => onSelect(runs[0].byId.get(found.operation));
+    const link = buildElement("button", { type: "button", class: "link", onclick }, name);
+    container.append(buildElement("p", {}, link, `: ${found.sentence}.`));
+  }
 }
 
 /**
@@ -439,13 +546,19 @@ function setUpDifferences(page, runs, onSelect) {
  * If the URL selects something in a timeline, the page scrolls to the timelines. If the URL specifies neither a
  * selection nor a time, playback starts automatically and stops at the first user input. Users who prefer reduced
  * motion see a still frame instead. Without a `player`, the view stays where it is.
+ * @param {View} view
+ * @param {Run[]} runs
+ * @param {Overview} overview
+ * @param {Player | null} player
  */
 function setUpOverview(view, runs, overview, player) {
   // The playground shows its own rings above the embedded viewer.
-  const isBelowRings = globalThis.name === "below-rings";
+  const isBelowRings = window.name === "below-rings";
   document.getElementById("opening").hidden = isBelowRings;
   if (isBelowRings) return;
+
   view.onChange(() => overview.invalidate());
+  /** @param {string} hash */
   const followLink = (hash) => {
     const { t, from, node, operation } = fromHash(hash);
     if (fromRaftLink(hash)) return true;
@@ -457,17 +570,20 @@ function setUpOverview(view, runs, overview, player) {
     if (followLink(new URL(newURL).hash)) player?.stop();
   });
   if (followLink(location.hash) || !player || !overview.highlights.length) return;
+
   view.set({
     t: isMotionAllowed() ? playbackStartTime(overview.highlights) : stillFrameTime(runs, overview.highlights),
   });
   if (!isMotionAllowed()) return;
   player.start();
+
   const autoplay = new AbortController();
   const end = () => {
     player.stop();
     autoplay.abort();
   };
   const { signal } = autoplay;
+  /** @param {EventTarget} target */
   const isPlaybackControl = (target) => target instanceof Element && target.closest(".scrubber button");
   addEventListener("pointerdown", ({ target }) => (isPlaybackControl(target) ? autoplay.abort() : end()), {
     signal,
@@ -480,24 +596,33 @@ function setUpOverview(view, runs, overview, player) {
   observer.observe(document.getElementById("opening"));
 }
 
+/**
+ * @param {View} view
+ * @param {Run[]} runs
+ */
 function setUpRoutineToggle(view, runs) {
-  const box = document.getElementById("routine");
+  const box = /** @type {HTMLInputElement} */ (document.getElementById("routine"));
   const routineCount = runs.reduce((sum, run) => sum + run.messages.filter((message) => message.isRoutine).length, 0);
   document.getElementById("routine-count").textContent =
     `show ${routineCount.toLocaleString("en")} heartbeats and AppendEntries that had no effect`;
   box.addEventListener("change", () => view.set({ routine: box.checked }));
 }
 
-/** Switches to the light theme and expands all tables while printing. */
+/**
+ * Switches to the light theme and expands all tables while printing.
+ * @param {() => void} redraw
+ */
 function setUpPrint(redraw) {
   const { dataset } = document.documentElement;
+  /** @type {string | null} */
   let theme = null;
+  /** @type {HTMLDetailsElement[]} */
   let opened = [];
   addEventListener("beforeprint", () => {
     theme = dataset.theme ?? null;
     dataset.theme = "light";
     document.documentElement.classList.add("printing");
-    opened = [...document.querySelectorAll("#tables details:not([open])")];
+    opened = [...document.getElementById("tables").querySelectorAll("details")].filter(({ open }) => !open);
     for (const details of opened) details.open = true;
     redraw();
   });
@@ -510,13 +635,20 @@ function setUpPrint(redraw) {
   });
 }
 
+/** @param {View} view */
 function setUpZoom(view) {
   document.getElementById("in").addEventListener("click", () => view.zoom(0.5));
   document.getElementById("out").addEventListener("click", () => view.zoom(2));
   document.getElementById("all").addEventListener("click", () => view.show(0, view.end));
 }
 
-/** Creates the Raft view, and shows the button that opens it if any run has Raft state. */
+/**
+ * Creates the Raft view, and shows the button that opens it if any run has Raft state.
+ * @param {string} title
+ * @param {View} view
+ * @param {Run[]} runs
+ * @param {Player} player
+ */
 function setUpRaftView(title, view, runs, player) {
   const button = document.getElementById("open-raft");
   const raftView = new RaftView(document.getElementById("raft"), {
@@ -537,8 +669,13 @@ function setUpRaftView(title, view, runs, player) {
   return raftView;
 }
 
-/** Keeps the URL fragment and the view in sync. While the Raft view is open, the fragment holds its position instead. */
+/**
+ * Keeps the URL fragment and the view in sync. While the Raft view is open, the fragment holds its position instead.
+ * @param {View} view
+ * @param {RaftView} raftView
+ */
 function syncHash(view, raftView) {
+  /** @param {string} hash */
   const follow = (hash) => {
     if (raftView.open(fromRaftLink(hash))) return;
     const { from, until, ...changes } = fromHash(hash);
@@ -546,6 +683,8 @@ function syncHash(view, raftView) {
     else if (changes.t !== undefined) view.go(changes.t, changes);
     else view.set(changes);
   };
+
+  /** @type {ReturnType<typeof setTimeout> | null} */
   let timer = null;
   view.onChange((changed) => {
     if (changed.every((name) => name === "hover")) return;

@@ -1,16 +1,23 @@
 // Reconstructs the state of every node at a given time by replaying the events of a run.
 import { requestIdOf } from "#viewer/decode.mjs";
 
+/** @import { Commands, Events, FieldReader, LogEntry, NodeState } from "#viewer/types/model.d.ts" */
+/** @import { Operation, ReplayedEvent, Run, Store, StoreWrite } from "#viewer/types/model.d.ts" */
+
 /**
  * Returns the commands of a run's log in the order in which they were applied, with the effect of each on the store.
+ * @param {Run} run
+ * @returns {Commands}
  */
 export function collectCommands(run) {
   const { byRequestId } = run;
   const log = appliedLog(run.events);
-  const effects = new Map(); // request ID -> { key, value }, or undefined if the command has no effect
+  /** @type {Commands["effects"]} */
+  const effects = new Map();
+  /** @type {Store} */
   const store = new Map();
   const order = [...log.keys()].sort((a, b) => a - b);
-  const states = []; // the command at each applied index
+  const states = [];
   for (const index of order) {
     const requestId = log.get(index);
     const operation = byRequestId.get(requestId);
@@ -21,6 +28,7 @@ export function collectCommands(run) {
     }
     states.push({ index, requestId });
   }
+
   return {
     effects,
     states,
@@ -30,8 +38,12 @@ export function collectCommands(run) {
   };
 }
 
-/** Maps each log index to the request ID that was first applied there, or to null if the entry has no command. */
+/**
+ * Maps each log index to the request ID that was first applied there, or to null if the entry has no command.
+ * @param {Events} events
+ */
 function appliedLog(events) {
+  /** @type {Map<number, string | null>} */
   const log = new Map();
   for (let i = 0; i < events.count; i++) {
     if (events.name(i) !== "apply_entry") continue;
@@ -41,7 +53,11 @@ function appliedLog(events) {
   return log;
 }
 
-/** Returns the write that an operation performs when its key has the value `found`, or undefined if there is none. */
+/**
+ * Returns the write that an operation performs when its key has the value `found`, or undefined if there is none.
+ * @param {Operation} operation
+ * @param {number | null} found
+ */
 export function writeEffectOf({ op, key, value, expected }, found) {
   if (op === "put") return { key, value };
   if (op === "delete") return { key, value: null };
@@ -49,14 +65,24 @@ export function writeEffectOf({ op, key, value, expected }, found) {
   return undefined;
 }
 
+/**
+ * @param {Store} store
+ * @param {StoreWrite} write
+ */
 function put(store, { key, value }) {
   if (value === null) store.delete(key);
   else store.set(key, value);
 }
 
-/** Returns the contents of the store after applying the log up to and including index `upto`. */
+/**
+ * Returns the contents of the store after applying the log up to and including index `upto`.
+ * @param {Commands} commands
+ * @param {number} upto
+ */
 function storeUpTo(commands, upto) {
+  /** @type {Store} */
   const store = new Map();
+  /** @type {Set<string>} */
   const seen = new Set();
   for (const { index, requestId } of commands.states) {
     if (index > upto) break;
@@ -67,6 +93,10 @@ function storeUpTo(commands, upto) {
   return store;
 }
 
+/**
+ * @param {number} node
+ * @returns {NodeState}
+ */
 function initialNodeState(node) {
   return {
     node,
@@ -95,6 +125,7 @@ function initialNodeState(node) {
  * backwards replays the events from the start.
  */
 export class StateReplay {
+  /** @param {Run} run */
   constructor(run) {
     this.run = run;
     this.commands = collectCommands(run);
@@ -106,28 +137,41 @@ export class StateReplay {
     this.states = new Map(this.run.nodes.map((node) => [node, initialNodeState(node)]));
   }
 
-  /** Returns the states of all nodes after the events up to time `t`, stopping before event index `until`. */
+  /**
+   * Returns the states of all nodes after the events up to time `t`, stopping before event index `until`.
+   * @param {number} t
+   * @param {number} [until]
+   */
   at(t, until = Infinity) {
     const { events } = this.run;
     const isBehind = this.next > 0 && (events.t[this.next - 1] > t || this.next > until);
     if (isBehind) this.rewind();
-    while (this.next < events.count && events.t[this.next] <= t && this.next < until) this.step(this.next++);
+    while (this.next < events.count && events.t[this.next] <= t && this.next < until) {
+      this.step(this.next);
+      this.next += 1;
+    }
     return this.states;
   }
 
+  /** @param {number} i */
   step(i) {
     const { events } = this.run;
     const state = this.states.get(events.host[i]);
     const change = state && TRANSITIONS[events.name(i)];
-    if (change) change(state, (name) => events.field(i, name), this.commands, events, i);
+    if (change) change(state, { field: (name) => events.field(i, name), commands: this.commands, events, i });
   }
 }
 
+/**
+ * @param {NodeState} state
+ * @param {FieldReader} field
+ */
 function setRole(state, field) {
   const shard = field("scope.shard");
   const role = field("role");
   const term = field("term");
   state.roles.set(shard === null ? "all" : String(shard), { role, label: field("label"), term });
+
   if (shard !== null) return;
   state.term = term;
   if (role === "leader") state.leader = state.node;
@@ -135,7 +179,11 @@ function setRole(state, field) {
   if (role === "candidate") state.leader = null;
 }
 
-/** Records that a snapshot covers the log up to a position. Keeps the term of that position, as a Raft node does. */
+/**
+ * Records that a snapshot covers the log up to a position. Keeps the term of that position, as a Raft node does.
+ * @param {NodeState} state
+ * @param {FieldReader} field
+ */
 function coverLog(state, field) {
   const index = field("upto.index");
   if (index === null) return;
@@ -143,7 +191,12 @@ function coverLog(state, field) {
   if (state.log[index]?.term !== field("upto.term")) state.log[index] = unrecordedEntry(field, "upto");
 }
 
-/** Returns an entry of which only the position is known. */
+/**
+ * Returns an entry of which only the position is known.
+ * @param {FieldReader} field
+ * @param {"upto" | "last"} position
+ * @returns {LogEntry}
+ */
 const unrecordedEntry = (field, position) => ({
   term: field(`${position}.term`),
   leader: field(`${position}.leader`),
@@ -151,11 +204,18 @@ const unrecordedEntry = (field, position) => ({
   requestId: null,
 });
 
-/** Returns whether two log entries at the same index are known and equal. */
+/**
+ * Returns whether two log entries at the same index are known and equal.
+ * @param {LogEntry | undefined} a
+ * @param {LogEntry | undefined} b
+ */
 export const isSameEntry = (a, b) =>
   Boolean(a && b) && a.term === b.term && (a.payload === b.payload || a.payload === null || b.payload === null);
 
-/** State transitions by event kind. Other kinds do not change a node's state. */
+/**
+ * State transitions by event kind. Other kinds do not change a node's state.
+ * @type {Record<string, (state: NodeState, event: ReplayedEvent) => void>}
+ */
 const TRANSITIONS = {
   start: (state) => Object.assign(state, { up: true, paused: false }),
   crash: (state) => {
@@ -163,23 +223,29 @@ const TRANSITIONS = {
     state.roles.clear();
     state.progress.clear();
   },
-  power_off: (state, field) => (state.lost = field("lost")),
+  power_off: (state, { field }) => {
+    state.lost = field("lost");
+  },
   wipe: (state) => Object.assign(state, initialNodeState(state.node)),
-  pause: (state) => (state.paused = true),
-  resume: (state) => (state.paused = false),
-  role: setRole,
-  vote: (state, field) => {
+  pause: (state) => {
+    state.paused = true;
+  },
+  resume: (state) => {
+    state.paused = false;
+  },
+  role: (state, { field }) => setRole(state, field),
+  vote: (state, { field }) => {
     state.vote = { term: field("term"), candidate: field("candidate"), committed: field("committed") === 1 };
     state.leader = state.vote.committed ? state.vote.candidate : null;
     state.term = state.vote.term;
     if (!state.vote.committed) state.ballot = state.vote;
   },
-  election_timer: (state, field, commands, events, i) => {
+  election_timer: (state, { field, events, i }) => {
     state.timer = field("after_ns") === null ? null : { from: events.t[i], duration: field("after_ns") / 1e6 };
   },
-  progress: (state, field) =>
+  progress: (state, { field }) =>
     state.progress.set(field("follower"), { next: field("next_index"), match: field("match_index") }),
-  append: (state, field, commands, events, i) => {
+  append: (state, { field, events, i }) => {
     const index = field("at.index");
     const entry = {
       term: field("at.term"),
@@ -191,29 +257,37 @@ const TRANSITIONS = {
     if (state.log[index] && !isSameEntry(state.log[index], entry)) state.log.length = index;
     state.log[index] = entry;
   },
-  truncate: (state, field) => (state.log.length = Math.min(state.log.length, field("from"))),
-  purge: coverLog,
-  commit: (state, field) => (state.committed = field("upto.index")),
-  apply_entry: (state, field) => (state.applied = field("at.index")),
-  sync: (state, field, commands, events, i) => (state.synced = events.t[i]),
-  found_log: (state, field) => {
+  truncate: (state, { field }) => {
+    state.log.length = Math.min(state.log.length, field("from"));
+  },
+  purge: (state, { field }) => coverLog(state, field),
+  commit: (state, { field }) => {
+    state.committed = field("upto.index");
+  },
+  apply_entry: (state, { field }) => {
+    state.applied = field("at.index");
+  },
+  sync: (state, { events, i }) => {
+    state.synced = events.t[i];
+  },
+  found_log: (state, { field }) => {
     const last = field("last.index");
     state.log.length = last === null ? 0 : last + 1;
     state.purged = Math.min(state.purged, last ?? 0);
     // A node may crash after an append became durable but before it was recorded.
     if (last !== null && state.log[last]?.term !== field("last.term")) state.log[last] = unrecordedEntry(field, "last");
   },
-  restored: (state, field, commands) => {
+  restored: (state, { field, commands }) => {
     state.applied = field("upto.index");
     if (state.applied !== null) state.store = storeUpTo(commands, state.applied);
     else if (commands.hasLog) state.store = new Map();
   },
-  snapshot_installed: (state, field, commands) => {
+  snapshot_installed: (state, { field, commands }) => {
     coverLog(state, field);
     state.applied = field("upto.index");
     if (state.applied !== null) state.store = storeUpTo(commands, state.applied);
   },
-  apply: (state, field, commands, events, i) => {
+  apply: (state, { commands, events, i }) => {
     const requestId = requestIdOf(events, i, "request_id");
     // Dual-primary reports only the writes that took effect. A log may also contain commands that had no effect.
     const effect = commands.hasLog ? commands.effects.get(requestId) : writeOf(commands.operations.get(requestId));
@@ -221,6 +295,7 @@ const TRANSITIONS = {
   },
 };
 
+/** @param {Operation} operation */
 function writeOf(operation) {
   if (!operation || operation.op === "get") return undefined;
   return { key: operation.key, value: operation.op === "delete" ? null : operation.value };

@@ -1,6 +1,6 @@
 // The overview at the top of a page: a headline, and a captioned ring diagram for each run. The diagrams show the state
 // at the view's current time.
-import { buildElement } from "#viewer/inspector.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { indexMessages } from "#viewer/messages.mjs";
 import { animationTimingAt, findHighlights, playbackSpeedAt } from "#viewer/playback_speed.mjs";
 import { hitTestRing, layoutRing, nodePairs } from "#viewer/ring_layout.mjs";
@@ -8,7 +8,16 @@ import { paintRing, readRingTheme } from "#viewer/ring_painter.mjs";
 import { describeSaleRule, indexScene, sceneAt, summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 
-/** Builds the lookup tables that the ring diagram needs and attaches them to `run`. Returns `run`. */
+/** @import { RingTheme } from "#viewer/ring_painter.mjs" */
+/** @import { Run } from "#viewer/types/model.d.ts" */
+/** @import { Overview, OverviewOptions, PlaybackHighlight } from "#viewer/types/ring.d.ts" */
+/** @import { RingLayout, RingTarget, SelectOnRing } from "#viewer/types/ring.d.ts" */
+/** @import { View } from "#viewer/view.mjs" */
+
+/**
+ * Builds the lookup tables that the ring diagram needs and attaches them to `run`. Returns `run`.
+ * @param {Run} run
+ */
 export function withRingIndexes(run) {
   run.messageIndex ??= indexMessages(run.messages);
   run.scene ??= indexScene(run);
@@ -21,11 +30,15 @@ export function withRingIndexes(run) {
  * `view` supplies the time `t` and, for a fixed playback speed, `speed`. `onSelect(run, target, position)`, if given,
  * is called when the user selects a node, link or customer. `seat` is the key of the seat to feature. `heading` is the
  * headline element, which receives a summary of the runs if it is empty.
+ * @param {HTMLElement} container
+ * @param {OverviewOptions} options
+ * @returns {Overview}
  */
 export function createOverview(container, { title, runs, view, seat, onSelect = null, heading = buildElement("p") }) {
   const featured = assignFeaturedSale(runs, seat);
   const highlights = findHighlights(runs, featured);
   const rings = runs.map((run) => createRing(run, view, highlights, onSelect));
+
   heading.classList.add("headline");
   if (!heading.hasChildNodes()) heading.textContent = summarizeRuns(title, runs);
   container.replaceChildren(
@@ -36,6 +49,7 @@ export function createOverview(container, { title, runs, view, seat, onSelect = 
       rings.map(({ container: figure }) => figure),
     ),
   );
+
   let isScheduled = false;
   const paint = () => {
     isScheduled = false;
@@ -53,12 +67,19 @@ export function createOverview(container, { title, runs, view, seat, onSelect = 
     }
     paint();
   };
+
   // The room for a ring changes when the question above it is answered, or when its caption needs another line.
   const observer = new ResizeObserver(fit);
   for (const ground of container.querySelectorAll(".ground")) observer.observe(ground);
   return { highlights, endTime: featured?.until ?? Infinity, invalidate, fit };
 }
 
+/**
+ * @param {Run} run
+ * @param {View} view
+ * @param {PlaybackHighlight[]} highlights
+ * @param {SelectOnRing | null} onSelect
+ */
 function createRing(run, view, highlights, onSelect) {
   const canvas = buildElement("canvas", {
     role: "img",
@@ -73,8 +94,11 @@ function createRing(run, view, highlights, onSelect) {
     buildElement("div", { class: "ground" }, canvas, hotspots),
     caption,
   );
+
   const context = canvas.getContext("2d");
+  /** @type {RingLayout | null} */
   let ring = null;
+  /** @type {RingTheme | null} */
   let colours = null;
   const fit = () => {
     const box = canvas.parentElement;
@@ -99,7 +123,9 @@ function createRing(run, view, highlights, onSelect) {
     if (caption.textContent !== scene.caption.map(({ text }) => text).join(" "))
       caption.replaceChildren(...sentences.slice(1));
   };
+
   if (onSelect) {
+    /** @param {MouseEvent} event */
     const targetAt = (event) => {
       const box = canvas.getBoundingClientRect();
       return hitTestRing(run, ring, event.clientX - box.left, event.clientY - box.top);
@@ -113,9 +139,22 @@ function createRing(run, view, highlights, onSelect) {
   return { container: figure, fit, paint };
 }
 
-/** Places a button on every node, link and customer, for keyboard access. */
+/**
+ * Places a button on every node, link and customer, for keyboard access.
+ * @param {HTMLElement} hotspots
+ * @param {Run} run
+ * @param {RingLayout} ring
+ * @param {SelectOnRing | null} onSelect
+ */
 function placeHotspots(hotspots, run, ring, onSelect) {
   const title = systemTitle(run);
+  /**
+   * @param {string} label
+   * @param {RingTarget} target
+   * @param {number} x
+   * @param {number} y
+   * @param {number} size
+   */
   const hotspot = (label, target, x, y, size) => {
     const button = buildElement("button", { type: "button", "aria-label": `${title}: ${label}`, title: label });
     Object.assign(button.style, {
@@ -130,6 +169,7 @@ function placeHotspots(hotspots, run, ring, onSelect) {
     });
     return button;
   };
+
   const nodes = run.nodes.map((node) => {
     const { x, y } = ring.positions.get(node);
     return hotspot(`node ${run.name(node)}`, { node }, x, y, ring.unit * 2.2);

@@ -1,6 +1,9 @@
 // Playback: advances the time of a view on every animation frame, at a fixed or an automatic speed.
 import { playbackSpeedAt, playbackStartTime } from "#viewer/playback_speed.mjs";
 
+/** @import { Overview } from "#viewer/types/ring.d.ts" */
+/** @import { View } from "#viewer/view.mjs" */
+
 /** Upper limit on the wall-clock time that one frame accounts for, in ms. It keeps a late frame from causing a jump. */
 const MAX_FRAME_MS = 50;
 /**
@@ -18,11 +21,17 @@ export const isMotionAllowed = () => !matchMedia("(prefers-reduced-motion: reduc
  * `endTime` rewinds first. `onToggle()` is called whenever playback starts or stops.
  */
 export class Player {
+  /**
+   * @param {View} view
+   * @param {Pick<Overview, "highlights" | "endTime">} overview
+   * @param {() => void} onToggle
+   */
   constructor(view, { highlights, endTime }, onToggle) {
     this.view = view;
     this.highlights = highlights;
     this.endTime = endTime;
     this.onToggle = onToggle;
+    /** @type {number | null} */
     this.last = null;
   }
 
@@ -52,6 +61,7 @@ export class Player {
     else this.start();
   }
 
+  /** @param {number} now */
   frame(now) {
     if (!this.playing) return;
     const before = this.view.t;
@@ -63,13 +73,20 @@ export class Player {
     else requestAnimationFrame((next) => this.frame(next));
   }
 
+  /**
+   * @param {number} elapsed
+   * @param {number} now
+   */
   move(elapsed, now) {
     const { view } = this;
     view.go(view.t + elapsed * (view.speed ?? playbackSpeedAt(this.highlights, view.t)));
     this.last = now;
   }
 
-  /** Advances one frame in reduced-motion mode. Stops just after the next highlight, so that its effect is visible. */
+  /**
+   * Advances one frame in reduced-motion mode. Stops just after the next highlight, so that its effect is visible.
+   * @param {number} now
+   */
   skip(now) {
     const { view, highlights } = this;
     const next = highlights.find(({ at }) => at >= view.t)?.at ?? Infinity;

@@ -2,6 +2,9 @@
 import { lowerBound } from "#viewer/decode.mjs";
 import { isShownOnRing } from "#viewer/ring_scene.mjs";
 
+/** @import { Interval, Run } from "#viewer/types/model.d.ts" */
+/** @import { FeaturedSale, PlaybackHighlight } from "#viewer/types/ring.d.ts" */
+
 /** Playback speed, in simulated time per unit of real time, during a highlight. */
 const HIGHLIGHT_SPEED = 1 / 20;
 const MAX_SPEED = 1.2;
@@ -24,6 +27,7 @@ const MAX_HIGHLIGHTS = 6;
  */
 const ANIMATION_TIMING = { flightMs: 200, fadeMs: 420, receiptMs: 1100 };
 
+/** @param {number} at */
 const highlightAt = (at) => ({
   at,
   from: at - HIGHLIGHT_MARGIN_MS.before,
@@ -31,6 +35,7 @@ const highlightAt = (at) => ({
   speed: HIGHLIGHT_SPEED,
 });
 
+/** @param {Interval} interval */
 function saleHighlight({ from, until }) {
   const speed = Math.max(SALE_TIMING.minSpeed, Math.min(HIGHLIGHT_SPEED, (until - from) / SALE_TIMING.durationMs));
   return { at: from, from: from - HIGHLIGHT_MARGIN_MS.before, until: until + SALE_TIMING.holdMs * speed, speed };
@@ -39,6 +44,9 @@ function saleHighlight({ from, until }) {
 /**
  * Returns the highlights in time order: the start and end of faults, split-brain, conflicting receipts and leader
  * changes. For a featured sale, each purchase is a highlight.
+ * @param {Run[]} runs
+ * @param {FeaturedSale | null} [featured]
+ * @returns {PlaybackHighlight[]}
  */
 export function findHighlights(runs, featured = null) {
   const faults = runs[0]?.faults ?? [];
@@ -50,6 +58,7 @@ export function findHighlights(runs, featured = null) {
       .filter(({ at }) => at < featured.until)
       .sort((a, b) => a.at - b.at);
   }
+
   const first = faults.reduce((best, fault) => (best && best.from <= fault.from ? best : fault), null);
   const found = runs.flatMap((run) => {
     const elected =
@@ -60,6 +69,7 @@ export function findHighlights(runs, featured = null) {
     .sort((a, b) => a.from - b.from)
     .slice(0, 3)
     .flatMap(({ from, until }) => [from, until]);
+
   const all = [...edges, ...overlaps, ...found]
     .filter((t) => t !== undefined && t !== null && t < end)
     .sort((a, b) => a - b);
@@ -69,30 +79,47 @@ export function findHighlights(runs, featured = null) {
     .map(highlightAt);
 }
 
-/** Returns the time at which playback starts, shortly before the first highlight. */
+/**
+ * Returns the time at which playback starts, shortly before the first highlight.
+ * @param {PlaybackHighlight[]} highlights
+ */
 export const playbackStartTime = (highlights) => Math.max(0, (highlights[0]?.at ?? 0) - 700);
 
-/** Returns the best time for a still image: just after the first conflict, or else just after the first highlight. */
+/**
+ * Returns the best time for a still image: just after the first conflict, or else just after the first highlight.
+ * @param {Run[]} runs
+ * @param {PlaybackHighlight[]} highlights
+ */
 export function stillFrameTime(runs, highlights) {
   const pair = runs.flatMap((run) => run.scene.conflicts.slice(0, 1))[0];
   return pair ? pair.at + HIGHLIGHT_MARGIN_MS.after : (highlights[0]?.at ?? 0) + HIGHLIGHT_MARGIN_MS.after;
 }
 
-/** Returns the playback speed at time `t`. The speed is continuous in `t`, so the animation never jumps. */
+/**
+ * Returns the playback speed at time `t`. The speed is continuous in `t`, so the animation never jumps.
+ * @param {PlaybackHighlight[]} highlights
+ * @param {number} t
+ */
 export const playbackSpeedAt = (highlights, t) =>
   Math.min(
     MAX_SPEED,
     ...highlights.map(({ from, until, speed }) => speed + Math.max(0, from - t, t - until) * SPEED_RAMP),
   );
 
-/** Returns the animation durations in simulated ms for a playback speed. */
+/**
+ * Returns the animation durations in simulated ms for a playback speed.
+ * @param {number} speed
+ */
 export const animationTimingAt = (speed) => ({
   flightMs: ANIMATION_TIMING.flightMs * speed,
   fadeMs: ANIMATION_TIMING.fadeMs * speed,
   receiptMs: Math.max(40, ANIMATION_TIMING.receiptMs * speed),
 });
 
-/** Returns the times at which a ring diagram changes, in ascending order. The Step button jumps between them. */
+/**
+ * Returns the times at which a ring diagram changes, in ascending order. The Step button jumps between them.
+ * @param {Run[]} runs
+ */
 export function stepTimes(runs) {
   const times = runs.flatMap((run) => [
     ...run.messages.filter((message) => isShownOnRing(run, message)).flatMap(({ sent, end }) => [sent, end]),
@@ -103,7 +130,12 @@ export function stepTimes(runs) {
   return Float64Array.from(new Set(times)).sort();
 }
 
-/** Returns the time in `steps` after `t` (or before it, if `direction` is negative), or `t` if there is none. */
+/**
+ * Returns the time in `steps` after `t` (or before it, if `direction` is negative), or `t` if there is none.
+ * @param {Float64Array} steps
+ * @param {number} t
+ * @param {number} direction
+ */
 export function adjacentStepTime(steps, t, direction) {
   const at = direction > 0 ? lowerBound(steps, t + 1e-6) : lowerBound(steps, t - 1e-6) - 1;
   return steps[at] ?? t;

@@ -1,11 +1,15 @@
 // The cluster diagram of the Raft view: a card for each node, the links between them, and the messages in flight.
 // Lengths are in em, so the diagram scales with the view.
-import { createSvgElement } from "#viewer/elements.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
+import { buildElement, createSvgElement } from "#viewer/elements.mjs";
 import { raftTermColour } from "#viewer/raft_log_grid.mjs";
 import { raftRoleOf, rpcLabel } from "#viewer/raft_messages.mjs";
 import { currentVoteOf } from "#viewer/raft_sentences.mjs";
 import { isBlockingAt } from "#viewer/run_model.mjs";
+
+/** @import { RaftSteps } from "#viewer/raft_steps.mjs" */
+/** @import { Box, Point } from "#viewer/types/dom.d.ts" */
+/** @import { NodeState, NodeStates, Run } from "#viewer/types/model.d.ts" */
+/** @import { Card, RaftSelection, Route, Rpc, Step } from "#viewer/types/raft.d.ts" */
 
 /** The size of the diagram and of a node's card, as in raft.css. */
 const CLUSTER_SIZE = { width: 35, height: 30 };
@@ -18,13 +22,22 @@ const LABEL_MARGIN = 0.3;
 /** The number of characters after which the label of a message is cut off. */
 const MAX_LABEL_LENGTH = 22;
 
-/** Returns the centre and size of each node's card, on an ellipse. */
+/**
+ * Returns the centre and size of each node's card, on an ellipse.
+ * @param {number[]} nodes
+ */
 function layoutCards(nodes) {
   const scale = nodes.length > 7 ? 0.78 : nodes.length > 5 ? 0.88 : 1;
   const width = CARD_SIZE.width * scale;
   const height = CARD_SIZE.height * scale;
   const angles = nodes.map((_, i) => (2 * Math.PI * i) / nodes.length);
+
   // Stretch the polygon until the outermost cards touch the edges.
+  /**
+   * @param {number[]} values
+   * @param {number} length
+   * @param {number} size
+   */
   const spread = (values, length, size) => {
     const low = Math.min(...values);
     const high = Math.max(...values);
@@ -41,21 +54,44 @@ function layoutCards(nodes) {
   return new Map(nodes.map((node, i) => [node, { x: xs[i], y: ys[i], width, height, scale }]));
 }
 
-/** Returns the directed links that are partitioned at a step, as `"from to"`. */
+/**
+ * Returns the directed links that are partitioned at a step, as `"from to"`.
+ * @param {Step} step
+ */
 function partitionedLinksAt({ faults, t }) {
   return new Set(
     faults.filter((fault) => isBlockingAt(fault, t)).flatMap(({ links }) => links.map((link) => link.join(" "))),
   );
 }
 
-/** Returns whether a message is lost at a step, or is waiting at a partition and will be lost. */
+/**
+ * Returns whether a message is lost at a step, or is waiting at a partition and will be lost.
+ * @param {Rpc} rpc
+ * @param {Step} step
+ */
 export function isDroppedAt({ lostAt, from, to }, step) {
   return lostAt <= step.until || (lostAt < Infinity && partitionedLinksAt(step).has(`${from} ${to}`));
 }
 
 /**
+ * @param {Rpc} rpc
+ * @param {Step} step
+ */
+function rpcStatusAt(rpc, step) {
+  if (isDroppedAt(rpc, step)) return "dropped";
+  if (step.received.includes(rpc)) return "received";
+  return step.sent.includes(rpc) ? "sent" : "in-flight";
+}
+
+/**
  * Builds the diagram for the states after `step`. The `rpcs` on one link share a label. `onSelect` receives `{ node }`
  * or `{ link }`, and `selection` is the current one.
+ * @param {RaftSteps} model
+ * @param {Step} step
+ * @param {NodeStates} states
+ * @param {Rpc[]} rpcs
+ * @param {RaftSelection | null} selection
+ * @param {(selection: RaftSelection) => void} onSelect
  */
 export function buildClusterDiagram(model, step, states, rpcs, selection, onSelect) {
   const { nodes, name } = model.run;
@@ -65,6 +101,7 @@ export function buildClusterDiagram(model, step, states, rpcs, selection, onSele
     viewBox: `0 0 ${CLUSTER_SIZE.width} ${CLUSTER_SIZE.height}`,
     "aria-hidden": "true",
   });
+
   // Each direction of a link is the half next to its sender, so a one-way partition is half a dashed line.
   for (const [from, a] of cards) {
     for (const [to, b] of cards) {
@@ -77,18 +114,15 @@ export function buildClusterDiagram(model, step, states, rpcs, selection, onSele
         );
     }
   }
+
+  /** @type {Route[]} */
   const routes = [...groupRpcsByLink(rpcs, step)].map(([link, [rpc, ...others]]) => {
     const isDropped = isDroppedAt(rpc, step);
     const text = `${isDropped ? "\u2715 " : ""}${rpcLabel(rpc).slice(0, MAX_LABEL_LENGTH)}${others.length ? ` +${others.length}` : ""}`;
-    const status = isDropped
-      ? "dropped"
-      : step.received.includes(rpc)
-        ? "received"
-        : step.sent.includes(rpc)
-          ? "sent"
-          : "in-flight";
-    return { link, rpc, text, status, from: cards.get(rpc.from), to: cards.get(rpc.to), box: null };
+    const status = rpcStatusAt(rpc, step);
+    return { link, rpc, text, status, from: cards.get(rpc.from), to: cards.get(rpc.to) };
   });
+
   // In the second pass, each label also avoids those that were placed after it.
   for (const route of [...routes, ...routes])
     route.box = placeRpcLabel(
@@ -96,6 +130,7 @@ export function buildClusterDiagram(model, step, states, rpcs, selection, onSele
       routes.filter((other) => other !== route && other.box),
       [...cards.values()],
     );
+
   const labels = routes.map(({ link, rpc, text, status, from, to, box }) => {
     const classes = `${status} ${rpc.purpose?.startsWith("vote") ? "vote" : "append"} ${rpc.isAccepted === false ? "refused" : ""}`;
     svg.append(buildRpcArrow(from, box, to, classes));
@@ -129,9 +164,15 @@ export function buildRpcKeys() {
   ].map(([status, meaning]) => buildElement("li", {}, buildElement("i", { class: `raft-rpc-key ${status}` }), meaning));
 }
 
-/** Groups messages by directed link. The messages of the step itself come first. */
+/**
+ * Groups messages by directed link. The messages of the step itself come first.
+ * @param {Rpc[]} rpcs
+ * @param {Step} step
+ */
 export function groupRpcsByLink(rpcs, step) {
+  /** @param {Rpc} rpc */
   const rank = (rpc) => (step.received.includes(rpc) ? 0 : step.sent.includes(rpc) ? 1 : 2);
+  /** @type {Map<string, Rpc[]>} */
   const links = new Map();
   for (const rpc of [...rpcs].sort((a, b) => rank(a) - rank(b))) {
     const link = `${rpc.from} ${rpc.to}`;
@@ -141,7 +182,12 @@ export function groupRpcsByLink(rpcs, step) {
   return links;
 }
 
-/** Returns the area by which two boxes overlap if one is enlarged by `margin`. */
+/**
+ * Returns the area by which two boxes overlap if one is enlarged by `margin`.
+ * @param {Box} a
+ * @param {Box} b
+ * @param {number} margin
+ */
 function overlapArea(a, b, margin) {
   return (
     Math.max(0, (a.width + b.width) / 2 + margin - Math.abs(a.x - b.x)) *
@@ -149,8 +195,16 @@ function overlapArea(a, b, margin) {
   );
 }
 
-/** Returns the line segments that stand for a message: the two halves of its arrow, and the diagonals of its label. */
+/**
+ * Returns the line segments that stand for a message: the two halves of its arrow, and the diagonals of its label.
+ * @param {Route} route
+ * @param {Box} box
+ */
 function segmentsOf({ from, to }, box) {
+  /**
+   * @param {number} dx
+   * @param {number} dy
+   */
   const corner = (dx, dy) => ({ x: box.x + (dx * box.width) / 2, y: box.y + (dy * box.height) / 2 });
   return [
     [from, box],
@@ -160,12 +214,26 @@ function segmentsOf({ from, to }, box) {
   ];
 }
 
+/**
+ * @param {Point[]} first
+ * @param {Point[]} second
+ */
 function segmentsCross([a, b], [c, d]) {
+  /**
+   * @param {Point} p
+   * @param {Point} q
+   * @param {Point} r
+   */
   const side = (p, q, r) => (q.x - p.x) * (r.y - p.y) - (q.y - p.y) * (r.x - p.x);
   return side(a, b, c) * side(a, b, d) < 0 && side(c, d, a) * side(c, d, b) < 0;
 }
 
-/** Returns the box for the label of a route: near its link, off the `cards`, and clear of the `others` and their arrows. */
+/**
+ * Returns the box for the label of a route: near its link, off the `cards`, and clear of the `others` and their arrows.
+ * @param {Route} route
+ * @param {Route[]} others
+ * @param {Card[]} cards
+ */
 function placeRpcLabel(route, others, cards) {
   const { from, to, text, status } = route;
   const width = (text.length * 0.5 + 1.2) * from.scale;
@@ -175,8 +243,14 @@ function placeRpcLabel(route, others, cards) {
   const length = Math.hypot(dx, dy);
   const fraction = { received: 0.6, sent: 0.44 }[status] ?? 0.5;
   const obstacles = others.flatMap((other) => segmentsOf(other, other.box));
+  /**
+   * @param {number} value
+   * @param {number} size
+   * @param {number} limit
+   */
   const clamp = (value, size, limit) => Math.min(Math.max(value, size / 2), limit - size / 2);
-  let best = { cost: Infinity };
+
+  let best = { x: from.x, y: from.y, width, height, cost: Infinity };
   for (let along = 0.2; along <= 0.8; along += 0.04) {
     for (let aside = -7; aside <= 7; aside += 0.5) {
       const x = clamp(from.x + dx * along - (dy / length) * aside, width, CLUSTER_SIZE.width);
@@ -194,15 +268,23 @@ function placeRpcLabel(route, others, cards) {
   return best;
 }
 
-/** Builds an arrow from one card through a label to another card. For a dropped message, the second half is faint. */
+/**
+ * Builds an arrow from one card through a label to another card. For a dropped message, the second half is faint.
+ * @param {Card} from
+ * @param {Point} label
+ * @param {Card} to
+ * @param {string} classes
+ */
 function buildRpcArrow(from, label, to, classes) {
   const offset = LANE_OFFSET / Math.hypot(to.x - from.x, to.y - from.y);
+  /** @param {Box} card */
   const edgeOf = (card) => {
     const dx = label.x - card.x;
     const dy = label.y - card.y;
     const scale = 1 / Math.max(Math.abs(dx) / (card.width / 2 + 0.35), Math.abs(dy) / (card.height / 2 + 0.35), 1);
     return [card.x + dx * scale - (to.y - from.y) * offset, card.y + dy * scale + (to.x - from.x) * offset];
   };
+
   const start = edgeOf(from);
   const end = edgeOf(to);
   const angle = (Math.atan2(end[1] - label.y, end[0] - label.x) * 180) / Math.PI;
@@ -219,6 +301,14 @@ function buildRpcArrow(from, label, to, classes) {
   );
 }
 
+/**
+ * @param {RaftSteps} model
+ * @param {Step} step
+ * @param {NodeState} state
+ * @param {Card} card
+ * @param {RaftSelection | null} selection
+ * @param {(selection: RaftSelection) => void} onSelect
+ */
 function buildNodeCard({ run, narrator }, step, state, { x, y, scale }, selection, onSelect) {
   const hasStarted = narrator.firstStarts.get(state.node)?.index <= step.index;
   const role = state.up ? (raftRoleOf(state) ?? "no role") : hasStarted ? "crashed" : "not started";
@@ -241,6 +331,11 @@ function buildNodeCard({ run, narrator }, step, state, { x, y, scale }, selectio
   );
 }
 
+/**
+ * @param {Run} run
+ * @param {Step} step
+ * @param {NodeState} state
+ */
 function buildElectionTimer({ events }, step, { up, paused, timer }) {
   const remaining = timer && Math.max(0, timer.from + timer.duration - step.until);
   const idleText = !up ? "" : events.names.includes("election_timer") ? "no election timer" : "timer not reported";

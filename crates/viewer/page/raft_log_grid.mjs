@@ -1,16 +1,25 @@
 // The log grid of the Raft view: one row per node and one column per index, as in figures 6 to 8 of the Raft paper.
+
+import { buildElement } from "#viewer/elements.mjs";
 import { formatOperation } from "#viewer/format.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
 import { isSameEntry } from "#viewer/node_state.mjs";
 import { lastLogPosition, raftRoleOf } from "#viewer/raft_messages.mjs";
 import { newestLeader } from "#viewer/raft_steps.mjs";
+
+/** @import { RaftNarrator } from "#viewer/raft_sentences.mjs" */
+/** @import { RaftSteps } from "#viewer/raft_steps.mjs" */
+/** @import { NodeState, NodeStates, Run } from "#viewer/types/model.d.ts" */
+/** @import { LogCell, LogColumn, Step } from "#viewer/types/raft.d.ts" */
 
 /** The number of columns that fit without scrolling. */
 const LOG_GRID_COLUMNS = 13;
 /** The golden angle in degrees. As the difference in hue between consecutive terms, it keeps nearby terms far apart. */
 const TERM_HUE_STEP = 137.5;
 
-/** Returns the CSS colour of a term. Terms that are 5, 8 or 13 apart have similar hues, so they differ in lightness. */
+/**
+ * Returns the CSS colour of a term. Terms that are 5, 8 or 13 apart have similar hues, so they differ in lightness.
+ * @param {number} term
+ */
 export const raftTermColour = (term) =>
   term ? `oklch(${[0.9, 0.81, 0.72][term % 3]} 0.12 ${(75 + (term - 1) * TERM_HUE_STEP) % 360})` : "#c9ced6";
 
@@ -18,14 +27,26 @@ export const raftTermColour = (term) =>
  * Returns the state whose log the others are compared with: the newest leader's, unless a log holds an entry of a later
  * leader. Otherwise, it is that of the only candidate of the newest term if its log lets it win, or else the most
  * up-to-date one. Unless a rule was broken, this log has every committed entry.
+ * @param {RaftNarrator} narrator
+ * @param {NodeStates} states
  */
 function referenceStateOf({ voters }, states) {
   const hasFixedVoters = voters?.length === states.size;
+  /**
+   * @param {{ term: number, leader?: number }} a
+   * @param {{ term: number, leader?: number }} b
+   */
   const compare = (a, b) => a.term - b.term || (a.leader ?? 0) - (b.leader ?? 0);
+  /**
+   * @param {NodeState} a
+   * @param {NodeState} b
+   */
   const compareLogs = (a, b) => compare(lastLogPosition(a), lastLogPosition(b)) || a.log.length - b.log.length;
   const all = [...states.values()].sort((a, b) => compareLogs(b, a));
+
   const leader = newestLeader(states);
   if (leader && compare({ term: leader.term, leader: leader.node }, lastLogPosition(all[0])) >= 0) return leader;
+
   const [candidate, rival] = all.filter(
     (state) => raftRoleOf(state) === "candidate" && all.every(({ term }) => term <= state.term),
   );
@@ -34,10 +55,20 @@ function referenceStateOf({ voters }, states) {
   return canWin && hasFixedVoters ? candidate : all[0];
 }
 
-/** Returns the leader's `{ next, match }` for a follower, if it has reported them. */
+/**
+ * Returns the leader's `{ next, match }` for a follower, if it has reported them.
+ * @param {NodeState} leader
+ * @param {NodeState} state
+ */
 const progressOf = (leader, state) => (state === leader ? undefined : leader?.progress.get(state.node));
 
-/** Returns the CSS classes of the entry that a node has at `index`. */
+/**
+ * Returns the CSS classes of the entry that a node has at `index`.
+ * @param {NodeState} state
+ * @param {number} index
+ * @param {NodeState} reference
+ * @param {boolean} wasCommitted
+ */
 function classifyEntry(state, index, reference, wasCommitted) {
   const entry = state.log[index];
   const other = reference.log[index];
@@ -55,6 +86,9 @@ function classifyEntry(state, index, reference, wasCommitted) {
  * Returns the columns of the grid after `step` as `{ first, last, cells }`, which together cover every index. A cell is
  * `{ term, classes }`. If the logs are too long, consecutive indexes whose cells look the same share a column, starting
  * with the oldest.
+ * @param {RaftSteps} model
+ * @param {Step} step
+ * @param {NodeStates} states
  */
 export function layoutLogColumns({ run: { events }, narrator }, step, states) {
   const rows = [...states.values()];
@@ -63,11 +97,21 @@ export function layoutLogColumns({ run: { events }, narrator }, step, states) {
   const appended = new Set(
     step.events.filter((i) => events.name(i) === "append").map((i) => events.field(i, "at.index")),
   );
+
+  /**
+   * @param {NodeState} state
+   * @param {number} index
+   */
   const cellAt = (state, index) => {
     const entry = state.log[index];
     const progress = progressOf(leader, state);
+    /** @type {(string | false)[]} */
     const marks = [progress?.next === index && "next", index > 0 && progress?.match === index && "match"];
-    const cell = (term, ...classes) => ({ term, classes: [...classes, ...marks].filter(Boolean) });
+    /**
+     * @param {number | null} term
+     * @param {...(string | false)} classes
+     */
+    const cell = (term, ...classes) => ({ term, classes: [...classes, ...marks].filter((name) => name !== false) });
     if (state.purged > 0 && index <= state.purged) return cell(null, "snapshot");
     if (!entry) return cell(null, index < state.log.length && "unknown");
     return cell(
@@ -76,39 +120,50 @@ export function layoutLogColumns({ run: { events }, narrator }, step, states) {
       state.node === step.node && appended.has(index) && "new",
     );
   };
+
   const firstIndex = narrator.isOpenraft ? 0 : 1;
   const end = Math.max(firstIndex + LOG_GRID_COLUMNS - 1, ...rows.map(({ log }) => log.length));
+  /** @type {LogColumn[]} */
   const groups = [];
   for (let index = firstIndex; index <= end; index++) {
     const cells = rows.map((state) => cellAt(state, index));
     const group = groups.at(-1);
-    if (
-      group?.cells.every(
-        ({ term, classes }, row) => term === cells[row].term && classes.join() === cells[row].classes.join(),
-      )
-    )
-      group.last = index;
+    const looksTheSame = group?.cells.every(
+      ({ term, classes }, row) => term === cells[row].term && classes.join() === cells[row].classes.join(),
+    );
+    if (looksTheSame) group.last = index;
     else groups.push({ first: index, last: index, cells });
   }
-  let spare = Math.max(0, LOG_GRID_COLUMNS - groups.length);
-  return groups
-    .reverse()
-    .flatMap(({ first, last, cells }) => {
-      const singles = Math.min(spare, last - first);
-      spare -= singles;
-      return [
-        ...Array.from({ length: singles }, (_, i) => ({ first: last - i, last: last - i, cells })),
-        { first, last: last - singles, cells },
-      ];
-    })
-    .reverse();
+  return splitNewestColumns(groups);
 }
 
-/** Returns what the classes of the cells mean, in the order of the legend. */
+/**
+ * Gives the newest indexes of `groups` columns of their own, as far as the grid has room.
+ * @param {LogColumn[]} groups
+ */
+function splitNewestColumns(groups) {
+  let spare = Math.max(0, LOG_GRID_COLUMNS - groups.length);
+  const columns = [];
+  for (const { first, last, cells } of groups.toReversed()) {
+    const singles = Math.min(spare, last - first);
+    spare -= singles;
+    for (let i = 0; i < singles; i++) columns.push({ first: last - i, last: last - i, cells });
+    columns.push({ first, last: last - singles, cells });
+  }
+  return columns.reverse();
+}
+
+/**
+ * Returns what the classes of the cells mean, in the order of the legend.
+ * @param {RaftSteps} model
+ * @param {NodeStates} states
+ * @returns {Record<string, string>}
+ */
 function describeCellClasses({ run, narrator }, states) {
   const reference = referenceStateOf(narrator, states);
   const leader = newestLeader(states);
-  const conflict = `conflicts with ${run.name(reference.node)}, ${reference === leader ? "the leader" : raftRoleOf(reference) === "candidate" ? "the candidate" : "the most up-to-date log"}`;
+  const otherRole = raftRoleOf(reference) === "candidate" ? "the candidate" : "the most up-to-date log";
+  const conflict = `conflicts with ${run.name(reference.node)}, ${reference === leader ? "the leader" : otherRole}`;
   return {
     "committed-divergent": `was committed, but ${conflict}`,
     committed: "committed",
@@ -121,11 +176,23 @@ function describeCellClasses({ run, narrator }, states) {
   };
 }
 
-/** Builds the grid from the `columns` and `states` after `step`. */
-export function buildLogGrid({ run, narrator }, step, states, columns) {
+/**
+ * Builds the grid from the `columns` and `states` after `step`.
+ * @param {RaftSteps} model
+ * @param {Step} step
+ * @param {NodeStates} states
+ * @param {LogColumn[]} columns
+ */
+export function buildLogGrid(model, step, states, columns) {
+  const { run, narrator } = model;
   if (!narrator.hasLog) return buildElement("p", { class: "raft-hint" }, "No log entries were reported.");
-  const meanings = describeCellClasses({ run, narrator }, states);
+
+  const meanings = describeCellClasses(model, states);
   const leader = newestLeader(states);
+  /**
+   * @param {string} text
+   * @param {string} [name]
+   */
   const heading = (text, name = "") => buildElement("th", { scope: "col", class: name }, text);
   const rows = [...states.values()].map((state, row) => {
     const progress = progressOf(leader, state);
@@ -143,6 +210,7 @@ export function buildLogGrid({ run, narrator }, step, states, columns) {
       ].map(([name, index]) => buildElement("td", { class: `raft-${name}` }, String(index ?? "\u2013"))),
     );
   });
+
   const indexes = columns.map(({ first, last }) =>
     first === last ? heading(String(first), last > 999 ? "range" : "") : heading(`${first}\u2013\n${last}`, "range"),
   );
@@ -164,6 +232,13 @@ export function buildLogGrid({ run, narrator }, step, states, columns) {
   );
 }
 
+/**
+ * @param {Run} run
+ * @param {NodeState} state
+ * @param {LogColumn} column
+ * @param {LogCell} cell
+ * @param {Record<string, string>} meanings
+ */
 function buildLogCell(run, state, { first, last }, { term, classes }, meanings) {
   const operation = first === last && run.byRequestId.get(state.log[first]?.requestId);
   const title = [
@@ -185,7 +260,12 @@ function buildLogCell(run, state, { first, last }, { term, classes }, meanings) 
   );
 }
 
-/** Builds the items of the legend for the kinds of cell that occur in `columns`. */
+/**
+ * Builds the items of the legend for the kinds of cell that occur in `columns`.
+ * @param {RaftSteps} model
+ * @param {NodeStates} states
+ * @param {LogColumn[]} columns
+ */
 export function buildLogKeys(model, states, columns) {
   const cells = columns.flatMap((column) => column.cells);
   const keys = Object.entries(describeCellClasses(model, states)).flatMap(([name, meaning]) => {
@@ -197,12 +277,8 @@ export function buildLogKeys(model, states, columns) {
       style: isEntry ? `--term: ${raftTermColour(example.term)}` : "",
       "aria-hidden": "true",
     };
-    return buildElement(
-      "li",
-      {},
-      buildElement("i", attributes, buildElement("span", {}, isEntry ? String(example.term) : "")),
-      meaning,
-    );
+    const sample = buildElement("i", attributes, buildElement("span", {}, isEntry ? String(example.term) : ""));
+    return [buildElement("li", {}, sample, meaning)];
   });
   return cells.some(({ term }) => term !== null) ? [buildElement("li", {}, "Entries show their term."), ...keys] : keys;
 }

@@ -11,36 +11,78 @@ import {
   interpretRpcs,
   lastLogPosition,
   raftRoleOf,
-  rpcField,
   rpcLabel,
+  rpcNumber,
 } from "#viewer/raft_messages.mjs";
 
+/** @import { Fault, LogEntry, NodeState, NodeStates, Run } from "#viewer/types/model.d.ts" */
+/** @import { Clause, Rpc, Step, StepContext } from "#viewer/types/raft.d.ts" */
+
+/**
+ * @param {string} text
+ * @returns {Clause}
+ */
 const effectClause = (text) => ({ text, hasEffect: true });
+/**
+ * @param {string} text
+ * @returns {Clause}
+ */
 const routineClause = (text) => ({ text, hasEffect: false });
+/**
+ * @param {string} text
+ * @param {string} contradiction
+ * @param {string} section
+ * @returns {Clause}
+ */
 const warningClause = (text, contradiction, section) => ({
   text: `${text}, although ${contradiction} (section ${section})`,
   hasEffect: true,
   isWarning: true,
 });
+/**
+ * @param {string} text
+ * @param {string | false | null} reason
+ */
 const withReason = (text, reason) => effectClause(reason ? `${text}: ${reason}` : text);
+/**
+ * @param {number} first
+ * @param {number} last
+ */
 const formatIndexes = (first, last) => (first === last ? `index ${first}` : `indexes ${first} to ${last}`);
 
-/** Lists messages by their description, each followed by its peers, as in `a vote from n2 and n3`. */
+/**
+ * Lists messages by their description, each followed by its peers, as in `a vote from n2 and n3`.
+ * @param {Rpc[]} rpcs
+ * @param {(rpc: Rpc) => string} describe
+ * @param {(rpc: Rpc) => string} peerOf
+ */
 function formatRpcList(rpcs, describe, peerOf) {
+  /** @param {string} text */
   const peers = (text) => [...new Set(rpcs.filter((rpc) => describe(rpc) === text).map(peerOf))].sort();
   return formatList([...new Set(rpcs.map(describe))].map((text) => `${text} ${formatList(peers(text))}`));
 }
 
-/** Returns the node for which a node has voted in its current term, or 0 if there is none. */
+/**
+ * Returns the node for which a node has voted in its current term, or 0 if there is none.
+ * @param {NodeState} state
+ */
 export const currentVoteOf = ({ ballot, term }) => (ballot?.term === term ? ballot.candidate : 0);
 
 /** Describes the steps of a run, which it must be given in order. */
 export class RaftNarrator {
-  /** `hasCommands` tells whether the run reports which client command each log entry holds. */
+  /**
+   * `hasCommands` tells whether the run reports which client command each log entry holds.
+   * @param {Run} run
+   * @param {boolean} hasCommands
+   */
   constructor(run, hasCommands) {
     const { names, tables } = run.events;
-    const [voters, joint] = ["voters", "joint"].map((column) => new Set(tables.members?.columns[column]));
+    const voters = new Set(tables.members?.columns.voters);
+    const joint = new Set(tables.members?.columns.joint);
     const [bits] = voters;
+    const initialVoters = bits ? decodeNodeSet(Number(bits)) : run.nodes;
+    const hasMembershipChange = voters.size > 1 || [...joint].some(Boolean);
+
     this.run = run;
     this.hasCommands = hasCommands;
     this.hasLog = names.includes("append") || names.includes("members");
@@ -48,24 +90,44 @@ export class RaftNarrator {
     /** Only openraft has an entry at index 0, which holds its first configuration. */
     this.isOpenraft = names.includes("members") && Boolean(tables.append?.columns["at.index"].includes(0));
     /** The voters, or null if the membership changes, in which case no sentence refers to a majority. */
-    this.voters = voters.size > 1 || [...joint].some(Boolean) ? null : bits ? decodeNodeSet(bits) : run.nodes;
-    /** The first candidate of each voter in each term, and every vote cast or received. These outlast a restart. */
+    this.voters = hasMembershipChange ? null : initialVoters;
+    /**
+     * The first candidate of each voter in each term, and every vote cast or received. These outlast a restart.
+     * @type {Map<string, number>}
+     */
     this.firstVotes = new Map();
+    /** @type {Set<string>} */
     this.castVotes = new Set();
+    /** @type {Set<string>} */
     this.receivedVotes = new Set();
-    /** The last index that each follower has acknowledged to each leader, for programs that report no matchIndex. */
+    /**
+     * The last index that each follower has acknowledged to each leader, for programs that report no matchIndex.
+     * @type {Map<string, number>}
+     */
     this.acknowledged = new Map();
-    /** The entry that was first committed at each index, and the step that committed it. */
+    /**
+     * The entry that was first committed at each index, and the step that committed it.
+     * @type {{ index: number, entry: LogEntry, step: Step }[]}
+     */
     this.committed = [];
-    /** The term and vote of each node when it last sent a message. Until then, it need not have saved them. */
+    /**
+     * The term and vote of each node when it last sent a message. Until then, it need not have saved them.
+     * @type {Map<number, { term: number, vote: number }>}
+     */
     this.promises = new Map();
-    /** The step in which each node first started. */
+    /**
+     * The step in which each node first started.
+     * @type {Map<number, Step>}
+     */
     this.firstStarts = new Map();
   }
 
   /**
    * Returns the `sentence` on the main consequence of a step, `details` on the others, and whether the step `hasEffect`,
    * `isWarning` or `isElection`. `before` is the previous state of the step's node, and `states` holds the new states.
+   * @param {Step} step
+   * @param {NodeState} before
+   * @param {NodeStates} states
    */
   describe(step, before, states) {
     if (step.node === 0)
@@ -74,9 +136,12 @@ export class RaftNarrator {
         details: "",
         hasEffect: true,
       };
+
     const { events, name } = this.run;
     const after = states.get(step.node);
+    /** @param {string} kind */
     const ofKind = (kind) => step.events.filter((i) => events.name(i) === kind);
+    /** @type {StepContext} */
     const context = {
       narrator: this,
       step,
@@ -94,31 +159,39 @@ export class RaftNarrator {
       appended: ofKind("append").map((i) => events.field(i, "at.index")),
       isLogChanged: ["append", "truncate", "snapshot_installed"].some((kind) => ofKind(kind).length),
     };
+
     interpretRpcs(context);
     this.noteReplies(context);
     const clauses = STEP_DESCRIBERS.flatMap((describer) => describer(context) ?? []).sort(
-      (a, b) => Boolean(b.isWarning) - Boolean(a.isWarning),
+      (a, b) => Number(b.isWarning ?? false) - Number(a.isWarning ?? false),
     );
+
     for (const candidate of context.votes) this.noteVote(step.node, after.ballot.term, candidate);
     for (let index = this.committed.length; index <= (after.committed ?? -1); index++)
       this.committed.push({ index, entry: after.log[index], step });
     if (step.sent.length) this.promises.set(step.node, { term: after.term, vote: currentVoteOf(after) });
+
     const [sentence = `${context.self} reports its state.`, ...details] = clauses.map(({ text }) => `${text}.`);
-    const any = (flag) => clauses.some((clause) => clause[flag]);
     return {
       sentence,
       details: [...new Set(details)].join(" "),
-      hasEffect: any("hasEffect"),
-      isWarning: any("isWarning"),
-      isElection: any("isElection"),
+      hasEffect: clauses.some(({ hasEffect }) => hasEffect),
+      isWarning: clauses.some(({ isWarning }) => isWarning),
+      isElection: clauses.some(({ isElection }) => isElection),
     };
   }
 
+  /**
+   * @param {number} voter
+   * @param {number} term
+   * @param {number} candidate
+   */
   noteVote(voter, term, candidate) {
     if (!this.firstVotes.has(`${voter} ${term}`)) this.firstVotes.set(`${voter} ${term}`, candidate);
     this.castVotes.add(`${voter} ${term} ${candidate}`);
   }
 
+  /** @param {StepContext} context */
   noteReplies({ step }) {
     for (const { from, to, term, purpose, isAccepted, isPreVote, isInformative, lastLog } of step.received) {
       if (purpose === "vote reply" && isAccepted && !isPreVote) this.receivedVotes.add(`${from} ${term} ${to}`);
@@ -126,17 +199,31 @@ export class RaftNarrator {
     }
   }
 
-  /** Returns whether any node has committed `entry` at `index`, in `step` or earlier. */
+  /**
+   * Returns whether any node has committed `entry` at `index`, in `step` or earlier.
+   * @param {number} index
+   * @param {LogEntry} entry
+   * @param {Step} step
+   */
   wasCommitted(index, entry, step) {
     return this.committed[index]?.step.index <= step.index && isSameEntry(this.committed[index].entry, entry);
   }
 
-  /** Returns a candidate and the nodes whose vote for it in its current term is in `votes`. */
+  /**
+   * Returns a candidate and the nodes whose vote for it in its current term is in `votes`.
+   * @param {NodeState} state
+   * @param {Set<string>} votes
+   */
   supportersOf({ node, term }, votes) {
     return (this.voters ?? this.run.nodes).filter((voter) => voter === node || votes.has(`${voter} ${term} ${node}`));
   }
 
-  /** Returns the voters that hold the leader's entry at `index`, in their log or their snapshot. */
+  /**
+   * Returns the voters that hold the leader's entry at `index`, in their log or their snapshot.
+   * @param {NodeState} leader
+   * @param {number} index
+   * @param {NodeStates} states
+   */
   holdersOf(leader, index, states) {
     return (this.voters ?? this.run.nodes).filter((node) => {
       const { log, purged } = states.get(node);
@@ -145,38 +232,55 @@ export class RaftNarrator {
     });
   }
 
-  /** Returns the holders of an entry that the leader knows about, from its matchIndex or else from their replies. */
+  /**
+   * Returns the holders of an entry that the leader knows about, from its matchIndex or else from their replies.
+   * @param {NodeState} leader
+   * @param {number} index
+   * @param {NodeStates} states
+   */
   knownHoldersOf(leader, index, states) {
+    /** @param {number} node */
     const matchOf = (node) =>
       leader.progress.get(node)?.match ?? this.acknowledged.get(`${node} ${leader.term} ${leader.node}`) ?? 0;
     return this.holdersOf(leader, index, states).filter((node) => node === leader.node || matchOf(node) >= index);
   }
 
+  /** @param {number[]} nodes */
   isMajority(nodes) {
     return this.voters !== null && nodes.length * 2 > this.voters.length;
   }
 
+  /** @param {number[]} nodes */
   formatShare(nodes) {
     return this.voters ? `${nodes.length} of ${this.voters.length} nodes` : formatList(nodes.map(this.run.name));
   }
 }
 
-/** Formats a fault without its times, and with the node to which a role resolved. */
+/**
+ * Formats a fault without its times, and with the node to which a role resolved.
+ * @param {Run} run
+ * @param {Fault} fault
+ */
 export function formatFault(run, { text, host }) {
   const description = text.replace(/,? (from|at) [\d.]+ s\b.*$/, "");
   return host ? `${description} (${run.name(host)})` : description;
 }
 
+/** @param {StepContext} context */
 function describeProcess({ narrator, step, self, has, before, after }) {
-  if (has("wipe")) narrator.promises.delete(step.node);
-  if (has("wipe")) return effectClause(`${self} ${has("crash") ? "crashes and " : ""}loses everything on its disk`);
+  if (has("wipe")) {
+    narrator.promises.delete(step.node);
+    return effectClause(`${self} ${has("crash") ? "crashes and " : ""}loses everything on its disk`);
+  }
   if (has("crash"))
     return effectClause(`${self} ${has("panic") ? "panics" : has("power_off") ? "loses power" : "crashes"}`);
   if (has("pause")) return effectClause(`${self} is paused`);
   if (has("resume")) return effectClause(`${self} resumes`);
   if (!has("start") && !has("found_log")) return null;
+
   if (!narrator.firstStarts.has(step.node)) {
-    const isLast = narrator.firstStarts.set(step.node, step).size === narrator.run.nodes.length;
+    narrator.firstStarts.set(step.node, step);
+    const isLast = narrator.firstStarts.size === narrator.run.nodes.length;
     return {
       text:
         isLast && step.t === 0
@@ -185,6 +289,7 @@ function describeProcess({ narrator, step, self, has, before, after }) {
       hasEffect: isLast,
     };
   }
+
   const text = `${self} restarts`;
   const last = lastLogPosition(after).index;
   const { term = 0, vote = 0 } = narrator.promises.get(step.node) ?? {};
@@ -201,9 +306,11 @@ function describeProcess({ narrator, step, self, has, before, after }) {
       "5.2",
     );
   }
+
   // A vote that was neither saved nor sent does not count.
   if (!(vote && term === before.term) && (after.term < before.term || !currentVoteOf(after)))
     narrator.firstVotes.delete(`${step.node} ${before.term}`);
+
   const log = has("found_log") && narrator.hasLog ? [last ? `a log up to index ${last}` : "an empty log"] : [];
   const recovered = [...(has("role") || has("vote") ? [`term ${after.term}`] : []), ...log];
   const lost =
@@ -213,24 +320,28 @@ function describeProcess({ narrator, step, self, has, before, after }) {
   return effectClause(`${text}${recovered.length ? ` with ${formatList(recovered)}` : ""}${lost}`);
 }
 
+/** @param {StepContext} context */
 function describeVictory({ narrator, self, name, has, before, after }) {
   if (raftRoleOf(after) !== "leader" || (raftRoleOf(before) === "leader" && before.term === after.term)) return null;
   if (has("start")) return effectClause(`${self} resumes as the leader of term ${after.term}, without an election`);
+
   const text = `${self} becomes the leader of term ${after.term}`;
   if (!narrator.hasVotes || !narrator.voters) return effectClause(text);
-  const [received, cast] = [narrator.receivedVotes, narrator.castVotes].map((votes) =>
-    narrator.supportersOf(after, votes),
-  );
+
+  const received = narrator.supportersOf(after, narrator.receivedVotes);
+  const cast = narrator.supportersOf(after, narrator.castVotes);
   if (narrator.isMajority(received))
     return withReason(
       text,
       `it has the votes of ${narrator.formatShare(received)} (${formatList(received.map(name))})`,
     );
+
   // The replies of a program may not reveal whether they grant a vote.
   const votes = `${narrator.formatShare(cast)} voted for it in this term (${formatList(cast.map(name))})`;
   return narrator.isMajority(cast) ? withReason(text, votes) : warningClause(text, `only ${votes}`, "5.2");
 }
 
+/** @param {StepContext} context */
 function describeCandidacy({ step, self, has, before, after, votes, receivedFor }) {
   const hasVoted = votes.includes(step.node) && !(currentVoteOf(before) === step.node && before.term === after.term);
   const isNewCandidate =
@@ -240,12 +351,14 @@ function describeCandidacy({ step, self, has, before, after, votes, receivedFor 
     return hasVoted && raftRoleOf(after) === "candidate"
       ? effectClause(`${self} votes for itself in term ${after.term}`)
       : null;
+
   const isSpontaneous = !step.received.length && !has("start") && before.term !== null;
   const subject = step.isForced ? `${self} times out early and` : isSpontaneous ? `${self} times out and` : self;
   const isNewTerm = hasVoted || after.term > (before.term ?? 0);
   const action = isNewTerm
     ? `starts an election for term ${after.term}${hasVoted ? ", voting for itself" : ""}`
     : `becomes a candidate without leaving term ${after.term}`;
+
   const isRetry = raftRoleOf(before) === "candidate" && isNewTerm && isSpontaneous && before.term > 0;
   const hasWonPreVote =
     isNewTerm && receivedFor("vote reply").some(({ isPreVote, isAccepted }) => isPreVote && isAccepted);
@@ -259,6 +372,7 @@ function describeCandidacy({ step, self, has, before, after, votes, receivedFor 
   ];
 }
 
+/** @param {StepContext} context */
 function describeVoteRequests(context) {
   const { step, self, name, after, votes, receivedFor } = context;
   const requests = receivedFor("vote request");
@@ -266,9 +380,10 @@ function describeVoteRequests(context) {
     (candidate) => candidate !== step.node && !requests.some(({ from }) => from === candidate) && !context.has("start"),
   );
   return [
-    ...requests.map((request) =>
-      ((request.reply?.isAccepted ?? votes.includes(request.from)) ? describeGrant : describeDenial)(context, request),
-    ),
+    ...requests.map((request) => {
+      const isGranted = request.reply?.isAccepted ?? votes.includes(request.from);
+      return isGranted ? describeGrant(context, request) : describeDenial(context, request);
+    }),
     ...unrequested.map((candidate) =>
       effectClause(`${self} records a vote for ${name(candidate)} in term ${after.term}`),
     ),
@@ -278,33 +393,39 @@ function describeVoteRequests(context) {
 /**
  * Applies the election restriction (section 5.4.1). Returns why the candidate's log is less up-to-date than the
  * voter's, "" if it is not, or null if the logs cannot be compared.
+ * @param {StepContext} context
+ * @param {Rpc} request
  */
 function compareCandidateLog({ narrator, self, name, before, isLogChanged }, request) {
   const own = lastLogPosition(before);
-  const [term, index] = ["term", "index"].map((part) => rpcField(request, `last_log_${part}`) ?? request.lastLog[part]);
+  const term = rpcNumber(request, "last_log_term") ?? request.lastLog.term;
+  const index = rpcNumber(request, "last_log_index") ?? request.lastLog.index;
   // openraft orders the entries of two leaders of one term by leader.
-  if (
-    !narrator.hasLog ||
-    isLogChanged ||
-    (narrator.isOpenraft && term === own.term && request.lastLog.leader !== own.leader)
-  )
-    return null;
+  const isOrderedByLeader = narrator.isOpenraft && term === own.term && request.lastLog.leader !== own.leader;
+  if (!narrator.hasLog || isLogChanged || isOrderedByLeader) return null;
+
   if (term < own.term) return `${name(request.from)}'s last log term (${term}) is older than ${self}'s (${own.term})`;
   return term === own.term && index < own.index
     ? `${name(request.from)}'s log has the same last term but ends at index ${index}, and ${self}'s at ${own.index}`
     : "";
 }
 
+/**
+ * @param {StepContext} context
+ * @param {Rpc} request
+ */
 function describeGrant(context, request) {
   const { narrator, step, self, name, before, after } = context;
   const candidate = name(request.from);
   const term = request.term ?? after.term;
   if (request.isPreVote)
     return effectClause(`${self} tells ${candidate} that it would vote for it in term ${term} (a pre-vote)`);
+
   const text = `${self} votes for ${candidate} in term ${term}`;
   const outdated = compareCandidateLog(context, request);
   const earlier = narrator.firstVotes.get(`${step.node} ${term}`);
   narrator.noteVote(step.node, term, request.from);
+
   if (earlier === request.from) return effectClause(`${self} repeats its vote for ${candidate} in term ${term}`);
   if (term < before.term) return warningClause(text, `it is already in term ${before.term}`, "5.1");
   if (outdated) return warningClause(text, outdated, "5.4.1");
@@ -319,6 +440,10 @@ function describeGrant(context, request) {
   );
 }
 
+/**
+ * @param {StepContext} context
+ * @param {Rpc} request
+ */
 function describeDenial(context, request) {
   const { narrator, self, name, after } = context;
   const candidate = name(request.from);
@@ -328,6 +453,7 @@ function describeDenial(context, request) {
   // A pre-vote changes no state, so only the reply can show whether it was granted.
   if (!isDenied && (!narrator.hasVotes || request.isPreVote || vote === request.from))
     return effectClause(`${self} receives ${object}`);
+
   const text = isDenied ? `${self} rejects ${object}` : `${self} does not vote for ${candidate}`;
   if (request.term !== null && request.term < after.term)
     return withReason(text, `it is for term ${request.term}, and ${self} is in term ${after.term}`);
@@ -341,20 +467,24 @@ function describeDenial(context, request) {
   return withReason(text, compareCandidateLog(context, request));
 }
 
+/** @param {StepContext} context */
 function describeLeaderCommit({ narrator, step, self, has, before, after, states }) {
   const index = after.committed;
   if (index === null || index <= (before.committed ?? 0) || raftRoleOf(after) !== "leader" || has("start")) return null;
+
   const text = `${self} commits ${index > (before.committed ?? 0) + 1 ? "up to " : ""}index ${index}`;
   const entry = after.log[index];
   const holders = narrator.holdersOf(after, index, states);
   if (!entry) return effectClause(text);
   if (narrator.voters && !narrator.isMajority(holders))
     return warningClause(text, `it is on only ${narrator.formatShare(holders)}`, "5.3");
+
   const known = narrator.knownHoldersOf(after, index, states);
   const share = narrator.isMajority(known)
     ? `known to be on ${narrator.formatShare(known)}`
     : `on ${narrator.formatShare(holders)}`;
   if (entry.term === after.term) return withReason(text, `it is ${share} and is from ${self}'s current term`);
+
   // An older entry is safe if it is already committed, is on every node, or precedes a current entry that is on a majority.
   const current = after.log.findIndex((other) => other?.term === after.term);
   const isCovered = current > index && narrator.isMajority(narrator.knownHoldersOf(after, current, states));
@@ -367,12 +497,16 @@ function describeLeaderCommit({ narrator, step, self, has, before, after, states
   );
 }
 
-/** Describes an entry that the leader knows to be on a majority, but may not commit because it is from an earlier term. */
+/**
+ * Describes an entry that the leader knows to be on a majority, but may not commit because it is from an earlier term.
+ * @param {StepContext} context
+ */
 function describeWithheldCommit({ narrator, step, self, before, after, states }) {
   const hasLearned =
     step.received.some(({ isInformative }) => isInformative) ||
     [...after.progress].some(([node, { match }]) => match > (before.progress.get(node)?.match ?? 0));
   if (raftRoleOf(after) !== "leader" || !hasLearned || after.committed !== before.committed) return null;
+
   for (let index = after.log.length - 1; index > Math.max(after.committed ?? 0, after.purged); index--) {
     const holders = narrator.knownHoldersOf(after, index, states);
     if (!after.log[index] || !narrator.isMajority(holders)) continue;
@@ -384,9 +518,11 @@ function describeWithheldCommit({ narrator, step, self, before, after, states })
   return null;
 }
 
+/** @param {StepContext} context */
 function describeStepDown({ step, self, name, has, before, after, receivedFor }) {
   const role = raftRoleOf(before);
   if (has("start") || raftRoleOf(after) !== "follower" || role === "follower" || role === null) return null;
+
   const text = role === "leader" ? `${self} steps down as leader` : `${self} gives up its election`;
   const source = step.received.find(({ term }) => term === after.term);
   if (source && after.term > before.term)
@@ -400,11 +536,13 @@ function describeStepDown({ step, self, name, has, before, after, receivedFor })
     : effectClause(`${text} and is a follower in term ${after.term}`);
 }
 
+/** @param {StepContext} context */
 function describeLogChange(context) {
   const { narrator, self, has, before, after, appended } = context;
   if (has("snapshot_installed"))
     return effectClause(`${self} installs a snapshot that replaces its log up to index ${after.purged}`);
   if (!context.isLogChanged || has("start") || has("found_log")) return null;
+
   let firstDeleted = Math.min(before.log.length, after.log.length);
   for (const index of appended)
     if (before.log[index] && !isSameEntry(before.log[index], after.log[index]))
@@ -414,6 +552,7 @@ function describeLogChange(context) {
     ...(appended.length ? [`appends ${formatIndexes(appended[0], appended.at(-1))}`] : []),
   ];
   if (!actions.length) return null;
+
   const text = `${self} ${actions.join(" and ")}`;
   const lost = narrator.committed
     .slice(firstDeleted, before.log.length)
@@ -425,6 +564,7 @@ function describeLogChange(context) {
       "5.4",
     );
   if (raftRoleOf(after) !== "leader") return describeReplication(context, text, firstDeleted);
+
   const operation = narrator.run.byRequestId.get(after.log.at(-1)?.requestId);
   if (appended.length === 1 && operation)
     return effectClause(`${text}, which holds a client's command: ${formatOperation(operation)}`);
@@ -437,17 +577,28 @@ function describeLogChange(context) {
   return effectClause(context.step.hasClientRequest ? `${text} after a client's request` : text);
 }
 
-/** Relates a follower's log change to the log of the leader that caused it (section 5.3). */
+/**
+ * Relates a follower's log change to the log of the leader that caused it (section 5.3).
+ * @param {StepContext} context
+ * @param {string} action
+ * @param {number} firstDeleted
+ */
 function describeReplication({ self, name, before, after, states, appended, receivedFor }, action, firstDeleted) {
   const request = receivedFor("append request").at(-1);
   if (!request) return effectClause(action);
+
   const leader = states.get(request.from);
   const sender = name(request.from);
   const text = `${action} ${appended.length ? "from" : "after a message from"} ${sender}`;
   if (request.term < before.term)
     return warningClause(text, `${sender}'s term ${request.term} is older than its own term ${before.term}`, "5.1");
+
   // The sender's log is that of the message only as long as the sender leads the same term.
   if (raftRoleOf(leader) !== "leader" || leader.term !== request.term) return effectClause(text);
+  /**
+   * @param {LogEntry[]} log
+   * @param {number} index
+   */
   const conflictAt = (log, index) =>
     log[index] && leader.log[index] && log[index].term !== leader.log[index].term
       ? `${self}'s entry at index ${index} is from term ${log[index].term}, but ${sender}'s is from term ${leader.log[index].term}`
@@ -464,34 +615,50 @@ function describeReplication({ self, name, before, after, states, appended, rece
   );
 }
 
-function describeRejections({ self, name, before, after, isLogChanged, receivedFor }) {
-  return receivedFor("append request").flatMap((request) => {
-    const isStale = request.term < before.term;
-    if (request.reply?.isAccepted !== false && !(isStale && !isLogChanged && request.reply?.isAccepted !== true))
-      return [];
-    const text = `${self} ${request.reply?.isAccepted === false ? "rejects" : "appends nothing from"} ${name(request.from)}'s ${request.name}`;
-    if (isStale) return withReason(text, `it is from term ${request.term}, and ${self} is in term ${after.term}`);
-    const index = rpcField(request, "prev_log_index");
-    const term = rpcField(request, "prev_log_term");
-    const last = lastLogPosition(before).index;
-    if (index > last)
-      return withReason(
-        text,
-        `it has no entry at prevLogIndex ${index}, because its log ${last ? `ends at index ${last}` : "is empty"}`,
-      );
-    const own = before.log[index]?.term ?? term;
-    return withReason(
-      text,
-      term !== null && own !== term
-        ? `its entry at prevLogIndex ${index} is from term ${own}, but prevLogTerm is ${term}`
-        : null,
-    );
-  });
+/** @param {StepContext} context */
+function describeRejections(context) {
+  return context
+    .receivedFor("append request")
+    .map((request) => describeRejection(context, request))
+    .filter((clause) => clause !== null);
 }
 
+/**
+ * @param {StepContext} context
+ * @param {Rpc} request
+ */
+function describeRejection({ self, name, before, after, isLogChanged }, request) {
+  const isStale = request.term < before.term;
+  const isRejected = request.reply?.isAccepted === false;
+  const isIgnored = isStale && !isLogChanged && request.reply?.isAccepted !== true;
+  if (!isRejected && !isIgnored) return null;
+
+  const text = `${self} ${isRejected ? "rejects" : "appends nothing from"} ${name(request.from)}'s ${request.name}`;
+  if (isStale) return withReason(text, `it is from term ${request.term}, and ${self} is in term ${after.term}`);
+
+  const index = rpcNumber(request, "prev_log_index");
+  const term = rpcNumber(request, "prev_log_term");
+  const last = lastLogPosition(before).index;
+  if (index > last)
+    return withReason(
+      text,
+      `it has no entry at prevLogIndex ${index}, because its log ${last ? `ends at index ${last}` : "is empty"}`,
+    );
+  const own = before.log[index]?.term ?? term;
+  return withReason(
+    text,
+    term !== null && own !== term
+      ? `its entry at prevLogIndex ${index} is from term ${own}, but prevLogTerm is ${term}`
+      : null,
+  );
+}
+
+/** @param {StepContext} context */
 function describeVoteReplies({ narrator, self, name, before, after, receivedFor }) {
   const replies = receivedFor("vote reply");
   if (!replies.length || (raftRoleOf(after) === "leader" && raftRoleOf(before) !== "leader")) return null;
+
+  /** @param {Rpc} rpc */
   const noun = ({ isAccepted, isPreVote }) =>
     isAccepted === null ? "reply" : !isAccepted ? "rejection" : isPreVote ? "pre-vote" : "vote";
   const text = `${self} receives ${formatRpcList(
@@ -500,6 +667,7 @@ function describeVoteReplies({ narrator, self, name, before, after, receivedFor 
     ({ from }) => name(from),
   )}`;
   if (raftRoleOf(before) === "leader") return effectClause(`${text}, but is already the leader`);
+
   const isCounting =
     raftRoleOf(after) === "candidate" &&
     narrator.voters &&
@@ -512,6 +680,7 @@ function describeVoteReplies({ narrator, self, name, before, after, receivedFor 
   );
 }
 
+/** @param {StepContext} context */
 function describeProgress({ narrator, step, self, name, before, after, states }) {
   if (raftRoleOf(before) !== "leader") return null;
   if (!after.progress.size) {
@@ -524,34 +693,36 @@ function describeProgress({ narrator, step, self, name, before, after, states })
       ),
     );
   }
-  return [...after.progress].flatMap(([node, { next, match }]) => {
+
+  const clauses = [];
+  for (const [node, { next, match }] of after.progress) {
+    if (node === step.node) continue;
+
     const old = before.progress.get(node);
-    if (node === step.node) return [];
     if (match > (old?.match ?? 0)) {
       const known = narrator.knownHoldersOf(after, match, states);
       const isPending = narrator.voters && match > (after.committed ?? 0) && !narrator.isMajority(known);
-      return effectClause(
-        `${self} learns that ${name(node)}'s log matches its own up to index ${match}${isPending ? `, which is now known to be on ${narrator.formatShare(known)}, not a majority` : ""}`,
-      );
-    }
-    if (!(next < old?.next)) return [];
-    const isRejected = step.received.some(({ from, isAccepted }) => from === node && isAccepted === false);
-    return {
-      ...withReason(
+      const note = isPending ? `, which is now known to be on ${narrator.formatShare(known)}, not a majority` : "";
+      clauses.push(effectClause(`${self} learns that ${name(node)}'s log matches its own up to index ${match}${note}`));
+    } else if (old && next < old.next) {
+      const isRejected = step.received.some(({ from, isAccepted }) => from === node && isAccepted === false);
+      const clause = withReason(
         `${self} lowers ${name(node)}'s nextIndex from ${old.next} to ${next}`,
         isRejected && `${name(node)} rejected its entries`,
-      ),
-      hasEffect: isRejected || step.received.length > 0,
-    };
-  });
+      );
+      clauses.push({ ...clause, hasEffect: isRejected || step.received.length > 0 });
+    }
+  }
+  return clauses;
 }
 
+/** @param {StepContext} context */
 function describeFollowerState({ self, name, has, before, after, votes, receivedFor }) {
   if (has("start") || raftRoleOf(after) === "leader") return null;
   const request = receivedFor("append request").at(-1);
   const clauses = [];
   if (after.committed > (before.committed ?? 0)) {
-    const leaderCommit = rpcField(request, "leader_commit");
+    const leaderCommit = rpcNumber(request, "leader_commit");
     clauses.push(
       withReason(
         `${self} commits up to index ${after.committed}`,
@@ -572,14 +743,22 @@ function describeFollowerState({ self, name, has, before, after, votes, received
   return clauses;
 }
 
+/** @param {StepContext} context */
 function describeCompaction({ self, has, before, after }) {
   return after.purged > before.purged && !has("snapshot_installed")
     ? effectClause(`${self} discards its log up to index ${after.purged}, which a snapshot covers`)
     : null;
 }
 
-/** Lists the messages of a step that no other clause has described. */
+/**
+ * Lists the messages of a step that no other clause has described.
+ * @param {StepContext} context
+ */
 function describeTraffic({ step, self, name, has, after }) {
+  /**
+   * @param {Rpc[]} rpcs
+   * @param {"from" | "to"} end
+   */
   const list = (rpcs, end) =>
     formatRpcList(
       rpcs,
@@ -588,13 +767,13 @@ function describeTraffic({ step, self, name, has, after }) {
     );
   const received = step.received.filter(({ purpose }) => !purpose?.startsWith("vote"));
   const sent = step.sent.filter(({ purpose }) => !purpose?.endsWith("reply"));
-  const actions = [
-    ...(received.length ? [`receives ${list(received, "from")}`] : []),
-    ...(has("election_timer") && after.timer && step.received.length ? ["restarts its election timer"] : []),
-    ...(sent.length || (step.sent.length && !step.received.length)
-      ? [`sends ${list(sent.length ? sent : step.sent, "to")}`]
-      : []),
-  ];
+  const listed = sent.length || step.received.length ? sent : step.sent;
+
+  const actions = [];
+  if (received.length) actions.push(`receives ${list(received, "from")}`);
+  if (has("election_timer") && after.timer && step.received.length) actions.push("restarts its election timer");
+  if (listed.length) actions.push(`sends ${list(listed, "to")}`);
+
   const dropped = step.sent.filter(({ message }) => message.delivery === "dropped" && message.end <= step.until);
   const drops = [...new Set(dropped.map(({ message }) => message.reason))].map((reason) => {
     const peers = [
@@ -608,7 +787,10 @@ function describeTraffic({ step, self, name, has, after }) {
   return [...(actions.length ? [{ text: `${self} ${formatList(actions)}`, hasEffect }] : []), ...drops];
 }
 
-/** Each function returns no clause, one or several. The first clause of a step becomes its sentence. */
+/**
+ * Each function returns no clause, one or several. The first clause of a step becomes its sentence.
+ * @type {((context: StepContext) => Clause | Clause[] | null)[]}
+ */
 const STEP_DESCRIBERS = [
   describeVictory,
   describeCandidacy,

@@ -9,6 +9,10 @@ import { StateReplay } from "#viewer/node_state.mjs";
 import { collectRpcs, raftRoleOf } from "#viewer/raft_messages.mjs";
 import { RaftNarrator } from "#viewer/raft_sentences.mjs";
 
+/** @import { Certificate } from "#viewer/types/data.d.ts" */
+/** @import { Events, Fault, NodeStates, Run } from "#viewer/types/model.d.ts" */
+/** @import { RaftPosition, Rpc, Step } from "#viewer/types/raft.d.ts" */
+
 const RAFT_STATE_EVENTS = new Set([
   "role",
   "vote",
@@ -30,8 +34,12 @@ const MAX_CONSEQUENCE_DELAY_MS = 10;
 /** Links have a precision of one microsecond. */
 const LINK_PRECISION_MS = 0.001;
 
-/** Returns whether the nodes of a run report Raft state: a log, or only elections. */
+/**
+ * Returns whether the nodes of a run report Raft state: a log, or only elections.
+ * @param {Run} run
+ */
 export function hasRaftState({ events, messages }) {
+  /** @param {string} name */
   const has = (name) => events.names.includes(name);
   if (has("append")) return true;
   // Paxos applies entries that it never appends. Only programs label their messages.
@@ -42,7 +50,10 @@ export function hasRaftState({ events, messages }) {
   );
 }
 
-/** Returns the running leader with the highest term, or undefined. Within a term, openraft orders leaders by ID. */
+/**
+ * Returns the running leader with the highest term, or undefined. Within a term, openraft orders leaders by ID.
+ * @param {NodeStates} states
+ */
 export function newestLeader(states) {
   return [...states.values()]
     .filter((state) => raftRoleOf(state) === "leader")
@@ -59,6 +70,7 @@ export function newestLeader(states) {
  * - the active `faults`, the `leaderTerm` of the newest leader, and the `violations` that became certain
  */
 export class RaftSteps {
+  /** @param {Run} run */
   constructor(run) {
     const rpcs = collectRpcs(run);
     this.run = run;
@@ -68,6 +80,7 @@ export class RaftSteps {
     this.applied = 0;
     this.times = this.steps.map(({ t }) => t);
     this.narrator = new RaftNarrator(run, this.replay.commands.hasCommands);
+
     this.narrate();
     this.markIdleSteps();
     this.findLastSteps();
@@ -76,17 +89,26 @@ export class RaftSteps {
     }
   }
 
-  /** Returns the states of all nodes after step `index`. They are valid until the next call. */
+  /**
+   * Returns the states of all nodes after step `index`. They are valid until the next call.
+   * @param {number} index
+   */
   statesAt(index) {
     if (index + 1 < this.applied) {
       this.replay.rewind();
       this.applied = 0;
     }
-    while (this.applied <= index) for (const i of this.steps[this.applied++].events) this.replay.step(i);
+    while (this.applied <= index) {
+      for (const i of this.steps[this.applied].events) this.replay.step(i);
+      this.applied += 1;
+    }
     return this.replay.states;
   }
 
-  /** Returns the messages that are in flight, received or dropped at step `index`, in the order of sending. */
+  /**
+   * Returns the messages that are in flight, received or dropped at step `index`, in the order of sending.
+   * @param {number} index
+   */
   rpcsAt(index) {
     return this.rpcs.filter(
       (rpc) => (rpc.sentIn.index <= index && index <= rpc.lastStep) || this.steps[index].received.includes(rpc),
@@ -96,6 +118,7 @@ export class RaftSteps {
   /**
    * Returns the step that a link refers to: step number `step` if it has the time `t`, and otherwise the last step at
    * or before `t`, on `node` if given. Among simultaneous steps, one with a violation is preferred.
+   * @param {RaftPosition} position
    */
   find({ t = 0, node, step }) {
     if (Math.abs(this.steps[step]?.t - t) <= LINK_PRECISION_MS) return this.steps[step];
@@ -108,6 +131,7 @@ export class RaftSteps {
   }
 
   narrate() {
+    /** @type {Fault[]} */
     let faults = [];
     let until = 0;
     this.steps.forEach((step, index) => {
@@ -116,10 +140,12 @@ export class RaftSteps {
         ? state
         : { ...state, log: state.log.slice(), roles: new Map(state.roles), progress: new Map(state.progress) };
       const states = this.statesAt(index);
+
       if (step.node === 0)
         faults = step.isFaultEnd ? faults.filter((fault) => fault !== step.fault) : [...faults, step.fault];
       until = Math.max(until, step.until);
       Object.assign(step, { index, until, faults, leaderTerm: newestLeader(states)?.term ?? null, violations: [] });
+
       for (const rpc of step.sent) rpc.sentIn = step;
       for (const rpc of step.received) rpc.receivedIn ??= step;
       Object.assign(step, this.narrator.describe(step, before, states));
@@ -141,11 +167,14 @@ export class RaftSteps {
    * counts as lost by then: the trace may record its loss only seconds later, when a connection closes.
    */
   findLastSteps() {
+    /** @type {Map<string, number>} */
     const latencies = new Map();
+    /** @param {Rpc} rpc */
     const linkOf = ({ from, to }) => `${Math.min(from, to)} ${Math.max(from, to)}`;
     for (const rpc of this.rpcs.filter(({ receivedIn }) => receivedIn)) {
       latencies.set(linkOf(rpc), Math.min(rpc.message.end - rpc.message.sent, latencies.get(linkOf(rpc)) ?? Infinity));
     }
+
     for (const rpc of this.rpcs) {
       const { sent, end, held, delivery } = rpc.message;
       const due = held || !latencies.has(linkOf(rpc)) ? end : sent + latencies.get(linkOf(rpc));
@@ -154,7 +183,10 @@ export class RaftSteps {
     }
   }
 
-  /** Returns the step at which a violation became certain. */
+  /**
+   * Returns the step at which a violation became certain.
+   * @param {Certificate} certificate
+   */
   stepOfViolation({ at_ns: atNs, nodes = [], operations = [] }) {
     const ends = operations.map((id) => this.run.byId.get(id)?.end ?? 0);
     const t = atNs === undefined ? (ends.length ? Math.max(...ends) : this.run.end) : atNs / 1e6;
@@ -168,11 +200,22 @@ export class RaftSteps {
   }
 }
 
-/** Assigns the events of a run to steps, and returns the steps in the order of their causes. */
+/**
+ * Assigns the events of a run to steps, and returns the steps in the order of their causes.
+ * @param {Run} run
+ * @param {Map<string, Rpc>} rpcs
+ */
 function groupIntoSteps({ events, nodes, faults }, rpcs) {
+  /** @type {Step[]} */
   const steps = [];
+  /** @type {Map<number, Step>} */
   const current = new Map();
+  /**
+   * @param {number} i
+   * @param {Rpc[]} [received]
+   */
   const begin = (i, received = []) => {
+    /** @type {Step} */
     const step = {
       node: events.host[i],
       cause: i,
@@ -187,6 +230,7 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
     current.set(step.node, step);
     return step;
   };
+
   for (let i = 0; i < events.count; i++) {
     const name = events.name(i);
     const t = events.t[i];
@@ -194,24 +238,36 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
     // The loss of messages is shown on the messages themselves.
     if (fault && fault.kind !== "messages") Object.assign(begin(i), { fault, isFaultEnd: name === "fault_end" });
     if (!nodes.includes(events.host[i])) continue;
+
     let step = current.get(events.host[i]) ?? begin(i);
     if (name === "sync" && t - step.until <= MAX_CONSEQUENCE_DELAY_MS) step.until = t;
     const isMessage = name === "send" || name === "deliver";
     if (!isMessage && !RAFT_STATE_EVENTS.has(name) && !PROCESS_EVENTS.has(name)) continue;
     const rpc = isMessage ? rpcs.get(`m${events.field(i, "message.host")}.${events.field(i, "message.number")}`) : null;
     if (name === "send" && !rpc) continue;
+
     const unanswered = PROCESS_EVENTS.has(name) ? [] : step.received.filter(({ replyEvent }) => replyEvent >= i);
     if (!continuesStep(events, i, step, unanswered)) {
       step.received = step.received.filter((request) => !unanswered.includes(request));
       step = begin(i, unanswered);
     }
+
     step.until = t;
-    if (name === "send") step.sent.push(rpc);
-    else if (name !== "deliver") step.events.push(i);
-    else if (rpc) Object.assign(step, { cause: i, t }).received.push(rpc);
-    else step.hasClientRequest = true;
+    if (name === "send") {
+      step.sent.push(rpc);
+    } else if (name !== "deliver") {
+      step.events.push(i);
+    } else if (rpc) {
+      step.cause = i;
+      step.t = t;
+      step.received.push(rpc);
+    } else {
+      step.hasClientRequest = true;
+    }
   }
+
   // A node that starts an election at time 0 follows the other nodes, so that the run opens with a complete cluster.
+  /** @param {Step} step */
   const rank = (step) =>
     step.t === 0 && !step.sent.length && events.name(step.cause) === "start" ? step.cause - events.count : step.cause;
   return steps
@@ -219,7 +275,13 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
     .sort((a, b) => rank(a) - rank(b));
 }
 
-/** Returns whether event `i` belongs to the node's current step, which has yet to reply to the `unanswered` requests. */
+/**
+ * Returns whether event `i` belongs to the node's current step, which has yet to reply to the `unanswered` requests.
+ * @param {Events} events
+ * @param {number} i
+ * @param {Step} step
+ * @param {Rpc[]} unanswered
+ */
 function continuesStep(events, i, step, unanswered) {
   const name = events.name(i);
   const isSimultaneous = events.t[i] === step.until;
@@ -242,7 +304,10 @@ function continuesStep(events, i, step, unanswered) {
   return isSimultaneous || isOpeningVote;
 }
 
-/** Removes the step of each fault that acts directly on a node, because the node's own step shows it. */
+/**
+ * Removes the step of each fault that acts directly on a node, because the node's own step shows it.
+ * @param {Step[]} steps
+ */
 function mergeFaultSteps(steps) {
   const times = steps.map(({ t }) => t);
   return steps.filter((step, index) => {

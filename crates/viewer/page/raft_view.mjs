@@ -1,12 +1,17 @@
 // The Raft view: the nodes, logs and messages of a run, one step at a time. The viewer and the playground both use it.
+
+import { buildElement } from "#viewer/elements.mjs";
 import { formatCheckName, formatSeconds } from "#viewer/format.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
 import { isMotionAllowed } from "#viewer/playback.mjs";
 import { buildClusterDiagram, buildRpcKeys, groupRpcsByLink, isDroppedAt } from "#viewer/raft_cluster.mjs";
 import { buildLogGrid, buildLogKeys, layoutLogColumns, raftTermColour } from "#viewer/raft_log_grid.mjs";
 import { DROP_REASONS, rpcLabel, toCamelCase } from "#viewer/raft_messages.mjs";
 import { formatFault } from "#viewer/raft_sentences.mjs";
 import { hasRaftState, newestLeader, RaftSteps } from "#viewer/raft_steps.mjs";
+
+/** @import { Attributes, Child, Children } from "#viewer/types/dom.d.ts" */
+/** @import { NodeState, NodeStates, Run } from "#viewer/types/model.d.ts" */
+/** @import { RaftPosition, RaftSelection, RaftTarget, RaftViewOptions, Rpc, Step } from "#viewer/types/raft.d.ts" */
 
 /** How long playback shows each step, in wall-clock ms. */
 const PLAYBACK_STEP_MS = 1200;
@@ -23,7 +28,11 @@ const SLIDER_KEY = "Colour: the leader's term. Grey: no leader.";
 /** The symbols that mark steps on the slider. */
 const STEP_MARKS = { "Broken rule": "\u25bc", Violation: "\u2716" };
 
-/** Returns the key of `STEP_MARKS` that applies to a step, or null. */
+/**
+ * Returns the key of `STEP_MARKS` that applies to a step, or null.
+ * @param {Step} step
+ * @returns {keyof typeof STEP_MARKS | null}
+ */
 const markOf = ({ violations, isWarning }) => (violations.length ? "Violation" : isWarning ? "Broken rule" : null);
 
 /**
@@ -34,76 +43,107 @@ const markOf = ({ violations, isWarning }) => (violations.length ? "Violation" :
  * `onExtend()` loads a longer version of an open-ended run, and resolves to whether it did. `buttons` join the heading.
  */
 export class RaftView {
+  /**
+   * @param {HTMLElement} container
+   * @param {RaftViewOptions} options
+   */
   constructor(container, { closeLabel, onMove, onClose, getActions = null, onExtend = null, buttons = [] }) {
     this.container = container;
     this.onMove = onMove;
     this.onClose = onClose;
     this.getActions = getActions;
     this.onExtend = onExtend;
+    /** @type {Run[]} */
     this.runs = [];
+    /** @type {RaftSelection | null} */
     this.selection = null;
+    /** @type {ReturnType<typeof setInterval> | null} */
     this.timer = null;
-    const part = (name, tag, attributes = {}, ...children) =>
-      (this.parts[name] = buildElement(tag, { class: `raft-${name}`, ...attributes }, ...children));
-    const button = (name, label, onclick, attributes = {}) =>
-      part(name, "button", { type: "button", onclick, ...attributes }, label);
-    this.parts = {};
+    this.parts = this.buildParts(closeLabel);
+
     Object.assign(container, { className: "raft", tabIndex: -1, ariaLabel: "Raft view" });
-    container.append(
-      buildElement(
-        "div",
-        { class: "raft-screen" },
-        buildElement(
-          "div",
-          { class: "raft-head" },
-          part("title", "h2"),
-          part("status", "p", { role: "status" }),
-          part("systems", "span"),
-          part("actions", "span"),
-          buttons,
-          button("close", closeLabel, () => this.close()),
-        ),
-        part("narration", "div", { "aria-live": "polite" }),
-        part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
-        buildElement(
-          "div",
-          { class: "raft-side" },
-          part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }),
-          part("key", "div"),
-          part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" }),
-        ),
-        buildElement(
-          "div",
-          { class: "raft-controls" },
-          button("back", "\u2190 Previous", () => this.move(-1)),
-          button("play", "Play", () => this.togglePlayback()),
-          button("forward", "Next \u2192", () => this.move(1)),
-          buildElement(
-            "div",
-            { class: "raft-track" },
-            part("marks", "div", { "aria-hidden": "true" }),
-            part("slider", "input", {
-              type: "range",
-              min: 0,
-              "aria-label": "Step",
-              oninput: () => this.go(this.visible[this.parts.slider.value]),
-            }),
-            part("caption", "p"),
-          ),
-          part("time", "output"),
-          buildElement(
-            "label",
-            {},
-            part("idle", "input", { type: "checkbox", onchange: () => this.selectRun(this.model.run, this.position) }),
-            " Heartbeats",
-          ),
-          button("election", "Next election", () => this.go(this.nextElection()), { "aria-keyshortcuts": "e" }),
-          button("violation", "Violation", () => this.go(this.nextViolation()), { "aria-keyshortcuts": "v" }),
-        ),
-      ),
-    );
+    container.append(this.buildScreen(buttons));
+
     // Capture keys before the shortcuts of the page underneath.
     addEventListener("keydown", (event) => this.isOpen && this.handleKey(event), { capture: true });
+  }
+
+  /**
+   * Builds the elements that the view updates.
+   * @param {string} closeLabel
+   */
+  buildParts(closeLabel) {
+    /**
+     * @template {keyof HTMLElementTagNameMap} Tag
+     * @param {string} name
+     * @param {Tag} tag
+     * @param {Attributes} [attributes]
+     */
+    const part = (name, tag, attributes = {}) => buildElement(tag, { class: `raft-${name}`, ...attributes });
+    /**
+     * @param {string} name
+     * @param {string} label
+     * @param {() => void} onclick
+     * @param {Attributes} [attributes]
+     */
+    const button = (name, label, onclick, attributes = {}) =>
+      buildElement("button", { class: `raft-${name}`, type: "button", onclick, ...attributes }, label);
+    const seek = () => {
+      this.go(this.visible[Number(this.parts.slider.value)]);
+    };
+    const refilter = () => {
+      this.selectRun(this.model.run, this.position);
+    };
+
+    return {
+      title: part("title", "h2"),
+      status: part("status", "p", { role: "status" }),
+      systems: part("systems", "span"),
+      actions: part("actions", "span"),
+      close: button("close", closeLabel, () => this.close()),
+      narration: part("narration", "div", { "aria-live": "polite" }),
+      cluster: part("cluster", "div", { role: "group", "aria-label": "Nodes and messages" }),
+      logs: part("logs", "div", { role: "region", "aria-label": "Logs", tabindex: "0" }),
+      key: part("key", "div"),
+      panel: part("panel", "div", { role: "region", "aria-label": "Details", tabindex: "0" }),
+      back: button("back", "\u2190 Previous", () => this.move(-1)),
+      play: button("play", "Play", () => this.togglePlayback()),
+      forward: button("forward", "Next \u2192", () => this.move(1)),
+      marks: part("marks", "div", { "aria-hidden": "true" }),
+      slider: part("slider", "input", { type: "range", min: 0, "aria-label": "Step", oninput: seek }),
+      caption: part("caption", "p"),
+      time: part("time", "output"),
+      idle: part("idle", "input", { type: "checkbox", onchange: refilter }),
+      election: button("election", "Next election", () => this.go(this.nextElection()), { "aria-keyshortcuts": "e" }),
+      violation: button("violation", "Violation", () => this.go(this.nextViolation()), { "aria-keyshortcuts": "v" }),
+    };
+  }
+
+  /** @param {HTMLElement[]} buttons */
+  buildScreen(buttons) {
+    const { parts } = this;
+    /**
+     * @param {string} name
+     * @param {...Children} children
+     */
+    const group = (name, ...children) => buildElement("div", { class: `raft-${name}` }, ...children);
+
+    const head = group("head", parts.title, parts.status, parts.systems, parts.actions, buttons, parts.close);
+    const side = group("side", parts.logs, parts.key, parts.panel);
+    const track = group("track", parts.marks, parts.slider, parts.caption);
+    const heartbeats = buildElement("label", {}, parts.idle, " Heartbeats");
+    const controls = group(
+      "controls",
+      parts.back,
+      parts.play,
+      parts.forward,
+      track,
+      parts.time,
+      heartbeats,
+      parts.election,
+      parts.violation,
+    );
+    return group("screen", head, parts.narration, parts.cluster, side, controls);
   }
 
   get isOpen() {
@@ -117,6 +157,9 @@ export class RaftView {
   /**
    * Sets the runs that the view can show. Those without Raft state are ignored. If `openEndMs` is given, the runs are
    * open-ended: they are shown up to that time, at which the final checks begin, and then extended.
+   * @param {string} title
+   * @param {Run[]} runs
+   * @param {number | null} [openEndMs]
    */
   load(title, runs, openEndMs = null) {
     this.openEndMs = openEndMs;
@@ -124,7 +167,10 @@ export class RaftView {
     this.runs = runs.filter(hasRaftState);
   }
 
-  /** Opens the view at a position, or hides it if the position is null or there is no run. Returns whether it is open. */
+  /**
+   * Opens the view at a position, or hides it if the position is null or there is no run. Returns whether it is open.
+   * @param {RaftPosition | null} position
+   */
   open(position) {
     const wasOpen = this.isOpen;
     this.container.hidden = !position || !this.runs.length;
@@ -142,20 +188,33 @@ export class RaftView {
     this.onClose(this.position);
   }
 
-  /** Shows a message about the run, such as the progress of a fork. */
+  /**
+   * Shows a message about the run, such as the progress of a fork.
+   * @param {string} text
+   */
   setStatus(text) {
-    this.parts.status.textContent = this.parts.status.title = text;
+    this.parts.status.textContent = text;
+    this.parts.status.title = text;
   }
 
-  /** Disables the actions while a run is in progress. */
+  /**
+   * Disables the actions while a run is in progress.
+   * @param {boolean} isBusy
+   */
   setBusy(isBusy) {
     this.container.ariaBusy = String(isBusy);
     if (isBusy) this.setStatus("Running the simulation.");
   }
 
+  /**
+   * @param {Run} run
+   * @param {RaftPosition | null} position
+   */
   selectRun(run, position) {
     // The steps of a long run take a moment to compute, so they are computed on first use.
-    this.model = run.raftSteps ??= new RaftSteps(run);
+    run.raftSteps ??= new RaftSteps(run);
+    this.model = run.raftSteps;
+
     const steps = this.model.steps.filter(
       ({ until, violations }) => until + 1 < (this.openEndMs ?? Infinity) || violations.length,
     );
@@ -164,11 +223,13 @@ export class RaftView {
     this.visible = steps.filter(
       ({ isIdle, index, received }) => this.parts.idle.checked || !isIdle || (index > lastChange && !received.length),
     );
+
     this.renderSlider();
     this.parts.violation.hidden = !run.outcome.violations.length;
     this.go(this.model.find(position));
   }
 
+  /** @param {Step} step */
   go(step) {
     if (!step) return;
     this.step = step;
@@ -177,21 +238,30 @@ export class RaftView {
     this.moveReport = setTimeout(() => this.isOpen && this.onMove(this.position), MOVE_REPORT_DELAY_MS);
   }
 
+  /** @param {number} direction */
   adjacentStep(direction) {
     return direction > 0
       ? this.visible.find(({ index }) => index > this.step.index)
       : this.visible.findLast(({ index }) => index < this.step.index);
   }
 
+  /** @param {number} direction */
   move(direction) {
     this.stopPlayback();
     if (direction > 0 && !this.adjacentStep(1)) this.extend(() => this.move(1));
     else this.go(this.adjacentStep(direction));
   }
 
-  /** Extends an open-ended run, and calls `resume` if there is then a next step. */
+  /**
+   * Extends an open-ended run, and calls `resume` if there is then a next step.
+   * @param {() => void} resume
+   */
   async extend(resume) {
-    if (!this.openEndMs || this.container.ariaBusy === "true" || !(await this.onExtend())) return;
+    if (!this.openEndMs || this.container.ariaBusy === "true") return;
+
+    const isExtended = await this.onExtend();
+    if (!isExtended) return;
+
     if (this.adjacentStep(1)) resume();
     else this.setStatus("Nothing more happens until you restart a node.");
   }
@@ -206,7 +276,11 @@ export class RaftView {
   }
 
   togglePlayback() {
-    if (this.timer !== null) return this.stopPlayback();
+    if (this.timer !== null) {
+      this.stopPlayback();
+      return;
+    }
+
     const advance = () => {
       const next = this.adjacentStep(1);
       this.go(next);
@@ -215,7 +289,7 @@ export class RaftView {
     };
     this.timer = setInterval(advance, PLAYBACK_STEP_MS);
     this.parts.play.textContent = "Pause";
-    return advance();
+    advance();
   }
 
   stopPlayback() {
@@ -224,6 +298,7 @@ export class RaftView {
     this.parts.play.textContent = "Play";
   }
 
+  /** @param {RaftSelection | null} target */
   select(target) {
     const isSelected = this.selection?.node === target?.node && this.selection?.link === target?.link;
     this.selection = isSelected ? null : target;
@@ -231,6 +306,7 @@ export class RaftView {
     this.render();
   }
 
+  /** @param {KeyboardEvent} event */
   handleKey(event) {
     // The viewer switches the theme with `t`.
     if (event.ctrlKey || event.metaKey || event.altKey || event.key === "t") return;
@@ -246,12 +322,11 @@ export class RaftView {
       h: () => this.parts.idle.click(),
       Escape: () => (this.selection ? this.select(null) : this.close()),
     }[event.key];
-    if (
-      !act ||
-      (event.key === " " && event.target.closest("button, input")) ||
-      (event.key.startsWith("Arrow") && event.target === this.parts.logs)
-    )
-      return;
+    const target = /** @type {Element} */ (event.target);
+    const pressesControl = event.key === " " && target.closest("button, input");
+    const scrollsLogs = event.key.startsWith("Arrow") && target === this.parts.logs;
+    if (!act || pressesControl || scrollsLogs) return;
+
     event.preventDefault();
     act();
   }
@@ -259,13 +334,16 @@ export class RaftView {
   render() {
     const { model, step, parts } = this;
     const hadFocus = this.container.contains(document.activeElement);
-    const focusKey = document.activeElement?.dataset.key;
+    const focusKey = document.activeElement?.getAttribute("data-key");
+
     const states = model.statesAt(step.index);
+    /** @param {Rpc} rpc */
     const isNotable = ({ sentIn, receivedIn, message }) =>
       message.reason === "loss" || [sentIn, receivedIn].some((other) => other === step || other?.isIdle === false);
     const rpcs = model.rpcsAt(step.index).filter((rpc) => parts.idle.checked || isNotable(rpc));
     const selectedRpcs = groupRpcsByLink(rpcs, step).get(this.selection?.link);
     if (this.selection?.link && !selectedRpcs) this.selection = null;
+
     parts.systems.replaceChildren(
       ...this.runs.map((run) =>
         buildElement(
@@ -287,12 +365,15 @@ export class RaftView {
       parts.cluster,
       buildClusterDiagram(model, step, states, rpcs, this.selection, (target) => this.select(target)),
     );
+
     const columns = layoutLogColumns(model, step, states);
     parts.logs.replaceChildren(buildLogGrid(model, step, states, columns));
+    /** @type {NodeListOf<HTMLElement>} */
+    const entries = parts.logs.querySelectorAll(".entry");
+    const newestLeft = Math.max(...[...entries].map(({ offsetLeft }) => offsetLeft));
     // Keep the newest entries in view, to the left of the three columns of indexes.
-    parts.logs.scrollLeft =
-      Math.max(...[...parts.logs.querySelectorAll(".entry")].map(({ offsetLeft }) => offsetLeft)) -
-      0.6 * parts.logs.clientWidth;
+    parts.logs.scrollLeft = newestLeft - 0.6 * parts.logs.clientWidth;
+
     const keys = [
       ...buildLogKeys(model, states, columns),
       ...(rpcs.length ? buildRpcKeys() : []),
@@ -302,6 +383,7 @@ export class RaftView {
       buildElement("ul", { class: "raft-legend", "aria-label": "Legend" }, keys),
       model.narrator.isOpenraft ? buildElement("p", { class: "raft-note" }, OPENRAFT_NOTE) : "",
     );
+
     const selected = selectedRpcs
       ? this.buildRpcDetails(selectedRpcs)
       : this.selection
@@ -314,17 +396,18 @@ export class RaftView {
       ...(selected.length || step.violations.length ? [] : this.buildHints(states)),
     );
     this.renderControls();
+
     // Rebuilding removes the focused element, so move the focus to its replacement.
-    if (hadFocus && (!this.container.contains(document.activeElement) || document.activeElement.disabled)) {
-      (this.container.querySelector(`[data-key="${focusKey}"]`) ?? this.container).focus({ preventScroll: true });
+    if (hadFocus && (!this.container.contains(document.activeElement) || document.activeElement.matches(":disabled"))) {
+      /** @type {HTMLElement} */
+      const replacement = this.container.querySelector(`[data-key="${focusKey}"]`) ?? this.container;
+      replacement.focus({ preventScroll: true });
     }
   }
 
   renderStory() {
-    const {
-      parts: { narration },
-      step,
-    } = this;
+    const { step } = this;
+    const { narration } = this.parts;
     const mark = markOf(step);
     narration.classList.toggle("warning", mark !== null);
     narration.replaceChildren(
@@ -341,30 +424,33 @@ export class RaftView {
   renderSlider() {
     const { parts, visible } = this;
     const marks = visible.map(markOf);
-    parts.slider.max = visible.length - 1;
+    const lastIndex = visible.length - 1;
+    parts.slider.max = String(lastIndex);
     parts.slider.style.setProperty("--terms", termGradient(visible));
     parts.marks.replaceChildren(
       ...marks.flatMap((mark, i) =>
-        mark ? buildElement("i", { style: `left: ${(100 * i) / parts.slider.max}%` }, STEP_MARKS[mark]) : [],
+        mark ? [buildElement("i", { style: `left: ${(100 * i) / lastIndex}%` }, STEP_MARKS[mark])] : [],
       ),
     );
     parts.caption.replaceChildren(
       SLIDER_KEY,
       ...Object.entries(STEP_MARKS)
-        .filter(([mark]) => marks.includes(mark))
+        .filter(([mark]) => marks.some((used) => used === mark))
         .map(([mark, symbol]) => buildElement("b", {}, ` ${symbol} ${mark}`)),
     );
   }
 
   renderControls() {
     const { parts, step } = this;
-    parts.slider.value = this.visible.findLastIndex(({ index }) => index <= step.index);
-    parts.time.textContent = parts.slider.ariaValueText = formatSeconds(step.t);
+    parts.slider.value = String(this.visible.findLastIndex(({ index }) => index <= step.index));
+    parts.slider.ariaValueText = formatSeconds(step.t);
+    parts.time.textContent = formatSeconds(step.t);
     parts.back.disabled = !this.adjacentStep(-1);
     parts.forward.disabled = !this.adjacentStep(1) && !this.openEndMs;
     parts.election.disabled = !this.nextElection();
   }
 
+  /** @param {RaftTarget} target */
   buildActions(target) {
     return (this.getActions?.(target, this.model.run, this.step) ?? []).map(({ label, act }) =>
       buildElement(
@@ -386,18 +472,13 @@ export class RaftView {
     const faults = this.step.faults
       .filter(({ kind }) => kind !== "election_timeout")
       .map((fault) => formatFault(this.model.run, fault));
-    return faults.length
-      ? [
-          buildElement(
-            "p",
-            { class: "raft-fault" },
-            buildElement("b", {}, `Active fault${faults.length > 1 ? "s" : ""}: `),
-            faults.join("; "),
-          ),
-        ]
-      : [];
+    if (!faults.length) return [];
+
+    const label = buildElement("b", {}, `Active fault${faults.length > 1 ? "s" : ""}: `);
+    return [buildElement("p", { class: "raft-fault" }, label, faults.join("; "))];
   }
 
+  /** @param {NodeStates} states */
   buildHints(states) {
     const isAhead = [...(newestLeader(states)?.progress.values() ?? [])].some(({ next, match }) => next > match + 1);
     const purpose = this.getActions
@@ -411,6 +492,7 @@ export class RaftView {
     );
   }
 
+  /** @param {Rpc[]} rpcs */
   buildRpcDetails(rpcs) {
     const { run } = this.model;
     const boxes = rpcs.slice(0, MAX_LISTED).map((rpc) => {
@@ -421,6 +503,7 @@ export class RaftView {
         buildElement("b", {}, rpcLabel(rpc)),
         ` ${run.name(rpc.from)} \u2192 ${run.name(rpc.to)}, ${status}`,
       ];
+      /** @param {unknown} value */
       const format = (value) =>
         typeof value === "string" ? value : JSON.stringify(value, null, 1).replace(/"(\w+)":/g, "$1:");
       const fields = Object.entries(rpc.fields ?? { fields: "not reported" }).map(([name, value]) => [
@@ -434,29 +517,24 @@ export class RaftView {
       : boxes;
   }
 
+  /** @param {NodeState} state */
   buildNodeDetails(state) {
     const { node, leader, progress } = state;
     const { name } = this.model.run;
     const followers = [...progress].filter(([follower]) => follower !== node).sort(([a], [b]) => a - b);
+    /** @param {"next" | "match"} part */
     const list = (part) => followers.map(([follower, indexes]) => `${name(follower)}: ${indexes[part]}`).join(", ");
-    const fields = [
-      ...(leader ? [["known leader", name(leader)]] : []),
-      ...(followers.length
-        ? [
-            ["nextIndex", list("next")],
-            ["matchIndex", list("match")],
-          ]
-        : []),
-    ];
+
+    const fields = [];
+    if (leader) fields.push(["known leader", name(leader)]);
+    if (followers.length) fields.push(["nextIndex", list("next")], ["matchIndex", list("match")]);
     return buildDetailBox([buildElement("b", {}, name(node))], fields, this.buildActions({ state }));
   }
 
   /** Builds the explanations of the step's violations, with links to the last steps that broke a rule. */
   buildViolations() {
-    const {
-      model: { run, steps },
-      step,
-    } = this;
+    const { step } = this;
+    const { run, steps } = this.model;
     if (!step.violations.length) return [];
     const warnings = steps.filter(({ isWarning, index }) => isWarning && index < step.index).slice(-MAX_LISTED);
     return [
@@ -488,7 +566,10 @@ export class RaftView {
   }
 }
 
-/** Builds the item of the legend that lists the state which the nodes do not report, or returns null if there is none. */
+/**
+ * Builds the item of the legend that lists the state which the nodes do not report, or returns null if there is none.
+ * @param {RaftSteps} model
+ */
 function buildUnreportedKey({ run, narrator, steps }) {
   const canHaveProgress = narrator.hasLog && steps.some(({ leaderTerm }) => leaderTerm !== null);
   const expected = {
@@ -496,12 +577,17 @@ function buildUnreportedKey({ run, narrator, steps }) {
     election_timer: "election timers",
     ...(canHaveProgress && { progress: "nextIndex and matchIndex" }),
   };
-  const absent = Object.keys(expected)
-    .filter((name) => !run.events.names.includes(name))
-    .map((name) => expected[name]);
+  const absent = Object.entries(expected)
+    .filter(([name]) => !run.events.names.includes(name))
+    .map(([, description]) => description);
   return absent.length ? buildElement("li", {}, `Not reported: ${absent.join(", ")}.`) : null;
 }
 
+/**
+ * @param {Child[]} heading
+ * @param {string[][]} fields
+ * @param {HTMLElement[]} actions
+ */
 function buildDetailBox(heading, fields, actions) {
   return buildElement(
     "div",
@@ -517,26 +603,33 @@ function buildDetailBox(heading, fields, actions) {
   );
 }
 
-/** Returns a CSS gradient that shows the term of the leader over `steps`, and is grey where there is no leader. */
+/**
+ * Returns a CSS gradient that shows the term of the leader over `steps`, and is grey where there is no leader.
+ * @param {Step[]} steps
+ */
 function termGradient(steps) {
   const stops = steps.flatMap(({ leaderTerm }, i) => {
     if (leaderTerm === steps[i + 1]?.leaderTerm) return [];
-    return `${leaderTerm === null ? "var(--line)" : raftTermColour(leaderTerm)} 0 ${(100 * (i + 1)) / steps.length}%`;
+    const colour = leaderTerm === null ? "var(--line)" : raftTermColour(leaderTerm);
+    return [`${colour} 0 ${(100 * (i + 1)) / steps.length}%`];
   });
   return `linear-gradient(to right, ${stops.join(", ")})`;
 }
 
-/** Replaces the children of the diagram, and moves each message from its previous place to its new one. */
+/**
+ * Replaces the children of the diagram, and moves each message from its previous place to its new one.
+ * @param {HTMLElement} diagram
+ * @param {Element[]} children
+ */
 function replaceWithMotion(diagram, children) {
+  /** @returns {NodeListOf<HTMLElement>} */
+  const findLabels = () => diagram.querySelectorAll("[data-message]");
   const places = new Map(
-    [...diagram.querySelectorAll("[data-message]")].map(({ dataset, style }) => [
-      dataset.message,
-      { left: style.left, top: style.top },
-    ]),
+    [...findLabels()].map(({ dataset, style }) => [dataset.message, { left: style.left, top: style.top }]),
   );
   diagram.replaceChildren(...children);
   if (!isMotionAllowed()) return;
-  for (const label of diagram.querySelectorAll("[data-message]"))
+  for (const label of findLabels())
     label.animate([{ offset: 0, ...(places.get(label.dataset.message) ?? { opacity: 0 }) }], {
       duration: 200,
       easing: "ease-out",

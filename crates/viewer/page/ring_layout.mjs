@@ -1,6 +1,11 @@
 // Geometry of the ring diagram: the positions of nodes, clients and sites on a canvas. Independent of time.
 import { visibleClients } from "#viewer/seat_sale.mjs";
 
+/** @import { Site } from "#viewer/types/data.d.ts" */
+/** @import { Point } from "#viewer/types/dom.d.ts" */
+/** @import { Run } from "#viewer/types/model.d.ts" */
+/** @import { RingLayout, RingPosition, RingSite, RingTarget } from "#viewer/types/ring.d.ts" */
+
 /** Node radius as a fraction of the canvas size, and its limits in pixels. */
 const NODE_RADIUS = { fraction: 0.073, min: 17, max: 42 };
 /** Angle of the first site in a tall layout. */
@@ -13,6 +18,7 @@ const MAX_CUSTOMERS = { wide: 5, tall: 3 };
 /**
  * Returns the angle of the first site in a wide diagram: on the left if it is the west, and on the right otherwise. The
  * other sites follow clockwise.
+ * @param {Site[]} sites
  */
 const firstSiteAngle = ([first]) => (first?.name.includes("west") ? Math.PI : 0);
 
@@ -20,16 +26,15 @@ const firstSiteAngle = ([first]) => (first?.name.includes("west") ? Math.PI : 0)
  * Places the nodes of a run on an ellipse, grouped by site. Each site's clients are placed outside the ellipse. In the
  * result, `positions` is keyed by host number and `clients` by client number. The `out` field of a position is the unit
  * vector that points away from the ring.
+ * @param {Run} run
+ * @param {number} width
+ * @param {number} height
+ * @returns {RingLayout}
  */
 export function layoutRing(run, width, height) {
   const tall = height > width * 1.15;
-  const unit = Math.min(
-    NODE_RADIUS.max,
-    Math.max(
-      NODE_RADIUS.min,
-      tall ? Math.min(width * 0.12, height * 0.06) : Math.min(width, height) * NODE_RADIUS.fraction,
-    ),
-  );
+  const idealRadius = tall ? Math.min(width * 0.12, height * 0.06) : Math.min(width, height) * NODE_RADIUS.fraction;
+  const unit = Math.min(NODE_RADIUS.max, Math.max(NODE_RADIUS.min, idealRadius));
   const centre = { x: width / 2, y: height / 2 + unit * (tall ? 0 : 0.4) };
   const inner = tall
     ? { x: width / 2 - unit * 1.6, y: Math.min(height / 2 - unit * 5.3, width) }
@@ -38,20 +43,22 @@ export function layoutRing(run, width, height) {
   const outer = tall
     ? { x: width / 2 - unit, y: inner.y + unit * 3.2 }
     : { x: width / 2 - Math.min(unit * 2.2, 52), y: height / 2 - unit * 1.7 };
+  /**
+   * @param {Point} ellipse
+   * @param {number} angle
+   */
   const at = (ellipse, angle) => ({
     x: centre.x + ellipse.x * Math.cos(angle),
     y: centre.y + ellipse.y * Math.sin(angle),
     out: { x: Math.cos(angle), y: Math.sin(angle) },
   });
+
+  /** @type {Map<number, RingPosition>} */
   const positions = new Map();
   // A site without nodes also gets a slot.
   const slots = run.sites.map((site) => Math.max(1, site.nodes.length));
-  const step =
-    (2 * Math.PI) /
-    Math.max(
-      1,
-      slots.reduce((sum, slot) => sum + slot, 0),
-    );
+  const slotCount = slots.reduce((sum, slot) => sum + slot, 0);
+  const step = (2 * Math.PI) / Math.max(1, slotCount);
   let angle = (tall ? ANGLE_TOP : firstSiteAngle(run.sites)) - ((slots[0] - 1) / 2) * step;
   const isAlone = run.nodes.length === 1;
   const sites = run.sites.map((site, index) => {
@@ -77,6 +84,8 @@ export function layoutRing(run, width, height) {
       centre: at(inner, middle),
     };
   });
+
+  /** @type {RingLayout} */
   const ring = { width, height, tall, unit, centre, inner, outer, step, positions, clients: new Map(), sites, at };
   if (tall) {
     for (const site of sites) {
@@ -90,17 +99,19 @@ export function layoutRing(run, width, height) {
         side,
       );
   for (const [index, { client_host: host }] of run.sites.entries()) {
-    host !== null && positions.set(host, sites[index].rim);
+    if (host !== null) positions.set(host, sites[index].rim);
   }
   return ring;
 }
 
-/** Places a site's clients along the edge of a tall ring, and its name at the left edge. */
+/**
+ * Places a site's clients along the edge of a tall ring, and its name at the left edge.
+ * @param {RingLayout} layout
+ * @param {RingSite} site
+ */
 function placeClientsInRow({ width, unit, clients }, site) {
-  const {
-    rim,
-    clients: { length: count },
-  } = site;
+  const { rim } = site;
+  const count = site.clients.length;
   const spacing = Math.min(unit * 3, (width - unit) / count);
   site.clients.forEach((client, number) => {
     const along = (number - (count - 1) / 2) * spacing;
@@ -112,6 +123,9 @@ function placeClientsInRow({ width, unit, clients }, site) {
 /**
  * Places the clients of `sites` in one column, to the left (`side` is -1) or right (1) of a wide ring. Each site's name
  * goes above its clients or, if it has none, beside its nodes.
+ * @param {RingLayout} layout
+ * @param {RingSite[]} sites
+ * @param {number} side
  */
 function placeClientsInColumn({ height, unit, centre, outer, clients }, sites, side) {
   const x = centre.x + side * outer.x;
@@ -119,6 +133,7 @@ function placeClientsInColumn({ height, unit, centre, outer, clients }, sites, s
   const namesHeight = sites.filter((site) => site.clients.length).length * ROW_HEIGHT.name * unit;
   const spacing = Math.min(unit * ROW_HEIGHT.client, (height - unit - namesHeight) / rows);
   let y = Math.min(centre.y, height / 2) - (rows * spacing + namesHeight) / 2;
+
   for (const site of sites.toSorted((a, b) => a.rim.y - b.rim.y)) {
     if (!site.clients.length) {
       site.label = { x: site.centre.x + side * unit * 2.2, y: site.centre.y - unit * 1.2 };
@@ -138,11 +153,18 @@ function placeClientsInColumn({ height, unit, centre, outer, clients }, sites, s
 /**
  * Returns the node or link at a point, as `{ node }` or `{ link: [a, b] }`, or null if there is neither. Customers are
  * not hit-tested, because they have their own buttons.
+ * @param {Run} run
+ * @param {RingLayout} ring
+ * @param {number} x
+ * @param {number} y
+ * @returns {RingTarget | null}
  */
 export function hitTestRing(run, ring, x, y) {
+  /** @param {Point} position */
   const distanceTo = (position) => Math.hypot(position.x - x, position.y - y);
   const node = run.nodes.find((id) => distanceTo(ring.positions.get(id)) <= ring.unit * 1.15);
   if (node !== undefined) return { node };
+
   let nearest = null;
   let distance = 9;
   for (const link of nodePairs(run)) {
@@ -163,8 +185,12 @@ export function hitTestRing(run, ring, x, y) {
  * Returns the line segments, as `[from, to]`, that separate the `sides` of a partition. Each starts just outside the
  * ring, between two nodes on different sides. Two sides get one straight line if it clears every node. Otherwise, the
  * segments meet at the centre.
+ * @param {RingLayout} ring
+ * @param {number[][]} sides
+ * @returns {Point[][]}
  */
 export function partitionSegments(ring, sides) {
+  /** @param {number} node */
   const sideOf = (node) => sides.findIndex((side) => side.includes(node));
   const order = ring.sites.flatMap(({ nodes, from }) =>
     nodes.map((node, number) => ({ node, angle: from + number * ring.step })),
@@ -173,10 +199,13 @@ export function partitionSegments(ring, sides) {
   const gaps = order
     .filter(({ node }, index) => sideOf(node) !== sideOf(order[(index + 1) % order.length].node))
     .map(({ angle }) => ring.at(rim, angle + ring.step / 2));
+
   if (gaps.length === 2) {
     const [a, b] = gaps;
     // The distance from the line, which is positive on one side of the line and negative on the other.
+    /** @param {Point} point */
     const offset = ({ x, y }) => ((b.x - a.x) * (y - a.y) - (b.y - a.y) * (x - a.x)) / Math.hypot(b.x - a.x, b.y - a.y);
+    /** @param {number} sign */
     const isClear = (sign) =>
       order.every(({ node }) => offset(ring.positions.get(node)) * (sideOf(node) ? sign : -sign) > ring.unit * 1.2);
     if (isClear(1) || isClear(-1)) return [gaps];
@@ -184,7 +213,10 @@ export function partitionSegments(ring, sides) {
   return gaps.map((gap) => [gap, ring.centre]);
 }
 
-/** Returns every unordered pair of nodes. */
+/**
+ * Returns every unordered pair of nodes.
+ * @param {{ nodes: number[] }} group
+ */
 export function nodePairs({ nodes }) {
   return nodes.flatMap((a, index) => nodes.slice(index + 1).map((b) => [a, b]));
 }

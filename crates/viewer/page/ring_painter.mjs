@@ -1,6 +1,7 @@
 // Paints a scene of the ring diagram. Blue marks a leader, green a receipt, red a fault or violation, and grey
 // unavailability. No state is kept between frames.
 
+import { readCustomProperties } from "#viewer/elements.mjs";
 import { formatReceipt } from "#viewer/format.mjs";
 import { strokeCross } from "#viewer/messages.mjs";
 import { nodePairs, partitionSegments } from "#viewer/ring_layout.mjs";
@@ -8,18 +9,30 @@ import { isShownOnRing } from "#viewer/ring_scene.mjs";
 import { carriesReceipt } from "#viewer/seat_sale.mjs";
 import { itemsInRange } from "#viewer/timeline_layout.mjs";
 
-const RING_COLOURS = ["ink", "faint", "line", "well", "paper", "bad", "good", "accent"];
+/** @import { Point } from "#viewer/types/dom.d.ts" */
+/** @import { Message } from "#viewer/types/model.d.ts" */
+/** @import { Paint, RingLayout, RingNode, RingTiming, Scene, Ticket, Tone } from "#viewer/types/ring.d.ts" */
 
-/** Reads the ring's colours and font from the computed style of an element. */
+const RING_COLOURS = /** @type {const} */ (["ink", "faint", "line", "well", "paper", "bad", "good", "accent"]);
+
+/** @typedef {ReturnType<typeof readRingTheme>} RingTheme */
+
+/**
+ * Reads the ring's colours and font from the computed style of an element.
+ * @param {HTMLElement} element
+ */
 export function readRingTheme(element) {
-  const style = getComputedStyle(element);
-  const colours = Object.fromEntries(RING_COLOURS.map((name) => [name, style.getPropertyValue(`--${name}`).trim()]));
-  return { ...colours, family: style.fontFamily };
+  return { ...readCustomProperties(element, RING_COLOURS), family: getComputedStyle(element).fontFamily };
 }
 
 /**
  * Paints a scene. `view` holds durations in simulated ms: `flightMs` is the minimum flight time of a message, `fadeMs`
  * the length of a transition, and `receiptMs` the lifetime of a receipt. `view.all` shows routine messages too.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Scene} scene
+ * @param {RingLayout} ring
+ * @param {RingTiming} view
+ * @param {RingTheme} colours
  */
 export function paintRing(context, scene, ring, view, colours) {
   const paint = { context, scene, ring, view, colours, run: scene.run };
@@ -27,6 +40,7 @@ export function paintRing(context, scene, ring, view, colours) {
   context.lineCap = context.lineJoin = "round";
   context.textAlign = "center";
   context.textBaseline = "middle";
+
   paintSites(paint);
   paintLinks(paint);
   paintPartition(paint);
@@ -41,16 +55,32 @@ export function paintRing(context, scene, ring, view, colours) {
   context.globalAlpha = 1;
 }
 
-/** Returns the progress, from 0 to 1, of a transition that started at `since`. */
+/**
+ * Returns the progress, from 0 to 1, of a transition that started at `since`.
+ * @param {Paint} paint
+ * @param {number} since
+ */
 const transitionProgress = ({ scene, view }, since) =>
   since === -Infinity ? 1 : Math.min(1, Math.max(0, (scene.t - since) / view.fadeMs));
+/** @param {number} fraction */
 const easeOut = (fraction) => 1 - (1 - fraction) ** 3;
 
+/**
+ * @param {Paint} paint
+ * @param {number} size
+ * @param {number} [weight]
+ */
 function setFont({ context, colours }, size, weight = 600) {
   context.font = `${weight} ${Math.round(size)}px ${colours.family}`;
 }
 
-/** Paints centred text. Moves the text if part of it would be outside the canvas. */
+/**
+ * Paints centred text. Moves the text if part of it would be outside the canvas.
+ * @param {Paint} paint
+ * @param {string} text
+ * @param {number} x
+ * @param {number} y
+ */
 function paintLabel({ context, ring }, text, x, y) {
   const half = context.measureText(text).width / 2 + 2;
   const margin = Math.max(8, ring.unit * 0.35);
@@ -61,7 +91,12 @@ function paintLabel({ context, ring }, text, x, y) {
   );
 }
 
-/** Shortens a text with an ellipsis until it fits into `maxWidth` in the current font. */
+/**
+ * Shortens a text with an ellipsis until it fits into `maxWidth` in the current font.
+ * @param {CanvasRenderingContext2D} context
+ * @param {string} text
+ * @param {number} maxWidth
+ */
 function ellipsize(context, text, maxWidth) {
   let shortened = text;
   for (let length = [...text].length - 1; length > 0 && context.measureText(shortened).width > maxWidth; length--)
@@ -69,7 +104,10 @@ function ellipsize(context, text, maxWidth) {
   return shortened;
 }
 
-/** Paints the background of each site around its nodes. */
+/**
+ * Paints the background of each site around its nodes.
+ * @param {Paint} paint
+ */
 function paintSites({ context, ring, scene, colours }) {
   for (const { nodes } of ring.sites) {
     if (!nodes.length) continue;
@@ -85,6 +123,7 @@ function paintSites({ context, ring, scene, colours }) {
   }
 }
 
+/** @param {Paint} paint */
 function paintSiteNames(paint) {
   const { context, ring, scene, colours } = paint;
   setFont(paint, Math.max(12, ring.unit * 0.5), 600);
@@ -98,6 +137,7 @@ function paintSiteNames(paint) {
   context.textAlign = "center";
 }
 
+/** @param {Paint} paint */
 function paintLinks({ context, ring, scene, colours, run }) {
   context.strokeStyle = colours.faint;
   context.globalAlpha = 0.4;
@@ -114,7 +154,10 @@ function paintLinks({ context, ring, scene, colours, run }) {
   context.globalAlpha = 1;
 }
 
-/** Paints a partition as a line between its sides, and a cross on each blocked link within a side. */
+/**
+ * Paints a partition as a line between its sides, and a cross on each blocked link within a side.
+ * @param {Paint} paint
+ */
 function paintPartition(paint) {
   const { context, ring, scene, colours } = paint;
   context.strokeStyle = context.fillStyle = colours.bad;
@@ -124,6 +167,7 @@ function paintPartition(paint) {
     const { x, y } = interpolate(ring.positions.get(a), ring.positions.get(b), 0.5);
     strokeCross(context, x, y, ring.unit * 0.22);
   }
+
   const segments = partitionSegments(ring, scene.sides);
   if (!segments.length) return;
   context.setLineDash([ring.unit * 0.32, ring.unit * 0.32]);
@@ -134,6 +178,7 @@ function paintPartition(paint) {
   }
   context.stroke();
   context.setLineDash([]);
+
   // The label goes at the top end in the wide layout, and at the right end in the tall one.
   const end = segments
     .flat()
@@ -152,6 +197,7 @@ function paintPartition(paint) {
 /**
  * Paints the messages in flight. If a message travels too quickly to be seen, its animation starts before the message
  * was sent. The arrival time is always exact.
+ * @param {Paint} paint
  */
 function paintMessages(paint) {
   const { context, scene, view, run } = paint;
@@ -170,6 +216,7 @@ function paintMessages(paint) {
     const from = endpointPosition(paint, message, message.from);
     const to = endpointPosition(paint, message, message.to);
     if (!from || !to) continue;
+
     const startTime = Math.min(message.sent, message.end - view.flightMs);
     const elapsed = (t - startTime) / (message.end - startTime);
     const lost = message.delivery === "dropped";
@@ -186,6 +233,8 @@ function paintMessages(paint) {
  * Returns whether a message follows another on its route so closely that the two would merge into a line. Time is
  * divided into intervals at least twice as long as the flight, and only the first message of each is painted. Their
  * length is a power of two, so that the choice rarely changes with the playback speed.
+ * @param {Paint} paint
+ * @param {Message} message
  */
 function isCrowded({ run, view }, message) {
   const previous = run.scene.previousOnRoute.get(message);
@@ -196,17 +245,34 @@ function isCrowded({ run, view }, message) {
   return Math.floor(previous.end / interval) === Math.floor(message.end / interval);
 }
 
-/** Returns the position of a message's sender or receiver, or undefined for a customer who is not drawn. */
+/**
+ * Returns the position of a message's sender or receiver, or undefined for a customer who is not drawn.
+ * @param {Paint} paint
+ * @param {Message} message
+ * @param {number} host
+ */
 function endpointPosition({ ring, run }, message, host) {
   const client = run.nodes.includes(host) ? undefined : run.scene.clientOf.get(message);
   return client === undefined ? ring.positions.get(host) : ring.clients.get(client);
 }
 
+/**
+ * @param {Point} from
+ * @param {Point} to
+ * @param {number} fraction
+ */
 const interpolate = (from, to, fraction) => ({
   x: from.x + (to.x - from.x) * fraction,
   y: from.y + (to.y - from.y) * fraction,
 });
 
+/**
+ * @param {Paint} paint
+ * @param {Message} message
+ * @param {Point} from
+ * @param {Point} to
+ * @param {number} progress
+ */
 function paintMessage({ context, ring, colours, run: { scene } }, message, from, to, progress) {
   const isVote = message.kind.startsWith("vote");
   const isReceipt =
@@ -214,13 +280,13 @@ function paintMessage({ context, ring, colours, run: { scene } }, message, from,
     (scene.featured ? carriesReceipt(scene.sale, message) : scene.receiptMessages.has(message));
   const size = ring.unit * (message.isRoutine ? 0.085 : scene.featured ? 0.2 : 0.13);
   context.globalAlpha = message.isRoutine ? 0.55 : 1;
-  context.strokeStyle = context.fillStyle = isVote
-    ? colours.accent
-    : isReceipt
-      ? colours.good
-      : message.isRoutine
-        ? colours.faint
-        : colours.ink;
+
+  let colour = message.isRoutine ? colours.faint : colours.ink;
+  if (isVote) colour = colours.accent;
+  else if (isReceipt) colour = colours.good;
+  context.strokeStyle = colour;
+  context.fillStyle = colour;
+
   const { x, y } = interpolate(from, to, progress);
   if (!message.isRoutine) {
     // The tail shows the direction of travel.
@@ -236,7 +302,13 @@ function paintMessage({ context, ring, colours, run: { scene } }, message, from,
   context.fill();
 }
 
-/** Paints a fading cross where a message was dropped. */
+/**
+ * Paints a fading cross where a message was dropped.
+ * @param {Paint} paint
+ * @param {Point} from
+ * @param {Point} to
+ * @param {number} elapsed
+ */
 function paintDrop({ context, ring, colours }, from, to, elapsed) {
   if (elapsed >= 1) return;
   const { x, y } = interpolate(from, to, 0.5);
@@ -246,17 +318,23 @@ function paintDrop({ context, ring, colours }, from, to, elapsed) {
   strokeCross(context, x, y, ring.unit * 0.17);
 }
 
+/**
+ * @param {Paint} paint
+ * @param {RingNode} state
+ */
 function paintNode(paint, state) {
   const { context, ring, scene, colours } = paint;
   const { x, y } = ring.positions.get(state.node);
   const { unit } = ring;
   const isUnavailable = scene.unavailable.has(state.node) || state.stop !== null;
   const fraction = state.stop === null ? state.leaderFraction * easeOut(transitionProgress(paint, state.since)) : 0;
+
   context.beginPath();
   context.arc(x, y, unit, 0, 7);
   context.fillStyle = isUnavailable ? colours.well : colours.paper;
   context.fill();
   paintNodeLabel(paint, state, isUnavailable ? colours.faint : colours.ink);
+
   if (fraction > 0) {
     // The filled portion of a node shows the fraction of the shards that the node leads. A leader without a quorum is
     // grey.
@@ -271,6 +349,7 @@ function paintNode(paint, state) {
     paintNodeLabel(paint, state, colours.paper);
     context.restore();
   }
+
   context.strokeStyle = isUnavailable
     ? colours.faint
     : state.leaderFraction > 0 || state.isCandidate
@@ -282,6 +361,7 @@ function paintNode(paint, state) {
   context.arc(x, y, unit, 0, 7);
   context.stroke();
   context.setLineDash([]);
+
   if (state.leaderFraction > 0 && state.stop === null) paintCrown(paint, state, isUnavailable);
   if (state.stop) {
     context.strokeStyle = colours.bad;
@@ -291,6 +371,12 @@ function paintNode(paint, state) {
   }
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {number} x
+ * @param {number} y
+ * @param {number} half
+ */
 function strokeVerticalBar(context, x, y, half) {
   context.beginPath();
   context.moveTo(x, y - half);
@@ -298,7 +384,12 @@ function strokeVerticalBar(context, x, y, half) {
   context.stroke();
 }
 
-/** Paints a node's name and term, or the range of its shards' terms. */
+/**
+ * Paints a node's name and term, or the range of its shards' terms.
+ * @param {Paint} paint
+ * @param {RingNode} state
+ * @param {string} colour
+ */
 function paintNodeLabel(paint, { node, term: known, lowestTerm }, colour) {
   const { context, ring, run } = paint;
   // In a sale, terms matter only in elections.
@@ -318,7 +409,12 @@ function paintNodeLabel(paint, { node, term: known, lowestTerm }, colour) {
   );
 }
 
-/** Paints a leader's crown, animated to drop into place. The crown is filled only if the node leads all shards. */
+/**
+ * Paints a leader's crown, animated to drop into place. The crown is filled only if the node leads all shards.
+ * @param {Paint} paint
+ * @param {RingNode} state
+ * @param {boolean} isUnavailable
+ */
 function paintCrown(paint, { node, leaderFraction, since }, isUnavailable) {
   const { context, ring, colours } = paint;
   const progress = easeOut(transitionProgress(paint, since));
@@ -326,6 +422,7 @@ function paintCrown(paint, { node, leaderFraction, since }, isUnavailable) {
   const halfWidth = ring.unit * (leaderFraction < 1 ? 0.5 : 0.72);
   const foot = y - ring.unit * 1.16 - (1 - progress) * ring.unit * 1.2;
   context.globalAlpha = progress;
+
   context.beginPath();
   context.moveTo(x - halfWidth, foot);
   context.lineTo(x - halfWidth * 1.12, foot - halfWidth * 1.05);
@@ -335,6 +432,7 @@ function paintCrown(paint, { node, leaderFraction, since }, isUnavailable) {
   context.lineTo(x + halfWidth * 1.12, foot - halfWidth * 1.05);
   context.lineTo(x + halfWidth, foot);
   context.closePath();
+
   context.fillStyle = leaderFraction < 1 || isUnavailable ? colours.paper : colours.accent;
   context.strokeStyle = isUnavailable ? colours.faint : colours.accent;
   context.lineWidth = Math.max(1.5, ring.unit * 0.075);
@@ -343,7 +441,10 @@ function paintCrown(paint, { node, leaderFraction, since }, isUnavailable) {
   context.globalAlpha = 1;
 }
 
-/** Paints each client as a figure with an optional name. An arc shows the progress of the client's pending request. */
+/**
+ * Paints each client as a figure with an optional name. An arc shows the progress of the client's pending request.
+ * @param {Paint} paint
+ */
 function paintClients(paint) {
   const { context, ring, scene, colours, run } = paint;
   const waits = new Map(scene.waiting.map(({ client, fraction }) => [client, fraction]));
@@ -357,11 +458,13 @@ function paintClients(paint) {
     // Dim the customers who have not requested the current seat.
     context.globalAlpha = run.scene.featured && !scene.tickets.some((ticket) => ticket.client === client) ? 0.4 : 1;
     context.fillStyle = fraction === undefined ? colours.ink : colours.faint;
+
     const name = run.scene.featured ? ellipsize(context, run.clientName(client), maxNameWidth) : "";
     const width = name ? context.measureText(name).width + size * 0.4 : 0;
     // Keep long names inside the canvas.
     const x = Math.max(size + 2, Math.min(position.x - width / 2, ring.width - size - width - 2));
     if (name) context.fillText(name, x + size + width / 2, y);
+
     context.beginPath();
     context.arc(x, y - size * 0.7, size * 0.62, 0, 7);
     context.fill();
@@ -369,6 +472,7 @@ function paintClients(paint) {
     context.arc(x, y + size * 1.15, size, Math.PI, 0);
     context.closePath();
     context.fill();
+
     if (fraction === undefined) continue;
     context.strokeStyle = colours.faint;
     context.lineWidth = Math.max(2, ring.unit * 0.1);
@@ -379,7 +483,12 @@ function paintClients(paint) {
   context.globalAlpha = 1;
 }
 
-/** Returns the position of a client's receipt: below the client in the wide layout, further out in the tall layout. */
+/**
+ * Returns the position of a client's receipt: below the client in the wide layout, further out in the tall layout.
+ * @param {Paint} paint
+ * @param {number} client
+ * @param {number} [extraOffset]
+ */
 function receiptPosition({ ring }, client, extraOffset = 0) {
   const position = ring.clients.get(client);
   if (!position) return null;
@@ -387,7 +496,10 @@ function receiptPosition({ ring }, client, extraOffset = 0) {
   return { x: position.x, y: position.y + offset * (ring.tall ? Math.sign(position.out.y) : 1) };
 }
 
-/** Paints each client's most recent receipt in green, fading with age. */
+/**
+ * Paints each client's most recent receipt in green, fading with age.
+ * @param {Paint} paint
+ */
 function paintReceipts(paint) {
   const { context, ring, scene, view, colours } = paint;
   const newest = new Map(scene.receipts.map((operation) => [operation.client, operation]));
@@ -413,7 +525,10 @@ function paintReceipts(paint) {
   context.globalAlpha = 1;
 }
 
-/** Paints the line that connects two conflicting receipts. */
+/**
+ * Paints the line that connects two conflicting receipts.
+ * @param {Paint} paint
+ */
 function paintConflictLine(paint) {
   const { context, ring, scene, colours } = paint;
   const [a, b] = scene.pair.operations.map(({ client }) => receiptPosition(paint, client, 0.12));
@@ -428,7 +543,11 @@ function paintConflictLine(paint) {
   context.globalAlpha = 1;
 }
 
-/** Paints a customer's ticket: green for a receipt, red for a conflicting one, and struck through if it is void. */
+/**
+ * Paints a customer's ticket: green for a receipt, red for a conflicting one, and struck through if it is void.
+ * @param {Paint} paint
+ * @param {Ticket} ticket
+ */
 function paintTicket(paint, { client, text, tone, since, isVoid }) {
   const { context, ring, colours } = paint;
   const anchor = receiptPosition(paint, client, 0.12);
@@ -440,6 +559,7 @@ function paintTicket(paint, { client, text, tone, since, isVoid }) {
   const width = context.measureText(text).width + ring.unit * 0.6;
   const height = ring.unit;
   const x = Math.min(Math.max(anchor.x - width / 2, 3), ring.width - width - 3);
+
   context.strokeStyle = colour;
   context.fillStyle = colours.paper;
   context.beginPath();
@@ -457,7 +577,10 @@ function paintTicket(paint, { client, text, tone, since, isVoid }) {
   context.globalAlpha = 1;
 }
 
-/** Paints the notes below nodes. A note shows a role, an acknowledgement count or the seat's stored owner. */
+/**
+ * Paints the notes below nodes. A note shows a role, an acknowledgement count or the seat's stored owner.
+ * @param {Paint} paint
+ */
 function paintNotes(paint) {
   const { context, ring, scene, colours } = paint;
   setFont(paint, Math.max(12, ring.unit * 0.55), 700);
@@ -473,5 +596,9 @@ function paintNotes(paint) {
   }
 }
 
+/**
+ * @param {RingTheme} colours
+ * @param {Tone} tone
+ */
 const toneColour = (colours, tone) =>
-  ({ good: colours.good, bad: colours.bad, grey: colours.faint })[tone] ?? colours.ink;
+  ({ good: colours.good, bad: colours.bad, grey: colours.faint, "": colours.ink })[tone];

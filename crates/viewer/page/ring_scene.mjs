@@ -5,6 +5,10 @@ import { capitalizeSentence, formatCheckName, formatList, formatReceipt } from "
 import { isBlockingAt, missingQuorum, partitionSides } from "#viewer/run_model.mjs";
 import { indexSale, isSaleMessage, isSold, saleSceneAt } from "#viewer/seat_sale.mjs";
 
+/** @import { Site } from "#viewer/types/data.d.ts" */
+/** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { Cluster, DoubleSale, NodeNote, RingNode, Scene, SceneIndex, Ticket } from "#viewer/types/ring.d.ts" */
+
 /** Simulated time in ms after which an operation is shown as waiting. */
 const WAIT_THRESHOLD_MS = 150;
 /** Minimum simulated time in ms for which a pair of conflicting receipts stays visible. */
@@ -12,15 +16,22 @@ const MIN_CONFLICT_DISPLAY_MS = 900;
 /** The largest number of seats that the summary of a sale names. */
 const MAX_NAMED_SEATS = 3;
 
-/** Builds the lookup tables that `sceneAt` needs. Call it once per run. */
+/**
+ * Builds the lookup tables that `sceneAt` needs. Call it once per run.
+ * @param {Run} run
+ * @returns {SceneIndex}
+ */
 export function indexScene(run) {
+  /** @param {number} node */
   const rolesOf = (node) => run.roles.filter((span) => span.node === node);
   const receipts = run.operations.filter(({ status }) => status === "ok").sort((a, b) => a.end - b.end);
+  /** @type {Map<number, Operation[]>} */
   const ofClient = new Map();
   for (const operation of [...run.operations].sort((a, b) => a.start - b.start)) {
     if (!ofClient.has(operation.client)) ofClient.set(operation.client, []);
     ofClient.get(operation.client).push(operation);
   }
+
   const { clientOf, receiptMessages } = mapMessagesToClients(run, ofClient);
   return {
     roles: new Map(run.nodes.map((node) => [node, rolesOf(node)])),
@@ -47,13 +58,20 @@ export function indexScene(run) {
 /**
  * Returns whether a message is shown by default. During a seat sale, only the messages of the displayed purchases are
  * shown. In other runs, only the messages that had an effect are shown.
+ * @param {Run} run
+ * @param {Message} message
  */
 export const isShownOnRing = ({ scene }, message) =>
   scene.featured ? isSaleMessage(scene, message) : !message.isRoutine;
 
-/** Maps each message to the previous message that has the same sender, receiver, kind and appearance. */
+/**
+ * Maps each message to the previous message that has the same sender, receiver, kind and appearance.
+ * @param {Message[]} messages
+ */
 function findPreviousOnRoute(messages) {
+  /** @type {Map<string, Message>} */
   const last = new Map();
+  /** @type {Map<Message, Message | undefined>} */
   const previous = new Map();
   for (const message of messages) {
     const route = `${message.from} ${message.to} ${message.kind} ${message.isRoutine} ${message.delivery}`;
@@ -63,7 +81,10 @@ function findPreviousOnRoute(messages) {
   return previous;
 }
 
-/** Returns the pairs of conflicting operations, sorted by the time at which both had been acknowledged. */
+/**
+ * Returns the pairs of conflicting operations, sorted by the time at which both had been acknowledged.
+ * @param {Run} run
+ */
 function conflictingPairs(run) {
   const pairs = run.outcome.violations
     .filter(({ check }) => check === "split_brain")
@@ -77,24 +98,30 @@ function conflictingPairs(run) {
 /**
  * Maps messages to clients. A response that completes an operation belongs to that operation's client. Other messages
  * are matched by their send time and site. `receiptMessages` are the responses that acknowledge an operation.
+ * @param {Run} run
+ * @param {Map<number, Operation[]>} ofClient
  */
 function mapMessagesToClients(run, ofClient) {
   const siteOf = new Map(
     run.sites.filter(({ client_host }) => client_host !== null).map((site) => [site.client_host, site]),
   );
   const clientOf = matchResponsesToClients(run, siteOf);
+  /** @type {Map<number, number>} */
   const lastSent = new Map();
   const receiptMessages = new Set([...clientOf.keys()].filter(({ to }) => siteOf.has(to)));
+
   for (const message of run.messages) {
     if (siteOf.has(message.to) && message.cause && !clientOf.has(message))
       clientOf.set(message, clientOf.get(message.cause));
     const site = siteOf.get(message.from);
     if (!site || clientOf.has(message)) continue;
+
     // Choose an operation that has sent nothing yet, or else the one whose last attempt is oldest.
     const open = site.clients.flatMap((client) => {
       const operations = ofClient.get(client) ?? [];
       return operations.filter(({ start, end }) => start <= message.sent && message.sent <= end);
     });
+    /** @param {Operation} operation */
     const since = (operation) => lastSent.get(operation.id) ?? -Infinity;
     const oldest = open.reduce((best, operation) => (!best || since(operation) < since(best) ? operation : best), null);
     if (!oldest) continue;
@@ -107,10 +134,18 @@ function mapMessagesToClients(run, ofClient) {
 /**
  * Finds the responses that arrive exactly when an operation ends. Maps each such response, and the request that caused
  * it, to the operation's client.
+ * @param {Run} run
+ * @param {Map<number, Site>} siteOf
  */
 function matchResponsesToClients(run, siteOf) {
+  /** @type {Map<Message, number>} */
   const clientOf = new Map();
+  /** @type {Map<string, Operation[]>} */
   const ending = new Map();
+  /**
+   * @param {number} host
+   * @param {number} t
+   */
   const key = (host, t) => `${host} ${t}`;
   for (const operation of run.operations) {
     const host = run.sites[run.siteOfClient.get(operation.client)]?.client_host;
@@ -118,6 +153,7 @@ function matchResponsesToClients(run, siteOf) {
     const at = key(host, operation.end);
     ending.set(at, [...(ending.get(at) ?? []), operation]);
   }
+
   for (const message of run.messages) {
     if (!siteOf.has(message.to) || message.delivery !== "delivered" || !message.cause) continue;
     const ended = ending.get(key(message.to, message.end)) ?? [];
@@ -129,7 +165,11 @@ function matchResponsesToClients(run, siteOf) {
   return clientOf;
 }
 
-/** Returns the directed links that are blocked at time `t`, and the resulting sides. */
+/**
+ * Returns the directed links that are blocked at time `t`, and the resulting sides.
+ * @param {Run} run
+ * @param {number} t
+ */
 function partitionAt(run, t) {
   const active = run.faults.filter(
     (fault) => fault.links.length && fault.from <= t && t < fault.until && isBlockingAt(fault, t),
@@ -147,7 +187,12 @@ function partitionAt(run, t) {
   return sides.get(key);
 }
 
-/** Returns the role, term and downtime of every node at time `t`. */
+/**
+ * Returns the role, term and downtime of every node at time `t`.
+ * @param {Run} run
+ * @param {number} t
+ * @returns {Map<number, RingNode>}
+ */
 function nodesAt(run, t) {
   return new Map(
     run.nodes.map((node) => {
@@ -174,7 +219,13 @@ function nodesAt(run, t) {
   );
 }
 
-/** Returns the sides that cannot serve writes because they have no leader or no quorum. */
+/**
+ * Returns the sides that cannot serve writes because they have no leader or no quorum.
+ * @param {Run} run
+ * @param {number} t
+ * @param {number[][]} sides
+ * @param {Map<number, RingNode>} states
+ */
 function unavailableSides(run, t, sides, states) {
   if (!run.roles.length) return [];
   return sides.filter((side) => {
@@ -183,19 +234,32 @@ function unavailableSides(run, t, sides, states) {
   });
 }
 
-/** Returns a placeholder run, with hosts but no events, to show until results arrive. `note` is its caption. */
+/**
+ * Returns a placeholder run, with hosts but no events, to show until results arrive. `note` is its caption.
+ * @param {string} system
+ * @param {{ name: string, nodes: number, clients: number, standby?: boolean }[]} sites
+ * @param {number} end
+ * @param {string} note
+ */
 export function placeholderRun(system, sites, end, note) {
-  let node = 0;
-  let client = 0;
-  const numbered = sites.map(({ name, nodes, clients, standby }) => ({
-    name,
-    standby,
-    nodes: Array.from({ length: nodes }, () => (node += 1)),
-    clients: Array.from({ length: clients }, () => client++),
-    client_host: null,
-  }));
-  const names = ["", ...Array.from({ length: node }, (_, index) => `n${index + 1}`)];
-  return {
+  let nodeCount = 0;
+  let clientCount = 0;
+  /** @type {Site[]} */
+  const numbered = [];
+  for (const { name, nodes, clients, standby } of sites) {
+    numbered.push({
+      name,
+      standby,
+      nodes: Array.from({ length: nodes }, (_, index) => nodeCount + index + 1),
+      clients: Array.from({ length: clients }, (_, index) => clientCount + index),
+      client_host: null,
+    });
+    nodeCount += nodes;
+    clientCount += clients;
+  }
+
+  const names = ["", ...Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`)];
+  return /** @type {Run} */ ({
     system,
     note,
     end,
@@ -213,11 +277,16 @@ export function placeholderRun(system, sites, end, note) {
     scopes: [],
     isRaft: false,
     byId: new Map(),
-    clientName: () => null,
-  };
+    clientName: (_) => null,
+  });
 }
 
-/** Returns the blocked links, the sides and the state of every node at time `t`. */
+/**
+ * Returns the blocked links, the sides and the state of every node at time `t`.
+ * @param {Run} run
+ * @param {number} t
+ * @returns {Cluster}
+ */
 export function clusterAt(run, t) {
   // Spans that were open when the run ended exclude its last instant, which would otherwise show no roles or faults.
   const at = Math.min(t, run.end - 1e-6);
@@ -227,12 +296,18 @@ export function clusterAt(run, t) {
 /**
  * Returns the scene at time `t`. `receiptMs` is the simulated time for which a receipt stays visible. The scene's
  * `caption` holds one `{ text, tone }` for each of its `claims`.
+ * @param {Run} run
+ * @param {number} t
+ * @param {number} receiptMs
+ * @returns {Scene}
  */
 export function sceneAt(run, t, receiptMs) {
   const cluster = clusterAt(run, t);
   const unavailable = new Set(unavailableSides(run, cluster.t, cluster.sides, cluster.states).flat());
+  /** @type {Scene} */
   const scene = { ...cluster, unavailable, waiting: [], receipts: [], pair: null, tickets: [], notes: [] };
   if (run.note) return { ...scene, caption: [{ text: run.note, tone: "grey" }] };
+
   Object.assign(scene, run.scene.featured ? saleSceneAt(scene) : operationsAt(run, cluster.t, receiptMs));
   const claims = claimsOf(scene);
   return {
@@ -243,7 +318,12 @@ export function sceneAt(run, t, receiptMs) {
   };
 }
 
-/** Returns the clients that wait at time `t`, the recent receipts, and the pair of conflicting receipts, if any. */
+/**
+ * Returns the clients that wait at time `t`, the recent receipts, and the pair of conflicting receipts, if any.
+ * @param {Run} run
+ * @param {number} t
+ * @param {number} receiptMs
+ */
 function operationsAt({ scene }, t, receiptMs) {
   const waiting = [];
   for (const [client, operations] of scene.ofClient) {
@@ -251,9 +331,11 @@ function operationsAt({ scene }, t, receiptMs) {
     if (open && open.end > t && t - open.start > WAIT_THRESHOLD_MS)
       waiting.push({ client, fraction: (t - open.start) / (open.end - open.start) });
   }
+
   const receipts = scene.receipts.slice(lowerBound(scene.ends, t - receiptMs), lowerBound(scene.ends, t + 1e-9));
   const last = scene.conflicts.findLast(({ at }) => at <= t);
   const pair = last && t < last.at + Math.max(MIN_CONFLICT_DISPLAY_MS, receiptMs * 2) ? last : null;
+  /** @type {Ticket[]} */
   const tickets = (pair?.operations ?? []).map((operation) => ({
     client: operation.client,
     text: formatReceipt(operation),
@@ -263,7 +345,11 @@ function operationsAt({ scene }, t, receiptMs) {
   return { waiting, receipts, pair, tickets };
 }
 
-/** Labels the primaries and the standby of a run that has a standby, unless they already have a note. */
+/**
+ * Labels the primaries and the standby of a run that has a standby, unless they already have a note.
+ * @param {Scene} scene
+ * @returns {NodeNote[]}
+ */
 function roleNotes({ run, states, notes }) {
   if (run.scene.standby === null) return [];
   const labelled = run.nodes.filter(
@@ -277,21 +363,28 @@ function roleNotes({ run, states, notes }) {
   }));
 }
 
-/** Returns the name of a run's system for use in a heading. */
+/**
+ * Returns the name of a run's system for use in a heading.
+ * @param {Run} run
+ */
 export const systemTitle = ({ system }) =>
   system === "raft" || system === "dual-primary" ? capitalizeSentence(system) : system;
 
-/** Returns one sentence that explains to beginners how the system decides a sale, or "" if no explanation applies. */
-export const describeSaleRule = ({ system, scene }) =>
-  !scene.featured
-    ? ""
-    : ["raft", "raft-paper"].includes(system)
-      ? "A majority (quorum) must accept each sale."
-      : scene.standby !== null
-        ? "If heartbeats stop, the next server takes over."
-        : "";
+/**
+ * Returns one sentence that explains to beginners how the system decides a sale, or "" if no explanation applies.
+ * @param {Run} run
+ */
+export function describeSaleRule({ system, scene }) {
+  if (!scene.featured) return "";
+  if (["raft", "raft-paper"].includes(system)) return "A majority (quorum) must accept each sale.";
+  return scene.standby === null ? "" : "If heartbeats stop, the next server takes over.";
+}
 
-/** Returns a headline that summarizes the outcome of each run. `title` describes the scenario. */
+/**
+ * Returns a headline that summarizes the outcome of each run. `title` describes the scenario.
+ * @param {string} title
+ * @param {Run[]} runs
+ */
 export function summarizeRuns(title, runs) {
   if (runs.some(({ note }) => note)) return title.replace(/\.?$/, ".");
   const isSale = runs.every(({ scene }) => scene.sale);
@@ -304,16 +397,19 @@ export function summarizeRuns(title, runs) {
     : `${title.replace(/[.:]?$/, ":")} ${formatList(clauses)}.`;
 }
 
+/** @param {Run} run */
 function describeSaleOutcome({ scene: { sale, featured } }) {
   if (!sale.doubleSales.length) return sale.purchases.some(isSold) ? "sold no seat twice" : "sold nothing";
+  /** @param {DoubleSale} sale */
   const isFeatured = ({ key }) => key === featured?.key;
   const seats = [...sale.doubleSales]
-    .sort((a, b) => isFeatured(b) - isFeatured(a))
+    .sort((a, b) => Number(isFeatured(b)) - Number(isFeatured(a)))
     .map(({ operations }) => operations[0].seat);
   const others = seats.splice(MAX_NAMED_SEATS).length;
   return `sold ${seats.length > 1 ? "seats" : "seat"} ${formatList(others ? [...seats, `${others} more`] : seats)} twice`;
 }
 
+/** @param {Run} run */
 function describeOutcome({ outcome, minorityOutages, safetyViolations, stalls }) {
   if (outcome.conflicting_acks > 0) return "acknowledged conflicting operations";
   if (outcome.lost_acked_writes > 0) return "lost acknowledged writes";

@@ -3,6 +3,11 @@
 import { missingQuorumAt } from "#viewer/captions.mjs";
 import { requestIdOf } from "#viewer/decode.mjs";
 
+/** @import { Site } from "#viewer/types/data.d.ts" */
+/** @import { Message, Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { AppliedCommand, Claim, DoubleSale, FeaturedSale } from "#viewer/types/ring.d.ts" */
+/** @import { Sale, Scene, SceneIndex, Ticket, TonedText } from "#viewer/types/ring.d.ts" */
+
 /** Simulated time in ms after which a customer is shown as waiting. */
 const SALE_WAIT_THRESHOLD_MS = 300;
 /** Message kinds that replicate commands between servers. */
@@ -12,17 +17,25 @@ const SEAT_LINGER_MS = 1000;
 /** Time in ms for which every system must have a stable leader before playback ends. */
 const STABLE_LEADER_MS = 600;
 
-/** Builds the sale index of a run, or returns null if the run has no purchases. `clientOf` maps messages to clients. */
+/**
+ * Builds the sale index of a run, or returns null if the run has no purchases. `clientOf` maps messages to clients.
+ * @param {Run} run
+ * @param {Map<Message, number>} clientOf
+ * @returns {Sale | null}
+ */
 export function indexSale(run, clientOf) {
   const purchases = run.operations.filter(({ buyer }) => buyer).sort((a, b) => a.start - b.start);
   if (!purchases.length) return null;
-  const [carried, applied, acknowledged] = traceReplication(run);
+
+  const { carried, applied, acknowledged } = traceReplication(run);
   const messages = mapRequestsToPurchases(run, purchases, clientOf);
+  /** @type {Sale["votes"]} */
   const votes = new Map();
   for (const operation of purchases) {
     const copies = (carried.get(operation.requestId) ?? []).filter(({ message }) => message.sent <= operation.end);
     const replies = run.messages.filter(({ cause }) => cause && copies.some(({ message }) => message === cause));
     for (const message of [...copies.map((copy) => copy.message), ...replies]) messages.set(message, operation);
+
     const localApply = applied.find(
       ({ requestId, node }) => requestId === operation.requestId && node === operation.by,
     );
@@ -35,6 +48,7 @@ export function indexSale(run, clientOf) {
         [localApply.receivedAt, ...arrived].sort((a, b) => a - b),
       );
   }
+
   const doubleSales = findDoubleSales(run, purchases, applied);
   for (const { resolution } of doubleSales) {
     const correction =
@@ -50,15 +64,26 @@ export function indexSale(run, clientOf) {
 /**
  * Traces how requests were replicated. Returns the messages that carried each request, the commands that each node
  * applied (in order), and the time at which each request was acknowledged.
+ * @param {Run} run
  */
 function traceReplication(run) {
   const { events } = run;
   const byId = new Map(run.messages.map((message) => [message.id, message]));
+  /** @type {Map<number, Message>} */
   const last = new Map();
+  /** @type {Map<string, { node: number, message: Message, t: number }[]>} */
   const carried = new Map();
+  /** @type {Map<string, number>} */
   const receivedAt = new Map();
+  /** @type {AppliedCommand[]} */
   const applied = [];
+  /** @type {Map<string, number>} */
   const acknowledged = new Map();
+  /**
+   * @param {number} node
+   * @param {string} requestId
+   * @param {number} t
+   */
   const recordReceipt = (node, requestId, t) => {
     receivedAt.set(`${node} ${requestId}`, t);
     const message = last.get(node);
@@ -66,6 +91,7 @@ function traceReplication(run) {
     if (!carried.has(requestId)) carried.set(requestId, []);
     carried.get(requestId).push({ node, message, t });
   };
+
   for (let i = 0; i < events.count; i++) {
     const name = events.name(i);
     const node = events.host[i];
@@ -89,11 +115,17 @@ function traceReplication(run) {
       });
     }
   }
-  return [carried, applied, acknowledged];
+  return { carried, applied, acknowledged };
 }
 
-/** Maps client requests, forwarded requests and their responses to the purchase that they belong to. */
+/**
+ * Maps client requests, forwarded requests and their responses to the purchase that they belong to.
+ * @param {Run} run
+ * @param {Operation[]} purchases
+ * @param {Map<Message, number>} clientOf
+ */
 function mapRequestsToPurchases(run, purchases, clientOf) {
+  /** @type {Map<Message, Operation>} */
   const found = new Map();
   for (const message of run.messages) {
     if (!message.kind.startsWith("request")) continue;
@@ -108,10 +140,18 @@ function mapRequestsToPurchases(run, purchases, clientOf) {
   return found;
 }
 
-/** Returns whether a purchase succeeded, so that the customer holds a receipt. */
+/**
+ * Returns whether a purchase succeeded, so that the customer holds a receipt.
+ * @param {Operation} operation
+ */
 export const isSold = ({ status, result }) => status === "ok" && result === "swapped";
 
-/** Returns the seats that were sold more than once. `resolution` records when one sale overwrote the other. */
+/**
+ * Returns the seats that were sold more than once. `resolution` records when one sale overwrote the other.
+ * @param {Run} run
+ * @param {Operation[]} purchases
+ * @param {AppliedCommand[]} applied
+ */
 function findDoubleSales(run, purchases, applied) {
   const keys = [...new Set(purchases.map(({ key }) => key))];
   return keys
@@ -120,6 +160,7 @@ function findDoubleSales(run, purchases, applied) {
         .filter((purchase) => purchase.key === key && isSold(purchase))
         .sort((a, b) => a.end - b.end);
       if (operations.length < 2) return [];
+
       // The last successful read shows the final owner.
       const lastRead = run.operations.findLast(
         (purchase) => purchase.key === key && purchase.op === "get" && purchase.status === "ok",
@@ -135,7 +176,13 @@ function findDoubleSales(run, purchases, applied) {
     .sort((a, b) => a.at - b.at);
 }
 
-/** Returns the purchase that owns a seat in a node's store at time `t`, or null. */
+/**
+ * Returns the purchase that owns a seat in a node's store at time `t`, or null.
+ * @param {Run} run
+ * @param {number} node
+ * @param {number} key
+ * @param {number} t
+ */
 function ownerAt(run, node, key, t) {
   const writes = run.scene.sale.applied.filter((entry) => entry.node === node && entry.key === key && entry.t <= t);
   // In a system with a replicated log, the first purchase of a seat wins. In other systems, the last write received
@@ -147,9 +194,12 @@ function ownerAt(run, node, key, t) {
  * Chooses the seat to feature. In order of preference, this is `seat`, the first seat that was sold twice, the first
  * seat requested during a fault, or the last seat requested. Other seats are hidden from the first request for the
  * featured seat until every system has a stable leader again. Returns null if any run has no sale.
+ * @param {Run[]} runs
+ * @param {number | undefined} seat
  */
 function chooseFeaturedSale(runs, seat) {
   if (!runs.length || !runs.every(({ scene }) => scene.sale)) return null;
+
   const purchases = runs.flatMap(({ scene }) => scene.sale.purchases).sort((a, b) => a.start - b.start);
   const [doubleSale] = runs.flatMap(({ scene }) => scene.sale.doubleSales).sort((a, b) => a.at - b.at);
   const end = Math.max(...runs.map((run) => run.end));
@@ -157,6 +207,7 @@ function chooseFeaturedSale(runs, seat) {
   const duringFault = purchases.find(({ start }) => faults.some(({ from, until }) => from <= start && start < until));
   const key = seat ?? (doubleSale ?? duringFault ?? purchases.at(-1)).key;
   const seatPurchases = purchases.filter((purchase) => purchase.key === key);
+
   // One earlier sale shows normal operation.
   const before = purchases.findLast((purchase) => purchase.key !== key && purchase.start < seatPurchases[0].start);
   const faultEnds = faults.map(({ until }) => until).filter((until) => until < end);
@@ -166,12 +217,18 @@ function chooseFeaturedSale(runs, seat) {
       .map((purchase) => purchase.resolution.t),
   );
   const lastEventAt = Math.max(...seatPurchases.map((purchase) => purchase.end), ...faultEnds, ...resolutions);
+
+  /**
+   * @param {Run} run
+   * @param {number} t
+   */
   const hasStableLeader = (run, t) => run.tenures.some(({ from, until }) => from <= t && t + STABLE_LEADER_MS <= until);
   const changes = runs
     .flatMap((run) => run.roles.map(({ from }) => from))
     .filter((t) => t > lastEventAt)
     .sort((a, b) => a - b);
   const stableAt = [lastEventAt, ...changes].find((t) => runs.every((run) => hasStableLeader(run, t))) ?? lastEventAt;
+
   const first = purchases.filter(
     (purchase) =>
       purchase.key === before?.key && purchase.start === purchases.find((other) => other.key === before.key).start,
@@ -192,10 +249,14 @@ function chooseFeaturedSale(runs, seat) {
 /**
  * Chooses up to `max` of a site's clients to draw. Clients that bought the featured seat are preferred, followed by the
  * clients that requested that seat earliest.
+ * @param {Run} run
+ * @param {Site} site
+ * @param {number} max
  */
 export function visibleClients({ scene }, { clients }, max) {
   if (!scene?.featured || clients.length <= max) return clients;
   const { purchases: seatPurchases } = scene.featured;
+  /** @param {number} client */
   const rank = (client) => {
     const purchases = seatPurchases.filter((purchase) => purchase.client === client);
     return purchases.some(isSold) ? -1 : Math.min(Number.MAX_VALUE, ...purchases.map(({ start }) => start));
@@ -205,26 +266,33 @@ export function visibleClients({ scene }, { clients }, max) {
   return clients.filter((client) => chosen.has(client));
 }
 
-/** Chooses the featured sale for a set of runs, and stores it in each run's scene. Returns null if there is no sale. */
+/**
+ * Chooses the featured sale for a set of runs, and stores it in each run's scene. Returns null if there is no sale.
+ * @param {Run[]} runs
+ * @param {number | undefined} seat
+ */
 export function assignFeaturedSale(runs, seat) {
   const featured = chooseFeaturedSale(runs, seat);
   for (const run of runs) run.scene.featured = featured;
   return featured;
 }
 
-/** Returns the key of the seat that is on sale at time `t`. This is the next seat that a customer will request. */
-export function seatOnSaleAt(
-  [
-    {
-      scene: { sale },
-    },
-  ],
-  t,
-) {
+/**
+ * Returns the key of the seat that is on sale at time `t`. This is the next seat that a customer will request.
+ * @param {Run[]} runs
+ * @param {number} t
+ */
+export function seatOnSaleAt(runs, t) {
+  const { sale } = runs[0].scene;
   return (sale.purchases.find(({ start }) => start > t) ?? sale.purchases.at(-1)).key;
 }
 
-/** Returns whether a client is idle at time `t` and, in the whole run, never requests the seat on sale at that time. */
+/**
+ * Returns whether a client is idle at time `t` and, in the whole run, never requests the seat on sale at that time.
+ * @param {Run[]} runs
+ * @param {number} client
+ * @param {number} t
+ */
 export function isClientAvailable(runs, client, t) {
   const key = seatOnSaleAt(runs, t);
   return !runs.some(({ scene }) =>
@@ -234,38 +302,61 @@ export function isClientAvailable(runs, client, t) {
   );
 }
 
-/** Returns whether activity on seat `key` is shown at time `t`. */
+/**
+ * Returns whether activity on seat `key` is shown at time `t`.
+ * @param {FeaturedSale} featured
+ * @param {number} key
+ * @param {number} t
+ */
 const isSeatShown = (featured, key, t) => key === featured.key || t < featured.from || t > featured.until;
 
-/** Returns the purchases that have started by time `t` and are for the seat that is shown at that time. */
+/**
+ * Returns the purchases that have started by time `t` and are for the seat that is shown at that time.
+ * @param {SceneIndex} index
+ * @param {number} t
+ */
 function shownPurchasesAt({ sale, featured }, t) {
   const last = sale.purchases.findLast(({ start, key }) => start <= t && isSeatShown(featured, key, start));
   const started = sale.purchases.filter(({ key, start }) => key === last?.key && start <= t);
   return last?.key === featured.key || started.some(({ end }) => t < end + SEAT_LINGER_MS) ? started : [];
 }
 
-/** Returns whether a message carries a receipt towards a customer, on any hop. */
+/**
+ * Returns whether a message carries a receipt towards a customer, on any hop.
+ * @param {Sale} sale
+ * @param {Message} message
+ */
 export function carriesReceipt(sale, message) {
   const purchase = sale.messages.get(message);
   return purchase !== undefined && isSold(purchase) && message.sent >= sale.acknowledged.get(purchase.requestId);
 }
 
-/** Returns whether a message belongs to a purchase that is shown. */
+/**
+ * Returns whether a message belongs to a purchase that is shown.
+ * @param {SceneIndex} index
+ * @param {Message} message
+ */
 export function isSaleMessage({ sale, featured }, message) {
   const purchase = sale.messages.get(message);
   return purchase !== undefined && isSeatShown(featured, purchase.key, purchase.start);
 }
 
-/** Returns the sale's part of a scene: its claims, each customer's ticket, and a note for each leader. */
+/**
+ * Returns the sale's part of a scene: its claims, each customer's ticket, and a note for each leader.
+ * @param {Scene} scene
+ * @returns {Partial<Scene>}
+ */
 export function saleSceneAt(scene) {
   const { run, t, states } = scene;
   const { sale } = run.scene;
   const customers = shownPurchasesAt(run.scene, t);
   const [firstPurchase] = customers;
   if (!firstPurchase) return {};
+
   const leaders = run.nodes.filter((node) => states.get(node).leaderFraction > 0);
   const doubleSale = sale.doubleSales.find(({ key, at }) => key === firstPurchase.key && at <= t);
   const isResolved = doubleSale?.resolution && doubleSale.resolution.t <= t;
+
   // A customer who owns the seat keeps the receipt when requesting it again.
   const latest = new Map(customers.map((purchase) => [purchase.client, purchase]));
   for (const purchase of customers) if (isSold(purchase) && purchase.end <= t) latest.set(purchase.client, purchase);
@@ -273,6 +364,7 @@ export function saleSceneAt(scene) {
     client: purchase.client,
     ...ticketOf(purchase, t, doubleSale, isResolved),
   }));
+
   const notes = leaders
     .map((node) => ({ node, ...leaderNote(run, node, firstPurchase, t) }))
     .filter(({ text }) => text);
@@ -286,7 +378,13 @@ export function saleSceneAt(scene) {
   };
 }
 
-/** Returns the claims about a seat, given its `purchases` so far: who holds a receipt, and what happened last. */
+/**
+ * Returns the claims about a seat, given its `purchases` so far: who holds a receipt, and what happened last.
+ * @param {Scene} scene
+ * @param {Operation[]} purchases
+ * @param {DoubleSale | undefined} doubleSale
+ * @returns {Claim[]}
+ */
 function seatClaims(scene, purchases, doubleSale) {
   const { run, t } = scene;
   const sold = purchases.filter((purchase) => isSold(purchase) && purchase.end <= t).sort((a, b) => a.end - b.end);
@@ -294,10 +392,14 @@ function seatClaims(scene, purchases, doubleSale) {
   if (resolvedAt <= t && sold.includes(winner))
     return [{ kind: "overwritten", winner, losers: sold.filter((purchase) => purchase !== winner) }];
   if (doubleSale) return [{ kind: "oversold", purchases: sold }];
+
   const { key, until } = run.scene.featured;
   const isOver = purchases[0].key === key && t >= until - STABLE_LEADER_MS && purchases.every(({ end }) => end <= t);
   if (isOver && sold.length) return [{ kind: "sold_once", purchase: sold[0] }];
+
+  /** @type {Claim[]} */
   const receipts = sold.map((purchase) => ({ kind: "receipt", purchase }));
+  /** @param {Operation} operation */
   const lastChange = ({ start, end }) => [end, start + SALE_WAIT_THRESHOLD_MS, start].find((at) => at <= t);
   const purchase = purchases.reduce((a, b) => (lastChange(b) >= lastChange(a) ? b : a));
   if (t < purchase.end) {
@@ -311,6 +413,13 @@ function seatClaims(scene, purchases, doubleSale) {
   return sold[0]?.client === purchase.client ? receipts : [...receipts, { kind: "no_receipt", purchase }];
 }
 
+/**
+ * @param {Operation} purchase
+ * @param {number} t
+ * @param {DoubleSale | undefined} doubleSale
+ * @param {boolean} isResolved
+ * @returns {Omit<Ticket, "client">}
+ */
 function ticketOf(purchase, t, doubleSale, isResolved) {
   const { seat, start, end, result } = purchase;
   if (t < end) return { text: `${seat}?`, tone: t - start > SALE_WAIT_THRESHOLD_MS ? "grey" : "", since: start };
@@ -330,6 +439,11 @@ function ticketOf(purchase, t, doubleSale, isResolved) {
 /**
  * Returns the note shown beside a leader. While a sale is being replicated, the note shows the number of
  * acknowledgements. Otherwise, it shows the seat's owner.
+ * @param {Run} run
+ * @param {number} node
+ * @param {Operation} operation
+ * @param {number} t
+ * @returns {TonedText}
  */
 function leaderNote(run, node, { key, seat }, t) {
   const { votes } = run.scene.sale;

@@ -1,5 +1,6 @@
 // The contents of the timelines as tables, for screen readers, printing and exact values.
 
+import { buildElement } from "#viewer/elements.mjs";
 import {
   formatCheckName,
   formatCount,
@@ -8,10 +9,18 @@ import {
   formatResult,
   formatSeconds,
 } from "#viewer/format.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
 import { explainMinorityOutage } from "#viewer/tour.mjs";
 
-/** Renders the tables of all runs into `container`. `onSelect` is called with the operation that the user clicks. */
+/** @import { Child } from "#viewer/types/dom.d.ts" */
+/** @import { MinorityOutage, Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { SelectOperation } from "#viewer/types/timeline.d.ts" */
+
+/**
+ * Renders the tables of all runs into `container`. `onSelect` is called with the operation that the user clicks.
+ * @param {HTMLElement} container
+ * @param {Run[]} runs
+ * @param {SelectOperation} onSelect
+ */
 export function renderTables(container, runs, onSelect) {
   container.replaceChildren(
     collapsibleSection("Faults", faultsTable(runs[0])),
@@ -34,8 +43,13 @@ export function renderTables(container, runs, onSelect) {
   );
 }
 
+/**
+ * @param {string} title
+ * @param {...Child} content
+ */
 const collapsibleSection = (title, ...content) =>
   buildElement("details", {}, buildElement("summary", {}, title), content);
+/** @param {...string} names */
 const headRow = (...names) =>
   buildElement(
     "thead",
@@ -46,12 +60,17 @@ const headRow = (...names) =>
       names.map((name) => buildElement("th", { scope: "col" }, name)),
     ),
   );
+/** @param {...Child} cells */
 const tableRow = (...cells) =>
   buildElement(
     "tr",
     {},
     cells.map((cell) => buildElement("td", {}, cell)),
   );
+/**
+ * @param {HTMLElement} header
+ * @param {HTMLElement[]} rows
+ */
 const scrollableTable = (header, rows) =>
   buildElement(
     "div",
@@ -59,6 +78,7 @@ const scrollableTable = (header, rows) =>
     buildElement("table", {}, header, buildElement("tbody", {}, rows)),
   );
 
+/** @param {Run} run */
 function faultsTable(run) {
   if (!run.faults.length) return buildElement("p", {}, "No faults were injected.");
   return scrollableTable(
@@ -74,13 +94,14 @@ function faultsTable(run) {
   );
 }
 
+/** @param {Run} run */
 function rolesTable(run) {
   return scrollableTable(
     headRow("node", "keys", "term", "from", "until"),
     run.tenures.map((span) =>
       tableRow(
         run.name(span.node),
-        span.scope === "all" ? "all" : `${run.sites[span.scope]?.name ?? span.scope}'s`,
+        span.scope === "all" ? "all" : `${run.sites[Number(span.scope)]?.name ?? span.scope}'s`,
         String(span.term),
         formatSeconds(span.from),
         formatSeconds(span.until),
@@ -89,9 +110,19 @@ function rolesTable(run) {
   );
 }
 
+/**
+ * @param {Operation} operation
+ * @param {SelectOperation} onSelect
+ */
 const operationButton = (operation, onSelect) =>
   buildElement("button", { type: "button", class: "link", onclick: () => onSelect(operation) }, `#${operation.id}`);
 
+/**
+ * @param {Run} run
+ * @param {Operation} operation
+ * @param {SelectOperation} onSelect
+ * @param {...Child} more
+ */
 function operationRow(run, operation, onSelect, ...more) {
   return tableRow(
     operationButton(operation, onSelect),
@@ -104,6 +135,10 @@ function operationRow(run, operation, onSelect, ...more) {
   );
 }
 
+/**
+ * @param {Run} run
+ * @param {SelectOperation} onSelect
+ */
 function evidenceTable(run, onSelect) {
   const ids = [...run.evidence.keys()].sort((a, b) => a - b);
   return scrollableTable(
@@ -117,6 +152,11 @@ function evidenceTable(run, onSelect) {
   );
 }
 
+/**
+ * @param {Run} run
+ * @param {MinorityOutage} outage
+ * @param {SelectOperation} onSelect
+ */
 function minorityOutageTable(run, outage, onSelect) {
   return buildElement(
     "div",
@@ -129,7 +169,11 @@ function minorityOutageTable(run, outage, onSelect) {
   );
 }
 
-/** Returns notes that explain which operations a Raft minority could not serve, and why. */
+/**
+ * Returns notes that explain which operations a Raft minority could not serve, and why.
+ * @param {Run} run
+ * @param {SelectOperation} onSelect
+ */
 export function renderMinorityOutageNotes(run, onSelect) {
   return run.minorityOutages
     .filter(({ sent }) => sent)

@@ -1,11 +1,17 @@
 // Draws the timeline of one run on a canvas: axis, faults, node roles, client operations and markers.
 import { drawCharts, operationAt, operationBarLabel } from "#viewer/charts.mjs";
+import { readCustomProperties } from "#viewer/elements.mjs";
 import { formatOperation } from "#viewer/format.mjs";
 import { drawArrows, drawCross, drawDensity, messageAt, messagesInView } from "#viewer/messages.mjs";
 import { axisLabels, createTimeScale, truncateToWidth } from "#viewer/timeline_layout.mjs";
 import { isOperationVisible } from "#viewer/view.mjs";
 
-const COLOURS = [
+/** @import { Commit, Fault, GroupSpan, Interval, Operation, Run } from "#viewer/types/model.d.ts" */
+/** @import { Connector, TimeScale, TimelineFrame } from "#viewer/types/timeline.d.ts" */
+/** @import { TimelineItem, TimelineRows, TourStop } from "#viewer/types/timeline.d.ts" */
+/** @import { View } from "#viewer/view.mjs" */
+
+const COLOURS = /** @type {const} */ ([
   "ink",
   "faint",
   "line",
@@ -27,24 +33,39 @@ const COLOURS = [
   "replicate",
   "vote",
   "heartbeat",
-];
+]);
 /** Number of colours that terms cycle through. The term number is also drawn where it fits. */
 const TERM_COLOUR_COUNT = 6;
 
-/** Reads the timeline's colours and fonts from the computed style of an element. */
+/** @typedef {ReturnType<typeof readTimelineTheme>} TimelineTheme */
+
+/**
+ * Reads the timeline's colours and fonts from the computed style of an element.
+ * @param {HTMLElement} element
+ */
 export function readTimelineTheme(element) {
   const style = getComputedStyle(element);
-  const colours = Object.fromEntries(COLOURS.map((name) => [name, style.getPropertyValue(`--${name}`).trim()]));
-  colours.terms = Array.from({ length: TERM_COLOUR_COUNT }, (_, i) => style.getPropertyValue(`--term${i}`).trim());
-  colours.small = `11px ${style.fontFamily}`;
-  colours.label = `600 11px ${style.fontFamily}`;
-  return colours;
+  return {
+    ...readCustomProperties(element, COLOURS),
+    terms: Array.from({ length: TERM_COLOUR_COUNT }, (_, i) => style.getPropertyValue(`--term${i}`).trim()),
+    small: `11px ${style.fontFamily}`,
+    label: `600 11px ${style.fontFamily}`,
+  };
 }
 
-/** Draws the timeline of a run. Returns the time scale and the visible messages, for hit testing. */
+/**
+ * Draws the timeline of a run. Returns the time scale and the visible messages, for hit testing.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {View} view
+ * @param {TimelineRows} rows
+ * @param {TimelineTheme} colours
+ * @param {TourStop[]} stops
+ */
 export function drawTimeline(context, run, view, rows, colours, stops) {
   const scale = createTimeScale(view, rows);
   const messages = messagesInView(run, view);
+
   context.clearRect(0, 0, rows.width, rows.height);
   context.textBaseline = "alphabetic";
   drawAxis(context, rows, scale, colours);
@@ -54,6 +75,7 @@ export function drawTimeline(context, run, view, rows, colours, stops) {
     drawRoleBars(context, run, rows, scale, colours);
     drawOverlaps(context, run, rows, scale, colours);
   });
+
   const selected = view.operation === null ? null : run.byId.get(view.operation);
   if (messages.arrows)
     drawArrows(context, messages.shown, rows, scale, colours, selected && evidenceMessageIds(run, selected));
@@ -65,12 +87,19 @@ export function drawTimeline(context, run, view, rows, colours, stops) {
     drawOperations(context, run, view, rows, scale, colours, selected);
     drawCallouts(context, connectors, view, rows, scale, colours);
   });
+
   drawCharts(context, run, view, rows, scale, colours);
   drawTourStops(context, run, view, rows, scale, colours, stops);
   drawTimeCursors(context, view, rows, scale, colours);
   return { scale, messages };
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {() => void} draw
+ */
 function withClip(context, rows, scale, draw) {
   context.save();
   context.beginPath();
@@ -80,6 +109,12 @@ function withClip(context, rows, scale, draw) {
   context.restore();
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawAxis(context, rows, scale, colours) {
   context.font = colours.small;
   context.textAlign = "center";
@@ -95,7 +130,14 @@ function drawAxis(context, rows, scale, colours) {
   }
 }
 
-/** Draws each fault as a labelled band. A partition also shades the host rows and separates them with a dashed line. */
+/**
+ * Draws each fault as a labelled band. A partition also shades the host rows and separates them with a dashed line.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawFaults(context, run, rows, scale, colours) {
   const bottom = rows.density.y;
   for (const fault of run.faults) {
@@ -112,11 +154,13 @@ function drawFaults(context, run, rows, scale, colours) {
         if (b > a) drawPartitionLines(context, fault, rows, a, b, colours);
       }
     }
+
     context.fillStyle = fault.is_partition ? colours.bad : colours.warn;
     context.globalAlpha = 0.16;
     context.fillRect(x0, y, x1 - x0, 15);
     context.globalAlpha = 1;
     context.fillRect(x0, y + 13, x1 - x0, 2);
+
     context.fillStyle = colours.ink;
     context.font = colours.label;
     context.textAlign = "left";
@@ -127,7 +171,10 @@ function drawFaults(context, run, rows, scale, colours) {
   }
 }
 
-/** Returns the intervals in which a partition is in effect. A flapping partition has several. */
+/**
+ * Returns the intervals in which a partition is in effect. A flapping partition has several.
+ * @param {Fault} fault
+ */
 function partitionIntervals({ from, until, flaps }) {
   const spans = [];
   let since = from;
@@ -139,6 +186,14 @@ function partitionIntervals({ from, until, flaps }) {
   return spans;
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {Fault} fault
+ * @param {TimelineRows} rows
+ * @param {number} x0
+ * @param {number} x1
+ * @param {TimelineTheme} colours
+ */
 function drawPartitionLines(context, fault, rows, x0, x1, colours) {
   const blocked = new Set(fault.links.map(([from, to]) => `${from} ${to}`));
   context.strokeStyle = colours.bad;
@@ -155,6 +210,14 @@ function drawPartitionLines(context, fault, rows, x0, x1, colours) {
   context.setLineDash([]);
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ * @param {View} view
+ */
 function drawRowGuides(context, run, rows, scale, colours, view) {
   for (const row of rows.hosts) {
     if (view.node === row.host) {
@@ -164,12 +227,14 @@ function drawRowGuides(context, run, rows, scale, colours, view) {
     context.fillStyle = colours.line;
     context.fillRect(scale.left, Math.round(row.y), scale.right - scale.left, 1);
   }
+
   context.font = colours.small;
   context.textAlign = "right";
   context.fillStyle = colours.faint;
   const { density, lanes } = rows;
   context.fillText("messages", scale.left - 8, density.y + 14);
   context.fillText("dropped", scale.left - 8, density.y + 27);
+
   for (const [index, site] of run.sites.entries()) {
     if (!site.clients.length) continue;
     const top = rows.laneOf.get(site.clients[0]);
@@ -183,16 +248,28 @@ function drawRowGuides(context, run, rows, scale, colours, view) {
   }
 }
 
-/** Returns the colour of a term, which is the same in every pane. */
+/**
+ * Returns the colour of a term, which is the same in every pane.
+ * @param {TimelineTheme} colours
+ * @param {number} term
+ */
 export const termColour = (colours, term) => colours.terms[term % colours.terms.length];
 
-/** Draws role bars: solid for a leader, striped for a candidate, thin for a follower, and dashed for a crashed node. */
+/**
+ * Draws role bars: solid for a leader, striped for a candidate, thin for a follower, and dashed for a crashed node.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawRoleBars(context, run, rows, scale, colours) {
   const shards = run.scopes.filter((scope) => scope !== "all");
   for (const span of run.roles) {
     const row = rows.rowOf.get(span.node);
     const box = boxOf(span, scale);
     if (!row || !box) continue;
+
     const lanes = span.scope === "all" ? 1 : shards.length;
     const height = row.ribbon / lanes;
     const y = row.y - row.ribbon / 2 + (span.scope === "all" ? 0 : shards.indexOf(span.scope) * height);
@@ -205,12 +282,10 @@ function drawRoleBars(context, run, rows, scale, colours) {
       context.fillRect(box.x, y + height / 2 - 2, box.width, 3);
       context.globalAlpha = 1;
     }
-    const text =
-      span.role === "follower"
-        ? `T${span.term}`
-        : span.scope === "all"
-          ? `${span.label ?? span.role} T${span.term}`
-          : `${run.sites[span.scope]?.name ?? span.scope}'s keys T${span.term}`;
+
+    const subject =
+      span.scope === "all" ? (span.label ?? span.role) : `${run.sites[Number(span.scope)]?.name ?? span.scope}'s keys`;
+    const text = `${subject} T${span.term}`;
     if (span.role !== "follower" && box.width > 34 && height >= 8) {
       context.font = height < 12 ? `600 9px ${colours.small.slice(5)}` : colours.label;
       context.textAlign = "left";
@@ -225,6 +300,7 @@ function drawRoleBars(context, run, rows, scale, colours) {
       context.fillText(shown, box.x + 7, y + height / 2 + (height < 12 ? 3 : 4));
     }
   }
+
   for (const { node, kind, from, until } of run.downtimes) {
     const row = rows.rowOf.get(node);
     const box = boxOf({ from, until }, scale);
@@ -236,6 +312,7 @@ function drawRoleBars(context, run, rows, scale, colours) {
     context.setLineDash(kind === "down" ? [3, 3] : []);
     context.strokeRect(box.x + 0.5, y + 0.5, box.width, row.ribbon + 3);
     context.setLineDash([]);
+
     context.fillStyle = colours.ink;
     context.font = colours.label;
     context.textAlign = "center";
@@ -243,12 +320,24 @@ function drawRoleBars(context, run, rows, scale, colours) {
   }
 }
 
+/**
+ * @param {Interval} interval
+ * @param {TimeScale} scale
+ */
 function boxOf({ from, until }, scale) {
   if (until < scale.from || from > scale.until) return null;
   const x = Math.max(scale.left, scale.x(from));
   return { x, width: Math.max(1, Math.min(scale.right, scale.x(until)) - x) };
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {number} x
+ * @param {number} y
+ * @param {number} width
+ * @param {number} height
+ * @param {string} colour
+ */
 function drawStripes(context, x, y, width, height, colour) {
   context.save();
   context.beginPath();
@@ -267,17 +356,34 @@ function drawStripes(context, x, y, width, height, colour) {
   context.restore();
 }
 
-/** Marks split-brain in red. Uses ochre for stale leaders and for a majority that is connected but unavailable. */
+/**
+ * Marks split-brain in red. Uses ochre for stale leaders and for a majority that is connected but unavailable.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawOverlaps(context, run, rows, scale, colours) {
   for (const span of run.overlaps) {
-    const [label, colour] = span.isSplitBrain ? ["split-brain", colours.bad] : ["stale leader", colours.warn];
+    const label = span.isSplitBrain ? "split-brain" : "stale leader";
+    const colour = span.isSplitBrain ? colours.bad : colours.warn;
     drawGroupMarker(context, span, label, colour, rows, scale, colours);
   }
   for (const span of run.stalls)
     drawGroupMarker(context, span, "connected but unavailable", colours.warn, rows, scale, colours);
 }
 
-/** Marks a group of nodes by drawing a bar under each node. The bars are joined at the start of the interval. */
+/**
+ * Marks a group of nodes by drawing a bar under each node. The bars are joined at the start of the interval.
+ * @param {CanvasRenderingContext2D} context
+ * @param {GroupSpan} span
+ * @param {string} text
+ * @param {string} colour
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawGroupMarker(context, { from, until, nodes }, text, colour, rows, scale, colours) {
   const box = boxOf({ from, until }, scale);
   if (!box) return;
@@ -294,7 +400,14 @@ function drawGroupMarker(context, { from, until, nodes }, text, colour, rows, sc
   }
 }
 
-/** Draws, below each role bar, the leader that the node follows and its commit index. */
+/**
+ * Draws, below each role bar, the leader that the node follows and its commit index.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawNodeAnnotations(context, run, rows, scale, colours) {
   context.font = colours.small;
   context.textAlign = "left";
@@ -317,7 +430,14 @@ function drawNodeAnnotations(context, run, rows, scale, colours) {
   }
 }
 
-/** Draws text with an outline so that it stays legible over lines. */
+/**
+ * Draws text with an outline so that it stays legible over lines.
+ * @param {CanvasRenderingContext2D} context
+ * @param {string} text
+ * @param {number} x
+ * @param {number} y
+ * @param {TimelineTheme} colours
+ */
 function drawOutlinedText(context, text, x, y, colours) {
   context.strokeStyle = colours.paper;
   context.lineWidth = 3;
@@ -326,6 +446,14 @@ function drawOutlinedText(context, text, x, y, colours) {
   context.fillText(text, x, y);
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {Commit[]} commits
+ * @param {number} y
+ * @param {number} free
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawCommits(context, commits, y, free, scale, colours) {
   let next = Math.max(free, scale.left);
   let low = 0;
@@ -338,6 +466,15 @@ function drawCommits(context, commits, y, free, scale, colours) {
   }
 }
 
+/**
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {View} view
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ * @param {Operation | null} selected
+ */
 function drawOperations(context, run, view, rows, scale, colours, selected) {
   const { pitch } = rows.lanes;
   const height = pitch - 3;
@@ -345,6 +482,7 @@ function drawOperations(context, run, view, rows, scale, colours, selected) {
     if (operation.start > scale.until || operation.end < scale.from) continue;
     const y = rows.laneOf.get(operation.client);
     if (y === undefined) continue;
+
     const x = scale.x(operation.start);
     const width = Math.max(1.5, scale.x(operation.end) - x);
     const evidence = run.evidence.has(operation.id);
@@ -360,6 +498,7 @@ function drawOperations(context, run, view, rows, scale, colours, selected) {
       context.strokeStyle = colours.ink;
       drawCross(context, x + width / 2, y + height / 2, Math.min(3, height / 2));
     }
+
     if (evidence) {
       context.strokeStyle = context.fillStyle = colours.bad;
       context.lineWidth = 1.5;
@@ -371,6 +510,7 @@ function drawOperations(context, run, view, rows, scale, colours, selected) {
       context.lineWidth = 2.5;
       context.strokeRect(x - 2.5, y - 2.5, width + 5, height + 5);
     }
+
     const letter = run.differenceMarks.get(operation.id);
     if (letter) drawDifferenceMark(context, letter, x, y + height / 2, colours);
     if (pitch > 12) drawBarText(context, run, operation, x, y + height - 2.5, width, scale, colours);
@@ -378,7 +518,14 @@ function drawOperations(context, run, view, rows, scale, colours, selected) {
   }
 }
 
-/** Draws the letter that marks the first operation whose result differs between systems. */
+/**
+ * Draws the letter that marks the first operation whose result differs between systems.
+ * @param {CanvasRenderingContext2D} context
+ * @param {string} letter
+ * @param {number} x
+ * @param {number} y
+ * @param {TimelineTheme} colours
+ */
 function drawDifferenceMark(context, letter, x, y, colours) {
   context.fillStyle = colours.accent;
   context.beginPath();
@@ -390,7 +537,17 @@ function drawDifferenceMark(context, letter, x, y, colours) {
   context.fillText(letter, x - 8, y + 4);
 }
 
-/** Draws an operation's label on its bar, or beside the bar if there is enough room before the next operation. */
+/**
+ * Draws an operation's label on its bar, or beside the bar if there is enough room before the next operation.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {Operation} operation
+ * @param {number} x
+ * @param {number} y
+ * @param {number} width
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawBarText(context, run, operation, x, y, width, scale, colours) {
   context.font = colours.small;
   context.textAlign = "left";
@@ -402,6 +559,7 @@ function drawBarText(context, run, operation, x, y, width, scale, colours) {
     context.fillText(text, left + 4, y);
     return;
   }
+
   const next = run.nextOfClient.get(operation.id);
   const room = (next ? scale.x(next.start) : scale.right) - (x + width) - 8;
   const full = `${formatOperation(operation)}${operation.by === null ? "" : ` by ${run.name(operation.by)}`}`;
@@ -414,7 +572,11 @@ function drawBarText(context, run, operation, x, y, width, scale, colours) {
   else context.fillText(beside, x + width + 4, y);
 }
 
-/** Returns the IDs of the messages in the certificates that cite an operation. */
+/**
+ * Returns the IDs of the messages in the certificates that cite an operation.
+ * @param {Run} run
+ * @param {Operation} operation
+ */
 function evidenceMessageIds(run, operation) {
   const messages = (run.evidence.get(operation.id) ?? []).flatMap(
     ({ at }) => run.outcome.violations[at].certificate.messages ?? [],
@@ -422,12 +584,21 @@ function evidenceMessageIds(run, operation) {
   return new Set(messages.map(({ host, number }) => `m${host}.${number}`));
 }
 
-/** Draws an operation with an unknown result: a dashed bar, with an arrow from the time at which the client gave up. */
+/**
+ * Draws an operation with an unknown result: a dashed bar, with an arrow from the time at which the client gave up.
+ * @param {CanvasRenderingContext2D} context
+ * @param {number} x
+ * @param {number} y
+ * @param {number} width
+ * @param {number} height
+ * @param {TimelineTheme} colours
+ */
 function drawOpenEnded(context, x, y, width, height, colours) {
   context.fillStyle = colours.warn;
   context.globalAlpha *= 0.55;
   context.fillRect(x, y, width, height);
   context.globalAlpha = Math.min(1, context.globalAlpha / 0.55);
+
   const end = x + width;
   const middle = y + height / 2;
   context.strokeStyle = colours.warn;
@@ -440,6 +611,7 @@ function drawOpenEnded(context, x, y, width, height, colours) {
   context.lineTo(end, y + 0.5);
   context.stroke();
   context.setLineDash([]);
+
   context.beginPath();
   context.moveTo(end, middle);
   context.lineTo(end + 9, middle);
@@ -452,6 +624,10 @@ function drawOpenEnded(context, x, y, width, height, colours) {
 /**
  * Returns the pairs of operations to join with a line: one pair for each split-brain certificate, and one for a lost
  * write if that write is selected.
+ * @param {Run} run
+ * @param {View} view
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
  */
 function findConnectors(run, view, rows, scale) {
   return run.outcome.violations.flatMap(({ check, certificate }, at) => {
@@ -473,7 +649,13 @@ function findConnectors(run, view, rows, scale) {
   });
 }
 
-/** Draws the connectors. Must run before the operations are drawn, so that no line crosses a label. */
+/**
+ * Draws the connectors. Must run before the operations are drawn, so that no line crosses a label.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Connector[]} connectors
+ * @param {View} view
+ * @param {TimelineTheme} colours
+ */
 function drawConnectors(context, connectors, view, colours) {
   for (const { a, b, chosen: selected } of connectors) {
     const bend = Math.max(14, Math.abs(b.x - a.x) / 3);
@@ -494,8 +676,17 @@ function drawConnectors(context, connectors, view, colours) {
   }
 }
 
-/** Draws the labels of the connectors in the free space above the client rows. */
+/**
+ * Draws the labels of the connectors in the free space above the client rows.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Connector[]} connectors
+ * @param {View} view
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawCallouts(context, connectors, view, rows, scale, colours) {
+  /** @type {{ left: number, width: number }[]} */
   const callouts = [];
   for (const { a, b, check, chosen: selected } of connectors) {
     if (!selected && (view.operation !== null || scale.until - scale.from >= 4000)) continue;
@@ -507,7 +698,17 @@ function drawCallouts(context, connectors, view, rows, scale, colours) {
   }
 }
 
-/** Draws a boxed label with a line down to `(x, y)`, unless it would overlap one of `callouts`. */
+/**
+ * Draws a boxed label with a line down to `(x, y)`, unless it would overlap one of `callouts`.
+ * @param {CanvasRenderingContext2D} context
+ * @param {string} text
+ * @param {number} x
+ * @param {number} y
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ * @param {{ left: number, width: number }[]} callouts
+ */
 function drawCallout(context, text, x, y, rows, scale, colours, callouts) {
   context.font = colours.label;
   context.textAlign = "left";
@@ -516,12 +717,14 @@ function drawCallout(context, text, x, y, rows, scale, colours, callouts) {
   const middle = rows.lanes.y - 12;
   if (callouts.some((other) => other.left < left + width && left < other.left + other.width)) return;
   callouts.push({ left, width });
+
   context.strokeStyle = colours.bad;
   context.lineWidth = 1;
   context.beginPath();
   context.moveTo(x, middle + 8);
   context.lineTo(x, y);
   context.stroke();
+
   context.fillStyle = colours.paper;
   context.fillRect(left, middle - 8, width, 16);
   context.strokeRect(left + 0.5, middle - 7.5, width - 1, 15);
@@ -529,7 +732,16 @@ function drawCallout(context, text, x, y, rows, scale, colours, callouts) {
   context.fillText(text, left + 5, middle + 4);
 }
 
-/** Draws the numbered tour stops on the axis. */
+/**
+ * Draws the numbered tour stops on the axis.
+ * @param {CanvasRenderingContext2D} context
+ * @param {Run} run
+ * @param {View} view
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ * @param {TourStop[]} stops
+ */
 function drawTourStops(context, run, view, rows, scale, colours, stops) {
   let free = -Infinity;
   const shown = stops.filter(
@@ -541,6 +753,7 @@ function drawTourStops(context, run, view, rows, scale, colours, stops) {
     const disc = Math.min(Math.max(x, free), scale.right - 8);
     free = disc + 18;
     const current = view.stop === stop.number - 1;
+
     context.strokeStyle = colours.accent;
     context.globalAlpha = current ? 1 : 0.55;
     context.lineWidth = 1;
@@ -551,6 +764,7 @@ function drawTourStops(context, run, view, rows, scale, colours, stops) {
     context.stroke();
     context.setLineDash([]);
     context.globalAlpha = 1;
+
     context.fillStyle = current ? colours.accent : colours.paper;
     context.beginPath();
     context.arc(disc, 9, 8, 0, 7);
@@ -563,7 +777,14 @@ function drawTourStops(context, run, view, rows, scale, colours, stops) {
   }
 }
 
-/** Draws a line at the current time, and a thinner one at the time under the pointer. */
+/**
+ * Draws a line at the current time, and a thinner one at the time under the pointer.
+ * @param {CanvasRenderingContext2D} context
+ * @param {View} view
+ * @param {TimelineRows} rows
+ * @param {TimeScale} scale
+ * @param {TimelineTheme} colours
+ */
 function drawTimeCursors(context, view, rows, scale, colours) {
   for (const [t, width] of [
     [view.hover, 1],
@@ -575,10 +796,19 @@ function drawTimeCursors(context, view, rows, scale, colours) {
   }
 }
 
-/** Returns the operation, message, node or fault under a point, or null. */
-export function hitTestTimeline(run, view, rows, frame, x, y) {
+/**
+ * Returns the operation, message, node or fault under a point, or null.
+ * @param {Run} run
+ * @param {TimelineRows} rows
+ * @param {TimelineFrame} frame
+ * @param {number} x
+ * @param {number} y
+ * @returns {TimelineItem | null}
+ */
+export function hitTestTimeline(run, rows, frame, x, y) {
   const { scale, messages } = frame;
   if (x < scale.left || x > scale.right) return null;
+
   const { lanes, faults } = rows;
   if (y >= lanes.y && y < lanes.y + lanes.height) {
     const operation = operationAt(run.operations, rows, scale, x, y);
@@ -592,6 +822,7 @@ export function hitTestTimeline(run, view, rows, frame, x, y) {
     );
     return fault ? { fault } : null;
   }
+
   const message = messages.arrows ? messageAt(messages.shown, rows, scale, x, y) : null;
   if (message) return { message };
   const row = rows.hosts.find(({ top, height, isNode }) => isNode && y >= top && y < top + height);

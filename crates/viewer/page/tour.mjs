@@ -11,13 +11,19 @@ import {
 } from "#viewer/format.mjs";
 import { certificateTime } from "#viewer/run_model.mjs";
 
+/** @import { Certificate, Violation } from "#viewer/types/data.d.ts" */
+/** @import { Fault, MinorityOutage, Operation, Run, Stall } from "#viewer/types/model.d.ts" */
+/** @import { TourStop } from "#viewer/types/timeline.d.ts" */
+
 /**
- * Returns the stops of the tour as `{ title, text, system, t, from, until, operations, nodes }`. `system` is the index
- * of a run, or null for all runs. `page` is the embedded data from which `runs` were built.
+ * Returns the stops of the tour.
+ * @param {Run[]} runs
+ * @returns {TourStop[]}
  */
-export function buildTour(page, runs) {
+export function buildTour(runs) {
   const unsafeRun = runs.find((run) => run.safetyViolations.length);
   const fault = mainFault(runs);
+  /** @type {(Omit<TourStop, "number"> | null | undefined)[]} */
   const stops = [
     fault && faultStop(runs, fault),
     ...runs.map(splitBrainStop),
@@ -28,29 +34,45 @@ export function buildTour(page, runs) {
     ...runs.map((run) => (run === unsafeRun ? null : electionStop(run, fault))),
     fault && recoveryStop(runs, fault),
   ];
-  return stops.filter(Boolean).map((stop, index) => ({ operations: [], nodes: [], ...stop, number: index + 1 }));
+  return stops
+    .filter(Boolean)
+    .map((stop, index) => ({ ...stop, operations: stop.operations ?? [], nodes: stop.nodes ?? [], number: index + 1 }));
 }
 
-/** Returns the longest partition or, if there is none, the longest fault. */
+/**
+ * Returns the longest partition or, if there is none, the longest fault.
+ * @param {Run[]} runs
+ */
 function mainFault(runs) {
   const faults = runs[0]?.faults ?? [];
   const partitions = faults.filter((fault) => fault.is_partition && fault.links.length);
+  /** @param {Fault[]} list */
   const longest = (list) =>
     list.reduce((best, fault) => (!best || fault.until - fault.from > best.until - best.from ? fault : best), null);
   return longest(partitions) ?? longest(faults);
 }
 
+/**
+ * @param {number} from
+ * @param {number} until
+ * @param {number} [fraction]
+ */
 const withMargin = (from, until, fraction = 0.25) => {
   const margin = Math.max(40, (until - from) * fraction);
   return { from: from - margin, until: until + margin };
 };
 
+/**
+ * @param {Run[]} runs
+ * @param {Fault} fault
+ * @returns {Omit<TourStop, "number">}
+ */
 function faultStop(runs, fault) {
   // A role such as `@leader` can refer to a different node in each system.
   const hosts = runs.flatMap(({ faults, name, system }) =>
     faults[fault.index].host === null
       ? []
-      : `${name(faults[fault.index].host)}${runs.length > 1 ? ` in ${system}` : ""}`,
+      : [`${name(faults[fault.index].host)}${runs.length > 1 ? ` in ${system}` : ""}`],
   );
   const host = hosts.length ? ` (${fault.target} is ${formatList(hosts)})` : "";
   const more = runs[0].faults.length - 1;
@@ -65,6 +87,7 @@ function faultStop(runs, fault) {
   };
 }
 
+/** @param {Run} run */
 function splitBrainStop(run) {
   const overlaps = run.overlaps.filter(({ isSplitBrain }) => isSplitBrain);
   if (!overlaps.length) return null;
@@ -81,7 +104,10 @@ function splitBrainStop(run) {
   };
 }
 
-/** Returns the stop for the highest-ranked safety violation other than a lost write. */
+/**
+ * Returns the stop for the highest-ranked safety violation other than a lost write.
+ * @param {Run} run
+ */
 function conflictStop(run) {
   const found = run.outcome.violations
     .map((violation, at) => ({ ...violation, safe: !run.safetyChecks[at] }))
@@ -102,23 +128,34 @@ function conflictStop(run) {
 }
 
 const CHECK_PRIORITY = ["split_brain", "linearizability"];
+/** @param {string} check */
 const rankOf = (check) => (CHECK_PRIORITY.includes(check) ? CHECK_PRIORITY.indexOf(check) : CHECK_PRIORITY.length);
+/**
+ * @param {Run} run
+ * @param {Certificate} certificate
+ */
 const operationsOf = (run, certificate) => (certificate.operations ?? []).map((id) => run.byId.get(id)).filter(Boolean);
 
-/** Returns the time `t` and a time range that contains it and `operations`. */
+/**
+ * Returns the time `t` and a time range that contains it and `operations`.
+ * @param {number} t
+ * @param {Operation[]} operations
+ */
 function windowOf(t, operations) {
   const times = operations.flatMap(({ start, end }) => [start, end]).concat(t);
-  const [first, last] = times.reduce(
-    ([first, last], t) => [Math.min(first, t), Math.max(last, t)],
-    [Infinity, -Infinity],
-  );
+  const first = times.reduce((a, b) => Math.min(a, b));
+  const last = times.reduce((a, b) => Math.max(a, b));
   return { t, ...withMargin(first, last, 0.35) };
 }
 
-/** Returns the tour stop for a lost write. If several writes were lost, picks the one whose loss showed up soonest. */
+/**
+ * Returns the tour stop for a lost write. If several writes were lost, picks the one whose loss showed up soonest.
+ * @param {Run} run
+ */
 function lostWriteStop(run) {
   const lost = run.outcome.violations.filter(({ check }) => check === "lost_write");
   if (!lost.length) return null;
+  /** @param {Violation} violation */
   const span = ({ certificate }) => {
     const [write, witness] = operationsOf(run, certificate);
     return witness.end - write.start;
@@ -135,6 +172,10 @@ function lostWriteStop(run) {
   };
 }
 
+/**
+ * @param {Run} run
+ * @param {Stall} stall
+ */
 function stallStop(run, { from, until, nodes, sentence }) {
   return {
     title: `${run.system} is unavailable`,
@@ -146,6 +187,10 @@ function stallStop(run, { from, until, nodes, sentence }) {
   };
 }
 
+/**
+ * @param {Run} run
+ * @param {Run[]} runs
+ */
 function minorityOutageStop(run, runs) {
   const outage = run.minorityOutages
     .filter(({ sent }) => sent)
@@ -167,7 +212,11 @@ function minorityOutageStop(run, runs) {
   };
 }
 
-/** Returns an explanation of why the clients of a minority were not served. */
+/**
+ * Returns an explanation of why the clients of a minority were not served.
+ * @param {Run} run
+ * @param {MinorityOutage} outage
+ */
 export function explainMinorityOutage(run, { minority, voters, votes, sites, sent, acknowledged, fault }) {
   return (
     `${formatList(sites.map(capitalizeSentence))} can reach only ${formatList(minority.map(run.name))} during the ${fault.name}. ` +
@@ -177,7 +226,11 @@ export function explainMinorityOutage(run, { minority, voters, votes, sites, sen
   );
 }
 
-/** Returns the stop for the first leader change after the fault starts. */
+/**
+ * Returns the stop for the first leader change after the fault starts.
+ * @param {Run} run
+ * @param {Fault} fault
+ */
 function electionStop(run, fault) {
   const leaders = run.tenures.filter(({ scope }) => scope === "all");
   const change = leaders.find(
@@ -196,6 +249,11 @@ function electionStop(run, fault) {
   };
 }
 
+/**
+ * @param {Run[]} runs
+ * @param {Fault} fault
+ * @returns {Omit<TourStop, "number">}
+ */
 function recoveryStop(runs, fault) {
   const lines = runs.map(({ system, outcome }) => {
     const recovery =

@@ -1,43 +1,69 @@
 // The view state: visible time range, current time, selection and filters. Part of it is mirrored in the URL fragment.
 
+/** @import { Message, Operation } from "#viewer/types/model.d.ts" */
+/** @import { RaftPosition } from "#viewer/types/raft.d.ts" */
+
 /** Observable view state for runs that end at `end` ms. Listeners receive the names of the fields that changed. */
 export class View {
+  /** @param {number} end */
   constructor(end) {
     this.end = end;
     this.from = 0;
     this.until = end;
     this.t = 0;
-    this.node = null; // selected node number, shared by all systems
-    this.operation = null; // selected operation ID, shared by all systems
-    this.hover = null; // time under the pointer
-    this.stop = null; // index of the current tour stop
-    this.routine = false; // whether heartbeats without effect are shown
-    this.kinds = new Set(); // hidden message kinds
-    this.key = null; // key filter
-    this.client = null; // client filter
+    /** @type {number | null} The selected node, shared by all systems. */
+    this.node = null;
+    /** @type {number | null} The ID of the selected operation, shared by all systems. */
+    this.operation = null;
+    /** @type {number | null} The time under the pointer. */
+    this.hover = null;
+    /** @type {number | null} The index of the current tour stop. */
+    this.stop = null;
+    /** Whether heartbeats without effect are shown. */
+    this.routine = false;
+    /** @type {Set<string>} The hidden kinds of message. */
+    this.kinds = new Set();
+    /** @type {number | null} The key filter. */
+    this.key = null;
+    /** @type {number | null} The client filter. */
+    this.client = null;
     this.playing = false;
-    this.speed = null; // simulated time per unit of real time, or null for automatic speed
+    /** @type {number | null} Simulated time per unit of real time, or null for automatic speed. */
+    this.speed = null;
+    /** @type {((changed: (keyof View)[]) => void)[]} */
     this.listeners = [];
   }
 
+  /** @param {(changed: (keyof View)[]) => void} listener */
   onChange(listener) {
     this.listeners.push(listener);
   }
 
+  /** @param {Partial<View>} changes */
   set(changes) {
-    const changed = Object.keys(changes).filter((name) => this[name] !== changes[name]);
+    const names = /** @type {(keyof View)[]} */ (Object.keys(changes));
+    const changed = names.filter((name) => this[name] !== changes[name]);
     Object.assign(this, changes);
     if (changed.length) for (const listener of this.listeners) listener(changed);
   }
 
-  /** Sets the visible range, clamped to the run and to a minimum width of 4 ms. */
+  /**
+   * Sets the visible range, clamped to the run and to a minimum width of 4 ms.
+   * @param {number} from
+   * @param {number} until
+   * @param {Partial<View>} [changes]
+   */
   show(from, until, changes = {}) {
     const width = Math.min(Math.max(until - from, 4), this.end);
     const start = Math.min(Math.max(from + (until - from - width) / 2, 0), this.end - width);
     this.set({ ...changes, from: start, until: start + width });
   }
 
-  /** Scales the visible range by `factor`, keeping the time `around` at the same position. */
+  /**
+   * Scales the visible range by `factor`, keeping the time `around` at the same position.
+   * @param {number} factor
+   * @param {number} [around]
+   */
   zoom(factor, around = this.t) {
     const centre = Math.min(Math.max(around, this.from), this.until);
     const width = (this.until - this.from) * factor;
@@ -45,13 +71,20 @@ export class View {
     this.show(centre - width * fraction, centre + width * (1 - fraction));
   }
 
-  /** Shifts the visible range by a fraction of its width. */
+  /**
+   * Shifts the visible range by a fraction of its width.
+   * @param {number} fraction
+   */
   pan(fraction) {
     const by = (this.until - this.from) * fraction;
     this.show(this.from + by, this.until + by);
   }
 
-  /** Seeks to time `t`, and recentres the visible range if `t` is outside it. */
+  /**
+   * Seeks to time `t`, and recentres the visible range if `t` is outside it.
+   * @param {number} t
+   * @param {Partial<View>} [changes]
+   */
   go(t, changes = {}) {
     const time = Math.min(Math.max(t, 0), this.end);
     const width = this.until - this.from;
@@ -60,8 +93,12 @@ export class View {
   }
 }
 
-/** Encodes the view as a URL fragment, with times in seconds. */
+/**
+ * Encodes the view as a URL fragment, with times in seconds.
+ * @param {View} view
+ */
 export function toHash(view) {
+  /** @param {number} t */
   const inSeconds = (t) => String(Math.round(t * 1000) / 1e6);
   const parts = [`t=${inSeconds(view.t)}`];
   if (view.node !== null) parts.push(`node=n${view.node}`);
@@ -70,14 +107,19 @@ export function toHash(view) {
   return `#${parts.join("&")}`;
 }
 
-/** Parses a URL fragment into changes to a view. Invalid parameters are ignored. */
+/**
+ * Parses a URL fragment into changes to a view. Invalid parameters are ignored.
+ * @param {string} hash
+ */
 export function fromHash(hash) {
+  /** @type {Record<string, string>} */
   const params = Object.fromEntries(
     hash
       .replace(/^#/, "")
       .split("&")
       .map((part) => part.split("=")),
   );
+  /** @type {Partial<View>} */
   const changes = {};
   const time = Number(params.t) * 1000;
   if (params.t && Number.isFinite(time)) changes.t = time;
@@ -90,19 +132,34 @@ export function fromHash(hash) {
   return changes;
 }
 
-/** Returns whether an operation passes the view's filters. */
+/**
+ * Returns whether an operation passes the view's filters.
+ * @param {View} view
+ * @param {Operation} operation
+ */
 export const isOperationVisible = (view, { key, client }) =>
   (view.key === null || key === view.key) && (view.client === null || client === view.client);
 
-/** Returns whether a message passes the view's filters. */
+/**
+ * Returns whether a message passes the view's filters.
+ * @param {View} view
+ * @param {Message} message
+ */
 export const isMessageVisible = (view, { kind, isRoutine }) => (view.routine || !isRoutine) && !view.kinds.has(kind);
 
-/** Encodes a position in the Raft view, `{ system, t, node, step }`, as the parameters of a URL fragment. */
+/**
+ * Encodes a position in the Raft view, `{ system, t, node, step }`, as the parameters of a URL fragment.
+ * @param {RaftPosition} position
+ */
 export function toRaftLink({ system, t, node, step }) {
   return `view=raft&t=${Math.round(t * 1000) / 1e6}${node ? `&node=n${node}` : ""}&system=${encodeURIComponent(system)}&step=${step}`;
 }
 
-/** Parses a position in the Raft view from a URL fragment. Returns null if the fragment does not open that view. */
+/**
+ * Parses a position in the Raft view from a URL fragment. Returns null if the fragment does not open that view.
+ * @param {string} hash
+ * @returns {RaftPosition | null}
+ */
 export function fromRaftLink(hash) {
   const params = new URLSearchParams(hash.replace(/^#/, ""));
   if (params.get("view") !== "raft") return null;

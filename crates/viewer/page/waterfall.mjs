@@ -1,6 +1,9 @@
 // Draws the spans of one request as a waterfall chart. The spans are computed in Rust.
 import { createElement, createSvgElement } from "#viewer/elements.mjs";
 
+/** @import { RequestSpanTable, SpanCategory } from "#viewer/types/data.d.ts" */
+/** @import { TracedRequest } from "#viewer/types/model.d.ts" */
+
 /** Labels of the span categories. Each key is also the CSS class that sets the category's colour. */
 export const SPAN_CATEGORIES = {
   distance: "propagation",
@@ -11,7 +14,11 @@ export const SPAN_CATEGORIES = {
   idle: "at the client",
 };
 
-/** Decodes the requests of a run and their spans. Times are in microseconds since the start of the run. */
+/**
+ * Decodes the requests of a run and their spans. Times are in microseconds since the start of the run.
+ * @param {RequestSpanTable} table
+ * @returns {TracedRequest[]}
+ */
 export function decodeRequests({ span_kinds: spanKinds, rows }) {
   return rows.map(([at, ended, served, ...flat], number) => {
     const spans = [];
@@ -25,20 +32,31 @@ export function decodeRequests({ span_kinds: spanKinds, rows }) {
   });
 }
 
-/** Returns the latency of a request in microseconds. An unfinished request is measured to the end of its last span. */
+/**
+ * Returns the latency of a request in microseconds. An unfinished request is measured to the end of its last span.
+ * @param {TracedRequest} request
+ */
 export const latencyOf = ({ at, ended, spans }) =>
   (ended ?? at + spans.reduce((sum, { duration }) => sum + duration, 0)) - at;
 
-/** Returns `[category, duration]` pairs in the order of `SPAN_CATEGORIES`, omitting categories that took no time. */
+/**
+ * Returns `[category, duration]` pairs in the order of `SPAN_CATEGORIES`, omitting categories that took no time.
+ * @param {TracedRequest} request
+ */
 export function timeByCategory({ spans }) {
+  /** @param {SpanCategory} category */
   const total = (category) =>
     spans.filter((span) => span.category === category).reduce((sum, { duration }) => sum + duration, 0);
-  return Object.keys(SPAN_CATEGORIES)
-    .map((category) => [category, total(category)])
-    .filter(([, duration]) => duration > 0);
+  const categories = /** @type {SpanCategory[]} */ (Object.keys(SPAN_CATEGORIES));
+  /** @type {[SpanCategory, number][]} */
+  const totals = categories.map((category) => [category, total(category)]);
+  return totals.filter(([, duration]) => duration > 0);
 }
 
-/** Formats a duration in microseconds as milliseconds or seconds, with three significant digits. */
+/**
+ * Formats a duration in microseconds as milliseconds or seconds, with three significant digits.
+ * @param {number} us
+ */
 export function formatMicros(us) {
   if (us >= 1e6) return `${Number((us / 1e6).toPrecision(3))} s`;
   return `${Number((us / 1e3).toPrecision(3))} ms`;
@@ -46,16 +64,14 @@ export function formatMicros(us) {
 
 /**
  * Returns the elements of a request's waterfall chart: a heading with `name`, the time per category, and every span.
+ * @param {TracedRequest} request
+ * @param {string} [name]
  */
 export function renderWaterfall(request, name = `Request ${request.number + 1}`) {
   const latency = latencyOf(request);
   const totals = timeByCategory(request);
-  const end =
-    request.ended === null
-      ? "was still in flight at the end of the run"
-      : request.served
-        ? "was served"
-        : "was not served";
+  const result = request.served ? "was served" : "was not served";
+  const end = request.ended === null ? "was still in flight at the end of the run" : result;
   const heading = createElement(
     "p",
     {},
@@ -76,6 +92,7 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
       ),
     ),
   );
+
   const stripe = createSvgElement("svg", {
     class: "stripe",
     viewBox: "0 0 1000 12",
@@ -88,6 +105,7 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
     stripe.append(createSvgElement("rect", { class: category, x: at, width, height: 12 }));
     at += width;
   }
+
   const rows = request.spans.map((span) => {
     const svg = createSvgElement("svg", { viewBox: "0 0 1000 10", preserveAspectRatio: "none", "aria-hidden": "true" });
     const from = latency ? (1000 * (span.from - request.at)) / latency : 0;
@@ -108,6 +126,7 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
       createElement("span", { className: "took", textContent: formatMicros(span.duration) }),
     );
   });
+
   return [
     heading,
     stripe,
@@ -116,6 +135,7 @@ export function renderWaterfall(request, name = `Request ${request.number + 1}`)
   ];
 }
 
+/** @param {SpanCategory} category */
 function renderSwatch(category) {
   const svg = createSvgElement("svg", { class: "swatch", viewBox: "0 0 10 10", "aria-hidden": "true" });
   svg.append(createSvgElement("rect", { class: category, width: 10, height: 10 }));

@@ -3,9 +3,15 @@
 
 import { createElement, createSvgElement } from "#viewer/elements.mjs";
 
+/** @import { ChartSeries, CheckedClaim, EvidenceChart, VariantRunView } from "#report/types.d.ts" */
+
+/** @typedef {{ claim: string, variant: string, value: number }} Prediction */
+
 /**
  * Formats a value with three significant digits, or a percentage with one decimal. Matches the Rust formatting of
  * claims.
+ * @param {number} value
+ * @param {string} unit
  */
 export function formatQuantity(value, unit) {
   const size = Math.abs(value);
@@ -13,16 +19,26 @@ export function formatQuantity(value, unit) {
   return `${value.toFixed(decimals)} ${unit}`.trimEnd();
 }
 
-/** Formats a value compactly, for labels. */
+/**
+ * Formats a value compactly, for labels.
+ * @param {number} value
+ */
 const formatCompact = (value) => String(Number(value.toPrecision(3)));
 
-/** Returns the upper end of a scale that starts at 0. For percentages it is at least 100. */
+/**
+ * Returns the upper end of a scale that starts at 0. For percentages it is at least 100.
+ * @param {(number | null)[]} values
+ * @param {string} unit
+ */
 function scaleMax(values, unit) {
   const max = values.filter((value) => Number.isFinite(value)).reduce((max, value) => Math.max(max, value), 0);
   return unit === "%" ? Math.max(100, max) : max || 1;
 }
 
-/** Renders the data of a chart as an accessible table. */
+/**
+ * Renders the data of a chart as an accessible table.
+ * @param {EvidenceChart} chart
+ */
 export function renderEvidenceTable({ title, table: { header, rows } }) {
   const head = createElement(
     "tr",
@@ -46,7 +62,11 @@ export function renderEvidenceTable({ title, table: { header, rows } }) {
   );
 }
 
-/** Wraps wide content in a region that scrolls independently, also by keyboard. */
+/**
+ * Wraps wide content in a region that scrolls independently, also by keyboard.
+ * @param {string} label
+ * @param {HTMLElement} content
+ */
 function scrollRegion(label, content) {
   const region = createElement("div", { className: "scroll", tabIndex: 0 }, content);
   region.setAttribute("role", "region");
@@ -54,7 +74,10 @@ function scrollRegion(label, content) {
   return region;
 }
 
-/** Renders one table of evidence as a figure, with bars for its numeric columns. */
+/**
+ * Renders one table of evidence as a figure, with bars for its numeric columns.
+ * @param {EvidenceChart} evidence
+ */
 export function renderEvidenceChart(evidence) {
   const figure = createElement(
     "figure",
@@ -85,7 +108,11 @@ export function renderEvidenceChart(evidence) {
 const CHART_WIDTH = 300;
 const CHART_HEIGHT = 120;
 
-/** Renders one numeric column as a bar chart, with the first column on the x axis. */
+/**
+ * Renders one numeric column as a bar chart, with the first column on the x axis.
+ * @param {ChartSeries} series
+ * @param {EvidenceChart} chart
+ */
 function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
   const { name, unit, values } = series;
   const max = scaleMax(values, unit);
@@ -94,7 +121,9 @@ function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
   const upper = 22;
   const lower = CHART_HEIGHT - 18;
   const step = (right - left) / labels.length;
+  /** @param {number} value */
   const y = (value) => lower - ((lower - upper) * value) / max;
+
   const title = `${name}${unit ? `, ${unit}` : ""}`;
   const svg = createSvgElement("svg", {
     viewBox: `0 0 ${CHART_WIDTH} ${CHART_HEIGHT}`,
@@ -102,6 +131,7 @@ function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
     "aria-label": `${title}, by ${xAxis}: see the table`,
   });
   svg.append(createSvgElement("line", { class: "axis", x1: left, x2: right, y1: lower + 0.5, y2: lower + 0.5 }));
+
   const skip = Math.ceil(labels.length / 10);
   values.forEach((value, at) => {
     const middle = left + (at + 0.5) * step;
@@ -132,22 +162,26 @@ function renderTimeSeries(series, { x_axis_name: xAxis, labels }) {
   return createElement("div", { className: "one" }, createElement("h4", { textContent: title }), svg);
 }
 
-/** Renders a table with an inline bar in each numeric cell. */
+/**
+ * Renders a table with an inline bar in each numeric cell.
+ * @param {EvidenceChart} evidence
+ */
 function renderBarTable(evidence) {
-  const {
-    title,
-    labels,
-    series,
-    table: { header, rows },
-  } = evidence;
+  const { title, labels, series } = evidence;
+  const { header, rows } = evidence.table;
   const column = new Map(series.map((item) => [header.indexOf(item.name, 1), item]));
   const max = new Map(series.map((item) => [item, scaleMax(valuesInUnit(series, item.unit), item.unit)]));
+  /**
+   * @param {number} row
+   * @param {number} at
+   */
   const cell = (row, at) => {
     const td = createElement("td", { textContent: rows[row][at] });
     const item = column.get(at);
     if (item) td.append(renderInlineBar((item.values[row] ?? 0) / max.get(item)));
     return td;
   };
+
   const head = createElement(
     "tr",
     {},
@@ -172,9 +206,14 @@ function renderBarTable(evidence) {
   );
 }
 
-/** Returns all values in one unit. They share a scale so that columns can be compared. */
+/**
+ * Returns all values in one unit. They share a scale so that columns can be compared.
+ * @param {ChartSeries[]} series
+ * @param {string} unit
+ */
 const valuesInUnit = (series, unit) => series.filter((item) => item.unit === unit).flatMap((item) => item.values);
 
+/** @param {number} fraction */
 function renderInlineBar(fraction) {
   const svg = createSvgElement("svg", {
     class: "inline",
@@ -192,6 +231,9 @@ function renderInlineBar(fraction) {
 /**
  * Renders predictions against measurements, with a section per claim and a row per variant. `studentPredictions` holds
  * `{ claim, variant, value }` objects.
+ * @param {CheckedClaim[]} all
+ * @param {VariantRunView[]} variants
+ * @param {Prediction[]} [studentPredictions]
  */
 export function renderClaims(all, variants, studentPredictions = []) {
   const names = [...new Set(all.map(({ name }) => name))];
@@ -231,7 +273,9 @@ export function renderClaims(all, variants, studentPredictions = []) {
   return block;
 }
 
+/** @param {boolean} hasStudentPredictions */
 function renderClaimsLegend(hasStudentPredictions) {
+  /** @param {...SVGElement} content */
   const symbol = (...content) => {
     const svg = createSvgElement("svg", { class: "sign", viewBox: "0 0 24 14", "aria-hidden": "true" });
     svg.append(...content);
@@ -256,10 +300,19 @@ function renderClaimsLegend(hasStudentPredictions) {
   );
 }
 
+/**
+ * @param {CheckedClaim} claim
+ * @param {VariantRunView} variant
+ * @param {number} max
+ * @param {Prediction | undefined} prediction
+ */
 function renderClaimRow(claim, variant, max, prediction) {
   const { statement, predicted, measured, tolerance, unit, holds, rationale: explanation } = claim;
+  /** @param {number} value */
   const format = (value) => (statement ? (value ? "yes" : "no") : formatQuantity(value, unit));
+  /** @param {number} value */
   const x = (value) => (CHART_WIDTH * Math.min(Math.max(value, 0), max)) / max;
+
   const svg = createSvgElement("svg", { viewBox: `-6 0 ${CHART_WIDTH + 12} 20`, "aria-hidden": "true" });
   const from = x(predicted - tolerance);
   const until = x(predicted + tolerance);
@@ -276,6 +329,7 @@ function renderClaimRow(claim, variant, max, prediction) {
         d: "M0 -7 6 0 0 7 -6 0z",
       }),
     );
+
   const found = measured === null ? "nothing was measured" : `measured ${format(measured)}`;
   const text = `predicted ${format(predicted)}, ${found}${prediction ? `, you predicted ${formatQuantity(prediction.value, unit)}` : ""}`;
   const verdict = createElement("b", {

@@ -5,7 +5,10 @@ import { renderRequestChart } from "#report/request_chart.mjs";
 import { inflate } from "#viewer/decode.mjs";
 import { createElement } from "#viewer/elements.mjs";
 
+/** @import { LessonRunsView } from "#report/types.d.ts" */
+
 async function start() {
+  /** @type {LessonRunsView} */
   const report = JSON.parse(await inflate(document.getElementById("data").textContent));
   document.getElementById("claims").replaceChildren(renderClaims(report.claims, report.variants));
   document

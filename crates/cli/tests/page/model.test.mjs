@@ -265,7 +265,7 @@ test("the log table shows the end of every log, including a stale leader's uncom
 });
 
 test("the tour covers the partition, the split-brain, the conflict, the lost write and Raft's outage", () => {
-  const stops = buildTour(pages["split-brain"], [raft, dual]);
+  const stops = buildTour([raft, dual]);
   assert.deepEqual(
     stops.slice(0, 5).map(({ title }) => title),
     ["The partition", "Two leaders", "Conflicting operations", "A lost write", "Why Raft was unavailable"],
@@ -278,7 +278,7 @@ test("the tour covers the partition, the split-brain, the conflict, the lost wri
     assert.ok(stop.from <= stop.t, stop.title);
     assert.ok(stop.t <= stop.until, stop.title);
   }
-  assert.ok(buildTour(pages.chaos, [chaos]).length > 1);
+  assert.ok(buildTour([chaos]).length > 1);
 });
 
 test("every event template is formatted with all placeholders filled in", () => {

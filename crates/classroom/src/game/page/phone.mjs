@@ -1,11 +1,29 @@
 // The player's page of the classroom game: polls for updates and sends purchases. The server holds all state, so reloading
 // loses nothing.
-const byId = (id) => document.getElementById(id);
+
+/** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
+/** @import { PhoneView, Receipt } from "./types.d.ts" */
+
+const byId = /** @type {ElementLookup<{ buy: HTMLButtonElement, name: HTMLInputElement }>} */ (
+  (id) => document.getElementById(id)
+);
+/** @param {string} path */
 const urlFor = (path) => `/${location.pathname.split("/")[1]}/${path}`;
+/**
+ * @param {string} name
+ * @param {string} textContent
+ * @param {string} [className]
+ */
 const createTextElement = (name, textContent, className = "") =>
   Object.assign(document.createElement(name), { textContent, className });
+/** @param {number} ms */
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
+/**
+ * @param {string} path
+ * @param {{ seat: string } | { name: string }} body
+ * @returns {Promise<{ message?: string }>}
+ */
 async function send(path, body) {
   const response = await fetch(urlFor(path), {
     method: "POST",
@@ -38,9 +56,12 @@ async function pollForUpdates() {
       },
       POLL_TIMEOUT_MS[!version ? "refresh" : isSelling ? "selling" : "idle"],
     );
+
     try {
       const response = await fetch(urlFor(`news?${version}`), { signal: pollController.signal });
-      if (!response.ok) throw new Error(response.status);
+      if (!response.ok) throw new Error(String(response.status));
+
+      /** @type {{ name: string, view: PhoneView | null }} */
       const { name, view } = await response.json();
       version = name;
       isSelling = view?.phase === "selling";
@@ -58,11 +79,13 @@ async function pollForUpdates() {
   }
 }
 
+/** @param {PhoneView | null} view */
 function render(view) {
   byId("join").hidden = Boolean(view);
   byId("counter").hidden = !view;
   document.documentElement.dataset.ready = "true";
   if (!view) return;
+
   byId("who").replaceChildren(createTextElement("b", view.name), ` buys in the ${view.side}`);
   const canBuy = view.phase === "selling" && view.plays && view.seat && !view.outcome;
   byId("buy").hidden = !canBuy;
@@ -83,25 +106,34 @@ function render(view) {
   );
 }
 
-/** Returns the status to display, as `[kind, headline, detail]`. */
+/**
+ * Returns the status to display, as `[kind, headline, detail]`.
+ * @param {PhoneView} view
+ */
 function statusMessage({ phase, plays: isPlaying, seat, outcome: result, receipts, raft }) {
   if (phase === "joining") return ["", "You have joined.", "Look at the screen: the sale begins soon."];
   if (!isPlaying) return ["", "You will play in the next sale.", "Look at the screen."];
   if (phase === "selling") {
-    return (
-      {
-        asking: () => ["", "Waiting …", seat],
-        yours: () => ["yours", `Yours: ${seat}`],
-        sold: ({ to }) => ["", to ? `Already sold to ${to}` : "Already sold", seat],
-        unknown: () => ["unknown", "No response.", `Your purchase of ${seat} may or may not have succeeded.`],
-      }[result?.how]?.(result) ?? ["", "The sale begins …"]
-    );
+    switch (result?.how) {
+      case "asking":
+        return ["", "Waiting …", seat];
+      case "yours":
+        return ["yours", `Yours: ${seat}`];
+      case "sold":
+        return ["", result.to ? `Already sold to ${result.to}` : "Already sold", seat];
+      case "unknown":
+        return ["unknown", "No response.", `Your purchase of ${seat} may or may not have succeeded.`];
+      default:
+        return ["", "The sale begins …"];
+    }
   }
   if (phase === "closing") return ["", "The sale is over.", "Which receipts are valid?"];
+
   const lost = receipts.filter((receipt) => !receipt.is_good);
   const raftNote =
     raft && `With Raft: ${raft.length ? `${raft.join(", ")}, confirmed` : "no seat, and no invalid receipt"}.`;
   if (lost.length) {
+    /** @param {Receipt} receipt */
     const owner = ({ seat: lostSeat, list: storedOwner }) =>
       `${lostSeat} ${storedOwner ? `belongs to ${storedOwner}` : "is unsold"}`;
     const subject = lost.length === 1 ? "your receipt is" : "your receipts are";
@@ -114,7 +146,8 @@ function statusMessage({ phase, plays: isPlaying, seat, outcome: result, receipt
   return ["", receipts.length ? "Your receipts are valid." : "You have no seat.", raftNote || ""];
 }
 
-byId("buy").onclick = ({ currentTarget: { value } }) => {
+byId("buy").onclick = () => {
+  const { value } = byId("buy");
   byId("buy").hidden = true;
   byId("news").hidden = false;
   byId("news").dataset.how = "";

@@ -5,7 +5,12 @@ import { formatList } from "#viewer/format.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
 import { encodeShareLink } from "./share_link.mjs";
 
-const byId = (id) => document.getElementById(id);
+/** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
+/** @import { DoubleBooking, PlayerView, ResultRow, SeatResult, ServerStatus, TeacherView } from "./types.d.ts" */
+
+const byId = /** @type {ElementLookup<{ cable: HTMLButtonElement, link: HTMLButtonElement }>} */ (
+  (id) => document.getElementById(id)
+);
 const CROWN = "M2 20 0 5l7 6 5-10 5 10 7-6-2 15z";
 /** The number of players whose names fit on the screen in large type. */
 const MAX_LARGE_NAMES = 24;
@@ -26,8 +31,10 @@ const NEW_OWNER_NOTES = {
   "†": "A different buyer: Raft did not respond to those who bought the seat with dual-primary, so it stayed on sale.",
 };
 
+/** @type {TeacherView | null} */
 let currentView = null;
 
+/** @param {{ do: string, name?: string, player?: number }} action */
 async function sendAction(action) {
   const response = await fetch("class/act", {
     method: "POST",
@@ -43,7 +50,9 @@ async function pollForUpdates() {
   let version = "";
   while (true) {
     try {
-      const { name, view } = await (await fetch(`class/news?${version}`)).json();
+      const response = await fetch(`class/news?${version}`);
+      /** @type {{ name: string, view: TeacherView }} */
+      const { name, view } = await response.json();
       if (name !== version) render(view);
       version = name;
       byId("offline").hidden = true;
@@ -55,11 +64,13 @@ async function pollForUpdates() {
   }
 }
 
+/** @param {TeacherView} view */
 function render(view) {
   // A rejected action may be possible now, so hide its error.
   if (view.phase !== currentView?.phase || view.players.length !== currentView.players.length)
     byId("refused").hidden = true;
   currentView = view;
+
   const { phase, length_s: length } = view;
   const isSelling = phase === "selling";
   const isOver = ["closed", "replaying", "compared"].includes(phase);
@@ -70,35 +81,33 @@ function render(view) {
   for (const side of [0, 1]) renderSide(view, side);
   byId("cable").classList.toggle("cut", view.is_partitioned);
   byId("cable").disabled = !isSelling;
-  byId("cable-words").textContent = !isSelling
-    ? "Network link"
-    : view.is_partitioned
-      ? "Heal the partition"
-      : "Partition the network";
+  const cableAction = view.is_partitioned ? "Heal the partition" : "Partition the network";
+  byId("cable-words").textContent = isSelling ? cableAction : "Network link";
   renderDoubleSales(view);
   renderResults(view);
+
   byId("begin").textContent = `Sell seats for ${length} seconds`;
   byId("begin").hidden = phase !== "joining";
   byId("clear").hidden = !isOver || phase === "replaying";
   byId("door").hidden = phase === "joining";
   byId("end").hidden = !isSelling;
   byId("raft").hidden = phase !== "closed";
-  for (const [id, plays] of [
-    ["keyboard", ({ key }) => key],
-    ["bots", (item) => item.is_bot],
-  ]) {
-    byId(id).hidden = phase !== "joining";
-    byId(id).ariaPressed = String(view.players.some(plays));
-  }
+  byId("keyboard").hidden = phase !== "joining";
+  byId("keyboard").ariaPressed = String(view.players.some((player) => player.key));
+  byId("bots").hidden = phase !== "joining";
+  byId("bots").ariaPressed = String(view.players.some((player) => player.is_bot));
   for (const id of ["save", "open", "link"]) byId(id).hidden = !isOver;
   if (!isOver) byId("link").textContent = "Copy the link";
+
   document.body.classList.toggle("crowded", view.players.length > MAX_LARGE_NAMES);
   document.body.classList.toggle("over", isOver);
   document.documentElement.dataset.ready = "true";
 }
 
+/** @param {ResultRow[]} sheet */
 const isAnySeatSold = (sheet) => sheet.some(({ runs }) => runs.some(({ receipts }) => receipts.length));
 
+/** @param {TeacherView} view */
 function headline({ phase, seat, holders, players, sheet }) {
   const isSold = isAnySeatSold(sheet);
   const { invalid, soldTwice } = totals(sheet, 0);
@@ -121,8 +130,13 @@ function headline({ phase, seat, holders, players, sheet }) {
   }[phase]();
 }
 
+/**
+ * @param {TeacherView} view
+ * @param {number} side
+ */
 function renderSide({ servers, players, phase }, side) {
   const site = byId(`side-${side}`);
+  /** @param {ServerStatus} status */
   const server = ({ name, is_up: isUp, leads: isLeader }) => {
     const crown = isLeader
       ? [createSvgElement("svg", { viewBox: "0 0 24 21" }, createSvgElement("path", { d: CROWN }))]
@@ -145,6 +159,8 @@ function renderSide({ servers, players, phase }, side) {
     servers.filter((item) => item.side === side),
     server,
   );
+
+  /** @param {PlayerView} view */
   const person = ({ id, name, key, outcome: result }) => {
     const button = createElement("button", {
       title: `Remove ${name}`,
@@ -162,7 +178,13 @@ function renderSide({ servers, players, phase }, side) {
   );
 }
 
-/** Re-renders a list only if it changed, so that elements are not replaced under the pointer. */
+/**
+ * Re-renders a list only if it changed, so that elements are not replaced under the pointer.
+ * @template Item
+ * @param {HTMLElement} list
+ * @param {Item[]} items
+ * @param {(item: Item) => HTMLElement} draw
+ */
 function updateList(list, items, draw) {
   const now = JSON.stringify([items, currentView.phase]);
   if (list.dataset.shows === now) return;
@@ -170,8 +192,12 @@ function updateList(list, items, draw) {
   list.replaceChildren(...items.map(draw));
 }
 
-/** Lists the seats that were sold more than once, most recent first. */
+/**
+ * Lists the seats that were sold more than once, most recent first.
+ * @param {TeacherView} view
+ */
 function renderDoubleSales({ twice: doubleSales, phase }) {
+  /** @param {DoubleBooking} booking */
   const describe = ({ seat, names }) =>
     `${seat} was sold ${names.length === 2 ? "twice" : `${names.length} times`}: ${formatList(names)} ${names.length === 2 ? "both" : "all"} hold a receipt`;
   const [latest, ...earlier] = phase === "selling" || phase === "closing" ? doubleSales.toReversed() : [];
@@ -180,8 +206,13 @@ function renderDoubleSales({ twice: doubleSales, phase }) {
   updateList(byId("twice"), lines, (line) => createElement("p", { textContent: line }));
 }
 
-/** Returns the totals of a run. `index` is its position in `SYSTEMS`. */
+/**
+ * Returns the totals of a run. `index` is its position in `SYSTEMS`.
+ * @param {ResultRow[]} sheet
+ * @param {number} index
+ */
 function totals(sheet, index) {
+  /** @param {(result: SeatResult) => number | boolean} count */
   const sum = (count) => sheet.reduce((total, { runs }) => total + Number(count(runs[index])), 0);
   return {
     sold: sum(({ list: owner }) => owner !== null),
@@ -191,21 +222,33 @@ function totals(sheet, index) {
   };
 }
 
+/** @param {SeatResult} result */
 const invalidReceipts = ({ receipts, list: owner }) => receipts.filter((name) => name !== owner);
 
-/** Returns the key in `NEW_OWNER_NOTES` if Raft sold a seat to none of its buyers under dual-primary, or else null. */
+/**
+ * Returns the key in `NEW_OWNER_NOTES` if Raft sold a seat to none of its buyers under dual-primary, or else null.
+ * @param {ResultRow} row
+ */
 function newOwnerMark({ runs: [dualPrimary, raft] }) {
   const buyers = [...dualPrimary.receipts, dualPrimary.list].filter(Boolean);
   if (!raft?.list || !buyers.length || buyers.includes(raft.list)) return null;
   return buyers.every((name) => raft.waited.includes(name)) ? "†" : "*";
 }
 
+/** @param {TeacherView} view */
 function renderResults({ sheet, max_severity: worstFault }) {
   const systems = SYSTEMS.slice(0, sheet[0]?.runs.length ?? 0);
   byId("sheet").hidden = !sheet.length;
   byId("why").hidden = systems.length < 2 || !isAnySeatSold(sheet);
-  const heading = (textContent, properties) => createElement("th", { scope: "col", textContent, ...properties });
+
+  /**
+   * @param {string} textContent
+   * @param {Partial<HTMLTableCellElement>} [properties]
+   */
+  const heading = (textContent, properties = {}) => createElement("th", { scope: "col", textContent, ...properties });
+  /** @param {...HTMLElement} cells */
   const row = (...cells) => createElement("tr", {}, ...cells);
+  /** @param {string} textContent */
   const cell = (textContent) => createElement("td", { textContent });
   document
     .querySelector("thead")
@@ -231,10 +274,11 @@ function renderResults({ sheet, max_severity: worstFault }) {
       heading("Total", { scope: "row" }),
       ...systems.flatMap((_, index) => {
         const { sold, invalid, unanswered } = totals(sheet, index);
-        return [`${sold} sold`, invalid, unanswered].map(cell);
+        return [`${sold} sold`, String(invalid), String(unanswered)].map(cell);
       }),
     ),
   );
+
   const notes = Object.entries(NEW_OWNER_NOTES).filter(([mark]) => sheet.some((item) => newOwnerMark(item) === mark));
   byId("why").replaceChildren(
     createElement("p", {
@@ -245,13 +289,17 @@ function renderResults({ sheet, max_severity: worstFault }) {
   );
 }
 
+/**
+ * @param {SeatResult} result
+ * @param {string | null} mark
+ */
 function renderResultCells(result, mark) {
   const { receipts, list: owner, waited } = result;
   const details = owner && !receipts.includes(owner) ? [createElement("small", { textContent: " no receipt" })] : [];
   return [
     createElement("td", { className: owner ? "good" : "" }, owner ?? "unsold", mark ?? "", ...details),
     createElement("td", { className: "bad", textContent: invalidReceipts(result).join(", ") }),
-    createElement("td", { title: waited.join(", "), textContent: waited.length || "" }),
+    createElement("td", { title: waited.join(", "), textContent: String(waited.length || "") }),
   ];
 }
 

@@ -6,7 +6,16 @@ import { createElement } from "#viewer/elements.mjs";
 import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 import { toCaseHash } from "./lesson_url.mjs";
 
-/** Renders a case at its current progress. `advance(progress, focusId)` loads and renders the next step. */
+/** @import { CaseProgress, CaseStudyView, InquiryView } from "./types/engine.d.ts" */
+/** @import { AdvanceCase, Decision } from "./types/page.d.ts" */
+
+/**
+ * Renders a case at its current progress. `advance(progress, focusId)` loads and renders the next step.
+ * @param {HTMLElement} main
+ * @param {CaseProgress} progress
+ * @param {CaseStudyView} caseData
+ * @param {AdvanceCase} advance
+ */
 export function renderCase(main, progress, caseData, advance) {
   document.title = `${caseData.title}: a case`;
   const left = caseData.minutes - caseData.used;
@@ -19,6 +28,7 @@ export function renderCase(main, progress, caseData, advance) {
   const inquiries = caseData.inquiries.map((inquiry, at) =>
     renderInquiry(inquiry, at + 1, { progress, left, isOpen, step: advance }),
   );
+
   main.replaceChildren(
     createElement("h2", { textContent: caseData.title }),
     createElement(
@@ -34,7 +44,10 @@ export function renderCase(main, progress, caseData, advance) {
       clock,
       createElement("ol", { className: "inquiries" }, ...inquiries),
     ),
-    ...(caseData.requests ? [renderRequestSection(caseData.requests)] : []),
+  );
+  if (caseData.requests) main.append(renderRequestSection(caseData.requests));
+
+  main.append(
     caseData.used === 0
       ? renderPossibleCauses(caseData.causes)
       : renderDecision({
@@ -45,42 +58,41 @@ export function renderCase(main, progress, caseData, advance) {
           button: "This is the cause",
           decide: (cause) => advance({ ...progress, cause }, "cause"),
         }),
-    ...(caseData.fix
-      ? [
-          renderDecision({
-            id: "fix",
-            title: "How do you fix it?",
-            prompt: caseData.fix.prompt,
-            choices: caseData.fix.choices,
-            verdict: caseData.outcome?.verdict,
-            ran: caseData.outcome?.ran,
-            button: "Apply the fix and run",
-            decide: (fix) => advance({ ...progress, fix: fix }, "fix"),
-          }),
-        ]
-      : []),
-    ...(caseData.outcome
-      ? [
-          createElement(
-            "section",
-            { className: "moral text" },
-            createElement("h3", { textContent: "Key points" }),
-            ...renderParagraphs(caseData.outcome.takeaway),
-          ),
-        ]
-      : []),
-    ...(caseData.outcome
-      ? [
-          createElement(
-            "p",
-            {},
-            createElement("a", {
-              href: toCaseHash({ case: caseData.name, seed: progress.seed }),
-              textContent: "Start again",
-            }),
-          ),
-        ]
-      : []),
+  );
+  if (caseData.fix) {
+    main.append(
+      renderDecision({
+        id: "fix",
+        title: "How do you fix it?",
+        prompt: caseData.fix.prompt,
+        choices: caseData.fix.choices,
+        verdict: caseData.outcome?.verdict,
+        ran: caseData.outcome?.ran,
+        button: "Apply the fix and run",
+        decide: (fix) => advance({ ...progress, fix: fix }, "fix"),
+      }),
+    );
+  }
+  if (caseData.outcome) {
+    main.append(
+      createElement(
+        "section",
+        { className: "moral text" },
+        createElement("h3", { textContent: "Key points" }),
+        ...renderParagraphs(caseData.outcome.takeaway),
+      ),
+      createElement(
+        "p",
+        {},
+        createElement("a", {
+          href: toCaseHash({ case: caseData.name, seed: progress.seed }),
+          textContent: "Start again",
+        }),
+      ),
+    );
+  }
+
+  main.append(
     createElement(
       "p",
       { className: "faint" },
@@ -93,7 +105,12 @@ export function renderCase(main, progress, caseData, advance) {
   );
 }
 
-/** Renders one inquiry. Shows its finding if it has been requested, and otherwise a button with its cost in minutes. */
+/**
+ * Renders one inquiry. Shows its finding if it has been requested, and otherwise a button with its cost in minutes.
+ * @param {InquiryView} view
+ * @param {number} number
+ * @param {{ progress: CaseProgress, left: number, isOpen: boolean, step: AdvanceCase }} context
+ */
 function renderInquiry(
   { prompt: question, minutes, finds: finding },
   number,
@@ -104,20 +121,19 @@ function renderInquiry(
     item.append(createElement("p", { className: "finds", id: `finds-${number}`, tabIndex: -1, textContent: finding }));
     return item;
   }
+
   const cost = `${minutes} minutes`;
   if (!isOpen) return item;
   const button = createElement("button", { type: "button", textContent: `Request: ${cost}`, disabled: minutes > left });
   button.setAttribute("aria-label", `Request (${cost}): ${question}`);
   button.onclick = () =>
     advance({ ...progress, requested_evidence: [...progress.requested_evidence, number] }, `finds-${number}`);
-  item.append(
-    " ",
-    button,
-    ...(minutes > left ? [createElement("span", { className: "faint", textContent: " not enough time left" })] : []),
-  );
+  item.append(" ", button);
+  if (minutes > left) item.append(createElement("span", { className: "faint", textContent: " not enough time left" }));
   return item;
 }
 
+/** @param {CaseStudyView["requests"]} requests */
 function renderRequestSection({ spans, until_us }) {
   return createElement(
     "section",
@@ -131,7 +147,10 @@ function renderRequestSection({ spans, until_us }) {
   );
 }
 
-/** Renders the possible causes as a read-only list, shown until some evidence has been requested. */
+/**
+ * Renders the possible causes as a read-only list, shown until some evidence has been requested.
+ * @param {string[]} causes
+ */
 function renderPossibleCauses(causes) {
   return createElement(
     "section",
@@ -142,7 +161,10 @@ function renderPossibleCauses(causes) {
   );
 }
 
-/** Renders a multiple-choice decision: a form or, once answered, the verdict. */
+/**
+ * Renders a multiple-choice decision: a form or, once answered, the verdict.
+ * @param {Decision} decision
+ */
 function renderDecision({ id, title, prompt, choices, verdict, ran: result, button, decide }) {
   const heading = createElement("h3", { textContent: title });
   const question = prompt ? [createElement("p", { className: "text", textContent: prompt })] : [];
@@ -166,6 +188,7 @@ function renderDecision({ id, title, prompt, choices, verdict, ran: result, butt
     section.setAttribute("aria-label", title);
     return section;
   }
+
   const inputs = choices.map((_, at) => createElement("input", { type: "radio", name: id, value: CHOICE_LETTERS[at] }));
   const lines = choices.map((text, at) =>
     createElement(
@@ -190,6 +213,7 @@ function renderDecision({ id, title, prompt, choices, verdict, ran: result, butt
     createElement("p", { className: "row go" }, createElement("button", { type: "submit", textContent: button })),
     errorNote,
   );
+
   form.onsubmit = (event) => {
     event.preventDefault();
     const chosen = inputs.find(({ checked }) => checked)?.value;

@@ -6,7 +6,11 @@ const CONFIRMATION_MS = 4000;
 const LOOPBACK_HOSTS = ["127.0.0.1", "localhost", "[::1]"];
 const LABEL = "Copy the link";
 
-/** Makes `button` copy a link with the URL fragment that `getFragment` returns or resolves to. Returns the button. */
+/**
+ * Makes `button` copy a link with the URL fragment that `getFragment` returns or resolves to. Returns the button.
+ * @param {HTMLButtonElement} button
+ * @param {() => string | Promise<string>} getFragment
+ */
 export function setUpCopyButton(button, getFragment) {
   const { siteUrl } = document.documentElement.dataset;
   const isLocal = !siteUrl && LOOPBACK_HOSTS.includes(location.hostname);

@@ -1,10 +1,26 @@
 // Clients for the two engines, with one interface: a local server, or WebAssembly in a web worker.
 
+/** @import { Engine, Refusal } from "./types/engine.d.ts" */
+
 /** The mean delay before a request is repeated, in ms. A class that opens one link at once overfills the server's queue. */
 const RETRY_DELAY_MS = 2000;
 
-/** Returns an engine that sends requests to the server that served the page. */
+/**
+ * Returns a response of the engine, or throws its message if the request was refused.
+ * @template {{ kind?: string, message?: string }} Reply
+ * @param {Reply} response
+ */
+export function throwIfRefused(response) {
+  if (response.kind === "refused") throw new Error(response.message);
+  return /** @type {Exclude<Reply, Refusal>} */ (response);
+}
+
+/**
+ * Returns an engine that sends requests to the server that served the page.
+ * @returns {Engine}
+ */
 export function createNativeEngine() {
+  /** @type {Set<AbortController>} */
   const inFlight = new Set();
   return {
     async request(request) {
@@ -22,17 +38,24 @@ export function createNativeEngine() {
         inFlight.delete(cancel);
       }
     },
-    stop: () => inFlight.forEach((cancel) => cancel.abort()),
+    stop() {
+      for (const cancel of inFlight) cancel.abort();
+    },
   };
 }
 
 /**
  * Returns an engine that sends requests to a web worker, one at a time. After `stop`, the next request starts a new
  * worker.
+ * @param {() => Worker} [start]
+ * @returns {Engine}
  */
 export function createWasmEngine(start = () => new Worker("worker.mjs", { type: "module" })) {
+  /** @type {Worker | undefined} */
   let worker;
+  /** @type {{ resolve(json: string): void, reject(error: Error): void }[]} */
   let pending = [];
+  /** @param {Error} error */
   const terminate = (error) => {
     worker?.terminate();
     worker = undefined;
@@ -48,17 +71,18 @@ export function createWasmEngine(start = () => new Worker("worker.mjs", { type: 
     worker.onmessage = ({ data }) => {
       const { resolve, reject } = pending.shift();
       if (data.error) reject(new Error(data.error));
-      else resolve(JSON.parse(data.answer));
+      else resolve(data.answer);
     };
     worker.onerror = (event) => terminate(new Error(event.message || "cannot start the engine"));
   };
   return {
-    request(request) {
+    async request(request) {
       if (!worker) startWorker();
-      return new Promise((resolve, reject) => {
+      const answer = await new Promise((resolve, reject) => {
         pending.push({ resolve, reject });
         worker.postMessage(JSON.stringify(request));
       });
+      return JSON.parse(answer);
     },
     stop: () => terminate(new DOMException("stopped", "AbortError")),
   };

@@ -1,11 +1,17 @@
 // The headline of a sale. It shows a prediction question before playback, the active faults during playback, and the
 // outcome at the end. All text is derived from the displayed runs, so it stays correct after a fork.
 import { networkClaims, renderClaim, stoppedNodeClaims } from "#viewer/captions.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { capitalizeSentence, formatList } from "#viewer/format.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
 import { clusterAt, summarizeRuns, systemTitle } from "#viewer/ring_scene.mjs";
 
-/** Returns whether the prediction question applies: two sales are compared, and a partition starts after `t`. */
+/** @import { Run } from "#viewer/types/model.d.ts" */
+
+/**
+ * Returns whether the prediction question applies: two sales are compared, and a partition starts after `t`.
+ * @param {Run[]} runs
+ * @param {number} t
+ */
 const canAsk = (runs, t) =>
   runs.length === 2 &&
   runs.every(({ scene }) => scene.featured) &&
@@ -16,24 +22,33 @@ const canAsk = (runs, t) =>
  * `onGuess()` is called when the user makes a prediction.
  */
 export class Headline {
+  /** @param {() => void} onGuess */
   constructor(onGuess) {
     this.onGuess = onGuess;
     this.text = buildElement("h1");
     this.choices = buildElement("div", { class: "vote", role: "group", "aria-label": "Your prediction" });
     this.container = buildElement("div", {}, this.text, this.choices);
+    /** @type {Run[]} */
     this.runs = [];
   }
 
-  /** Shows the headline for new runs, with the prediction question if `isAsking` is set and the question applies. */
+  /**
+   * Shows the headline for new runs, with the prediction question if `isAsking` is set and the question applies.
+   * @param {Run[]} runs
+   * @param {string} title
+   * @param {{ endTime: number, t: number, isAsking: boolean }} options
+   */
   show(runs, title, { endTime, t, isAsking }) {
     const options = [...runs.map(systemTitle), "Both", "Neither"];
     this.runs = runs;
     this.title = title;
     this.endTime = endTime;
     this.options = options;
+    /** @type {number | null} */
     this.guess = null;
     this.isAsking = isAsking && canAsk(runs, t);
     this.invitation = buyingInstructions(runs[0]);
+
     this.choices.replaceChildren(
       ...(this.isAsking
         ? options.map((text, index) =>
@@ -49,6 +64,7 @@ export class Headline {
     this.follow(t);
   }
 
+  /** @param {number} index */
   choose(index) {
     if (!this.isAsking || !this.options[index]) return;
     this.guess = index;
@@ -56,28 +72,33 @@ export class Headline {
     this.onGuess();
   }
 
-  /** Dismisses the question when the user starts playback without answering. */
+  /**
+   * Dismisses the question when the user starts playback without answering.
+   * @param {number} t
+   */
   skip(t) {
     if (!this.isAsking) return;
     this.isAsking = false;
     this.follow(t);
   }
 
+  /** @param {number} t */
   follow(t) {
     const isFinished = t >= this.endTime;
-    this.setText(
-      this.text,
-      this.isAsking
-        ? "The network is about to be partitioned. Which system will sell a seat twice?"
-        : isFinished || !this.runs.every(({ scene }) => scene.featured)
-          ? summarizeRuns(this.title, this.runs)
-          : describeFaultsAt(this.runs, t),
-    );
-    if (!this.isAsking)
-      this.setText(this.choices, `${this.describeGuess(isFinished)}${isFinished ? "" : this.invitation}`);
+    if (this.isAsking) {
+      this.setText(this.text, "The network is about to be partitioned. Which system will sell a seat twice?");
+      return;
+    }
+
+    const showsOutcome = isFinished || !this.runs.every(({ scene }) => scene.featured);
+    this.setText(this.text, showsOutcome ? summarizeRuns(this.title, this.runs) : describeFaultsAt(this.runs, t));
+    this.setText(this.choices, `${this.describeGuess(isFinished)}${isFinished ? "" : this.invitation}`);
   }
 
-  /** Returns the user's prediction and, once playback has finished, whether it was correct. */
+  /**
+   * Returns the user's prediction and, once playback has finished, whether it was correct.
+   * @param {boolean} isFinished
+   */
   describeGuess(isFinished) {
     if (this.guess === null) return "";
     const soldTwice = this.runs.map(({ scene }) => scene.sale.doubleSales.length > 0);
@@ -85,12 +106,19 @@ export class Headline {
     return `You predicted: ${this.options[this.guess]}.${isFinished ? ` That was ${this.guess === correct ? "correct" : "incorrect"}.` : ""} `;
   }
 
+  /**
+   * @param {HTMLElement} element
+   * @param {string} text
+   */
   setText(element, text) {
     if (element.textContent !== text) element.textContent = text;
   }
 }
 
-/** Returns instructions for buying a seat, either by clicking a customer or by pressing a site's initial letter. */
+/**
+ * Returns instructions for buying a seat, either by clicking a customer or by pressing a site's initial letter.
+ * @param {Run} run
+ */
 function buyingInstructions({ scene, sites }) {
   const letters = sites.filter(({ clients }) => clients.length).map(({ name }) => name[0].toUpperCase());
   const instruction = matchMedia("(pointer: coarse)").matches
@@ -102,6 +130,8 @@ function buyingInstructions({ scene, sites }) {
 /**
  * Returns a short description of the faults that are active at time `t`. A fault on a role can affect a different node
  * in each run, so only sentences that hold for all runs are used.
+ * @param {Run[]} runs
+ * @param {number} t
  */
 function describeFaultsAt(runs, t) {
   const [first, ...others] = runs
@@ -111,6 +141,7 @@ function describeFaultsAt(runs, t) {
     );
   const common = first.filter((text) => others.every((texts) => texts.includes(text)));
   if (common.length) return common.join(" ");
+
   const [{ faults, sites, scene }] = runs;
   const active = faults.filter(({ from, until }) => from <= t && t < until);
   if (active.length)

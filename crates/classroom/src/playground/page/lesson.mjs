@@ -4,14 +4,14 @@
 
 import { renderClaims, renderEvidenceChart } from "#report/evidence_charts.mjs";
 import { renderRequestChart } from "#report/request_chart.mjs";
-import { createElement } from "#viewer/elements.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
+import { buildElement, createElement } from "#viewer/elements.mjs";
 import { createOverview } from "#viewer/overview.mjs";
 import { Player } from "#viewer/playback.mjs";
 import { playbackStartTime } from "#viewer/playback_speed.mjs";
 import { View } from "#viewer/view.mjs";
 import { renderCase } from "./case.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
+import { throwIfRefused } from "./engine.mjs";
 import { CHOICE_LETTERS, renderBullets, renderParagraphs, renderRequestChartHelp } from "./lesson_text.mjs";
 import {
   buildLessonRequest,
@@ -26,14 +26,29 @@ import {
 import { renderLessonDiagram } from "./network_diagram.mjs";
 import { decodeRuns } from "./ring_player.mjs";
 
+/** @import { CaseProgress, CaseSummary, Engine, GradedAnswer, LessonList, LessonParams } from "./types/engine.d.ts" */
+/** @import { LessonPrompt, LessonReview, LessonSummary, NetworkDiagram, OpenQuestion, RaftReplay } from "./types/engine.d.ts" */
+
+/** @type {Engine} */
 let engine;
+/** @type {HTMLElement} */
 let main;
-/** The URL fragment being shown. Responses for an earlier fragment are ignored. */
+/**
+ * The URL fragment being shown. Responses for an earlier fragment are ignored.
+ * @type {string}
+ */
 let currentHash;
-/** The object URLs of the pages that the current lesson has embedded. */
+/**
+ * The object URLs of the pages that the current lesson has embedded.
+ * @type {string[]}
+ */
 const replayUrls = [];
 
-/** Replaces the playground with the lesson pages. `engineLocation` describes where `lessonEngine` runs. */
+/**
+ * Replaces the playground with the lesson pages. `engineLocation` describes where `lessonEngine` runs.
+ * @param {Engine} lessonEngine
+ * @param {string} engineLocation
+ */
 export async function startLessons(lessonEngine, engineLocation) {
   engine = lessonEngine;
   main = createElement("main", { className: "lesson", id: "lesson" });
@@ -51,6 +66,7 @@ export async function startLessons(lessonEngine, engineLocation) {
     }),
   );
   header.querySelector("nav").setAttribute("aria-label", "Site navigation");
+
   document.body.replaceChildren(
     createElement("a", {
       className: "skip",
@@ -61,18 +77,23 @@ export async function startLessons(lessonEngine, engineLocation) {
     header,
     main,
   );
+
   await Promise.all(["page/waterfall.css", "report/charts.css", "lesson.css"].map(loadStylesheet));
   addEventListener("hashchange", () => isLessonHash(location.hash) && render());
   await render();
 }
 
-/** Handles the skip link without changing the URL fragment, which identifies the lesson. */
+/**
+ * Handles the skip link without changing the URL fragment, which identifies the lesson.
+ * @param {Event} event
+ */
 function skipToLesson(event) {
   event.preventDefault();
   main.tabIndex = -1;
   main.focus();
 }
 
+/** @param {string} href */
 const loadStylesheet = (href) =>
   new Promise((loaded) => {
     document.head.append(createElement("link", { rel: "stylesheet", href, onload: loaded, onerror: loaded }));
@@ -92,19 +113,21 @@ async function render() {
     main.replaceChildren(
       createElement("p", { className: "faint", role: "status", textContent: "The engine is starting \u2026" }),
     );
+
   try {
-    const response = await engine.request(
-      progress
-        ? { request: "case", ...progress }
-        : params.lesson
-          ? buildLessonRequest(params, "lesson")
-          : { request: "lessons" },
-    );
-    if (currentHash !== hash) return;
-    if (response.kind === "refused") throw new Error(response.message);
-    if (progress) renderCase(main, progress, response, advanceCase);
-    else if (params.lesson) renderLesson(params, response);
-    else renderLessonList(response);
+    if (progress) {
+      const response = await engine.request({ request: "case", ...progress });
+      if (currentHash !== hash) return;
+      renderCase(main, progress, throwIfRefused(response), advanceCase);
+    } else if (params.lesson) {
+      const response = await engine.request(buildLessonRequest(params, "lesson"));
+      if (currentHash !== hash) return;
+      renderLesson(params, throwIfRefused(response));
+    } else {
+      const response = await engine.request({ request: "lessons" });
+      if (currentHash !== hash) return;
+      renderLessonList(throwIfRefused(response));
+    }
   } catch (error) {
     if (currentHash !== hash) return;
     main.replaceChildren(
@@ -115,7 +138,11 @@ async function render() {
   document.documentElement.dataset.ready = "true";
 }
 
-/** Advances a case: stores the progress in the URL, renders it, and focuses the element with ID `focusId`. */
+/**
+ * Advances a case: stores the progress in the URL, renders it, and focuses the element with ID `focusId`.
+ * @param {CaseProgress} progress
+ * @param {string} focusId
+ */
 async function advanceCase(progress, focusId) {
   history.pushState(null, "", toCaseHash(progress));
   main.setAttribute("aria-busy", "true");
@@ -124,8 +151,10 @@ async function advanceCase(progress, focusId) {
   document.getElementById(focusId)?.focus();
 }
 
+/** @param {LessonList} list */
 function renderLessonList({ lessons, cases }) {
   document.title = "schism lessons";
+  /** @param {LessonSummary} lesson */
   const item = ({ name, title, questions }) =>
     createElement(
       "li",
@@ -160,6 +189,7 @@ function renderLessonList({ lessons, cases }) {
   );
 }
 
+/** @param {CaseSummary} summary */
 const caseItem = ({ name, title, minutes }) =>
   createElement(
     "li",
@@ -168,6 +198,10 @@ const caseItem = ({ name, title, minutes }) =>
     createElement("div", { className: "faint", textContent: `${name}, ${minutes} minutes` }),
   );
 
+/**
+ * @param {LessonParams} params
+ * @param {LessonPrompt} lesson
+ */
 function renderLesson(params, lesson) {
   document.title = `${lesson.title}: a lesson`;
   const background = createElement("section", { className: "text" }, ...renderParagraphs(lesson.background));
@@ -190,7 +224,12 @@ function renderLesson(params, lesson) {
   main.replaceChildren(createElement("h2", { textContent: lesson.title }), renderStudentForm(params), ...body, result);
 }
 
-/** Renders the run of a lesson on Raft beside its questions. A guided lesson first presents its background there. */
+/**
+ * Renders the run of a lesson on Raft beside its questions. A guided lesson first presents its background there.
+ * @param {LessonPrompt} prompt
+ * @param {HTMLElement} background
+ * @param {HTMLElement} form
+ */
 function renderPausedRun({ background: paragraphs, replays: [replay] }, background, form) {
   const { frame, seek } = createReplayFrame(replay, replay.paragraph_ms[0] ?? replay.question_ms);
   const stage = createElement("div", { className: "replay" }, frame);
@@ -212,33 +251,33 @@ function renderPausedRun({ background: paragraphs, replays: [replay] }, backgrou
   return [background, help, createElement("div", { className: "paused-run" }, stage, form)];
 }
 
-/** Renders one paragraph at a time, and reveals `form` with the last. `onMove` receives the index of the paragraph. */
+/**
+ * Renders one paragraph at a time, and reveals `form` with the last. `onMove` receives the index of the paragraph.
+ * @param {string[]} paragraphs
+ * @param {(paragraph: number) => void} onMove
+ * @param {HTMLElement} form
+ */
 function renderGuide(paragraphs, onMove, form) {
   let at = 0;
   const text = createElement("p", { ariaLive: "polite" });
   const progress = createElement("span", { className: "faint" });
-  const [back, next] = [
-    ["Back", -1],
-    ["Continue", 1],
-  ].map(([textContent, direction]) =>
-    createElement("button", {
-      type: "button",
-      textContent,
-      onclick: () => {
-        if (at + direction === paragraphs.length) return form.scrollIntoView();
-        at += direction;
-        update();
-        guide.scrollIntoView();
-        return onMove(at);
-      },
-    }),
-  );
+  /** @param {number} direction */
+  const move = (direction) => {
+    if (at + direction === paragraphs.length) return form.scrollIntoView();
+    at += direction;
+    update();
+    guide.scrollIntoView();
+    return onMove(at);
+  };
+  const back = createElement("button", { type: "button", textContent: "Back", onclick: () => move(-1) });
+  const next = createElement("button", { type: "button", textContent: "Continue", onclick: () => move(1) });
   const guide = createElement(
     "section",
     { className: "guide", ariaLabel: "Introduction" },
     createElement("p", { className: "row go" }, back, next, progress),
     text,
   );
+
   const update = () => {
     text.textContent = paragraphs[at];
     progress.textContent = `${at + 1} of ${paragraphs.length}`;
@@ -249,20 +288,31 @@ function renderGuide(paragraphs, onMove, form) {
   return guide;
 }
 
-/** Creates a frame that shows a run in the Raft view at `startMs`. `seek(ms)` moves it to another time. */
+/**
+ * Creates a frame that shows a run in the Raft view at `startMs`. `seek(ms)` moves it to another time.
+ * @param {RaftReplay} replay
+ * @param {number} startMs
+ */
 function createReplayFrame({ variant, html, paragraph_ms }, startMs) {
   const page = URL.createObjectURL(new Blob([html], { type: "text/html" }));
   replayUrls.push(page);
+  /** @param {number} ms */
   const urlAt = (ms) => `${page}#view=raft&t=${ms / 1000}`;
   const frame = createElement("iframe", { title: `Raft view of the variant ${variant}`, src: urlAt(startMs) });
   frame.onload = () =>
     (frame.contentDocument.documentElement.dataset.lesson = paragraph_ms.length ? "guided" : "unguided");
-  return { frame, seek: (ms) => frame.contentWindow.location.replace(urlAt(ms)) };
+  /** @param {number} ms */
+  const seek = (ms) => frame.contentWindow.location.replace(urlAt(ms));
+  return { frame, seek };
 }
 
-/** Renders the section with the lesson's network diagrams, if it has any. */
+/**
+ * Renders the section with the lesson's network diagrams, if it has any.
+ * @param {NetworkDiagram[]} diagrams
+ */
 function renderDiagrams(diagrams) {
   if (!diagrams.length) return [];
+  /** @param {NetworkDiagram} diagram */
   const figure = (diagram) =>
     createElement(
       "figure",
@@ -280,17 +330,25 @@ function renderDiagrams(diagrams) {
   ];
 }
 
-/** Renders runs in the Raft view, one at a time. Each opens at the moment that the questions are about. */
+/**
+ * Renders runs in the Raft view, one at a time. Each opens at the moment that the questions are about.
+ * @param {string} heading
+ * @param {string} help
+ * @param {RaftReplay[]} replays
+ * @param {string} first
+ */
 function renderReplays(heading, help, replays, first) {
   const stage = createElement("div", { className: "replay" });
   // A new frame adds no entry to the browser's history.
+  /** @param {RaftReplay} replay */
   const show = (replay) => stage.replaceChildren(createReplayFrame(replay, replay.question_ms).frame);
   const inputs = replays.map((replay) =>
     createElement("input", { type: "radio", name: "replay", value: replay.variant, onchange: () => show(replay) }),
   );
-  const selected = inputs.find(({ value }) => value === first);
-  selected.checked = true;
-  selected.onchange();
+  const selected = replays.findIndex(({ variant }) => variant === first);
+  inputs[selected].checked = true;
+  show(replays[selected]);
+
   const choices = replays.map(({ variant, description }, at) =>
     createElement(
       "label",
@@ -309,7 +367,10 @@ function renderReplays(heading, help, replays, first) {
   );
 }
 
-/** Renders the student ID form. An ID determines the seed and enables the answer file. */
+/**
+ * Renders the student ID form. An ID determines the seed and enables the answer file.
+ * @param {LessonParams} params
+ */
 function renderStudentForm(params) {
   const field = createElement("input", {
     id: "student",
@@ -337,6 +398,11 @@ function renderStudentForm(params) {
   return form;
 }
 
+/**
+ * @param {LessonParams} params
+ * @param {LessonPrompt} lesson
+ * @param {HTMLElement} result
+ */
 function renderPredictionForm(params, lesson, result) {
   const fields = lesson.questions.map((question, at) =>
     question.choices.length ? choiceField(question, at) : numberField(question, at),
@@ -358,6 +424,8 @@ function renderPredictionForm(params, lesson, result) {
     createElement("p", { className: "row go" }, run, stop, state),
     errorNote,
   );
+
+  /** @param {string | null} message */
   const showError = (message) => {
     errorNote.hidden = !message;
     errorNote.textContent = message ?? "";
@@ -369,9 +437,11 @@ function renderPredictionForm(params, lesson, result) {
       showError(`Answer question ${missing + 1} first: the simulation runs only after you have made every prediction.`);
       return fields[missing].focus();
     }
+
     showError(null);
     const hash = currentHash;
     const answer = fields.map((field) => field.read());
+    /** @param {boolean} on */
     const lock = (on) => {
       for (const { element } of fields) {
         element.disabled = on;
@@ -379,6 +449,7 @@ function renderPredictionForm(params, lesson, result) {
       run.disabled = on;
       stop.hidden = !on;
     };
+
     lock(true);
     state.textContent = "Running every variant \u2026";
     try {
@@ -397,6 +468,10 @@ function renderPredictionForm(params, lesson, result) {
   return form;
 }
 
+/**
+ * @param {OpenQuestion} question
+ * @param {number} at
+ */
 function choiceField({ prompt, choices }, at) {
   const inputs = choices.map((_, number) =>
     createElement("input", { type: "radio", name: `question-${at}`, value: CHOICE_LETTERS[number] }),
@@ -422,33 +497,40 @@ function choiceField({ prompt, choices }, at) {
   };
 }
 
+/**
+ * @param {OpenQuestion} question
+ * @param {number} at
+ */
 function numberField({ prompt, unit }, at) {
   const slider = createElement("input", {
     type: "range",
-    min: 0,
-    max: 1000,
-    step: unit === "%" ? 10 : 1,
-    value: 500,
+    min: "0",
+    max: "1000",
+    step: unit === "%" ? "10" : "1",
+    value: "500",
     className: "untouched",
   });
-  const number = createElement("input", { type: "number", min: 0, step: "any", id: `number-${at}` });
-  if (unit === "%") number.max = 100;
+  const number = createElement("input", { type: "number", min: "0", step: "any", id: `number-${at}` });
+  if (unit === "%") number.max = "100";
   slider.setAttribute("aria-label", `Your answer to question ${at + 1}`);
   slider.setAttribute("aria-valuetext", "no prediction yet");
+
+  /** @param {string} value */
   const announce = (value) => {
     slider.classList.remove("untouched");
     slider.setAttribute("aria-valuetext", `${value} ${unit}`.trim());
   };
   slider.oninput = () => {
-    number.value = sliderToValue(unit, Number(slider.value));
+    number.value = String(sliderToValue(unit, Number(slider.value)));
     announce(number.value);
   };
   number.oninput = () => {
     if (number.value !== "") {
-      slider.value = valueToSlider(unit, Number(number.value));
+      slider.value = String(valueToSlider(unit, Number(number.value)));
       announce(number.value);
     }
   };
+
   return {
     element: createElement(
       "fieldset",
@@ -467,6 +549,12 @@ function numberField({ prompt, unit }, at) {
   };
 }
 
+/**
+ * @param {LessonPrompt} lesson
+ * @param {string[]} answer
+ * @param {LessonReview} graded
+ * @param {HTMLElement} result
+ */
 function renderOutcome(lesson, answer, graded, result) {
   const predictions = graded.asked_about.flatMap((about, at) =>
     about ? [{ claim: about[0], variant: about[1], value: Number(answer[at]) }] : [],
@@ -479,6 +567,7 @@ function renderOutcome(lesson, answer, graded, result) {
       ...evidence.map(renderEvidenceChart),
     ),
   );
+
   result.replaceChildren(
     createElement("h3", { textContent: `Results: ${graded.score} of ${graded.grades.length} correct` }),
     ...graded.grades.map((grade, at) => renderGradedQuestion(lesson.questions[at], grade, graded.reasons[at], at)),
@@ -528,20 +617,26 @@ function renderOutcome(lesson, answer, graded, result) {
       ".",
     ),
   );
+
   result.dataset.digest = graded.digest;
   result.hidden = false;
   result.focus({ preventScroll: true });
   result.scrollIntoView({ block: "start" });
 }
 
-/** Renders the lesson's scenario as an animated ring diagram with a Play button. */
+/**
+ * Renders the lesson's scenario as an animated ring diagram with a Play button.
+ * @param {LessonReview} review
+ */
 function renderAnimation({ animation: scenario, seed }) {
   const container = createElement("div", { className: "opening" });
   const play = createElement("button", { type: "button", textContent: "Play" });
   const request = { config: { scenario, seed } };
   const load = async () => {
-    const { title, systems } = await engine.request({ request: "plan", ...request });
-    const runs = await decodeRuns(await engine.request({ request: "run", systems, ...request }));
+    const { title, systems } = throwIfRefused(await engine.request({ request: "plan", ...request }));
+    const response = throwIfRefused(await engine.request({ request: "run", systems, ...request }));
+    const runs = await decodeRuns(response);
+
     const view = new View(Math.max(...runs.map(({ end }) => end)));
     const overview = createOverview(container, { title, runs, view, heading: buildElement("h4") });
     const player = new Player(view, overview, () => (play.textContent = player.playing ? "Pause" : "Play"));
@@ -560,7 +655,10 @@ function renderAnimation({ animation: scenario, seed }) {
   );
 }
 
-/** Renders the request chart of one variant at a time, with a menu to select the variant. */
+/**
+ * Renders the request chart of one variant at a time, with a menu to select the variant.
+ * @param {LessonReview} review
+ */
 function renderVariantRequests({ variants, until_us }) {
   const container = createElement("div", {});
   const menu = createElement(
@@ -568,8 +666,10 @@ function renderVariantRequests({ variants, until_us }) {
     { id: "variant" },
     ...variants.map(({ name }) => createElement("option", { textContent: name })),
   );
-  menu.onchange = () => container.replaceChildren(renderRequestChart(variants[menu.selectedIndex], until_us));
-  menu.onchange();
+  const showSelected = () => container.replaceChildren(renderRequestChart(variants[menu.selectedIndex], until_us));
+  menu.onchange = showSelected;
+  showSelected();
+
   return [
     renderRequestChartHelp(),
     createElement("p", {}, createElement("label", {}, "Requests of ", menu)),
@@ -577,6 +677,12 @@ function renderVariantRequests({ variants, until_us }) {
   ];
 }
 
+/**
+ * @param {OpenQuestion} question
+ * @param {GradedAnswer} grade
+ * @param {string[]} reasons
+ * @param {number} at
+ */
 function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
   const explanation = choices.length ? [] : [createElement("p", { textContent: grade.explanation })];
   const lines = reasons.map((reason, number) => {
@@ -609,7 +715,10 @@ function renderGradedQuestion({ choices, unit }, grade, reasons, at) {
   );
 }
 
-/** Renders a download link for the answer file, which is identical to the one that the `lesson` command writes. */
+/**
+ * Renders a download link for the answer file, which is identical to the one that the `lesson` command writes.
+ * @param {LessonReview} review
+ */
 function renderSubmissionLink({ file }) {
   if (!file) return [];
   const href = URL.createObjectURL(new Blob([file.text], { type: "application/json" }));

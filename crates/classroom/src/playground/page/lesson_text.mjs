@@ -4,10 +4,16 @@ import { createElement } from "#viewer/elements.mjs";
 /** The letters that label multiple-choice options. */
 export const CHOICE_LETTERS = "abcdefghijklmnopqrstuvwxyz";
 
-/** Renders each text as a paragraph. */
+/**
+ * Renders each text as a paragraph.
+ * @param {string[]} texts
+ */
 export const renderParagraphs = (texts) => texts.map((text) => createElement("p", { textContent: text }));
 
-/** Renders texts as a bulleted list. */
+/**
+ * Renders texts as a bulleted list.
+ * @param {string[]} texts
+ */
 export const renderBullets = (texts) =>
   createElement("ul", { className: "plain" }, ...texts.map((text) => createElement("li", { textContent: text })));
 

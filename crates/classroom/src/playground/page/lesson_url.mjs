@@ -1,19 +1,34 @@
 // Parses and builds the URL fragments of lessons and cases, and converts slider positions. Does not touch the DOM.
 
-/** Returns whether a URL fragment refers to the lesson list, a lesson or a case. */
+/** @import { CaseProgress, LessonParams } from "./types/engine.d.ts" */
+
+/**
+ * Returns whether a URL fragment refers to the lesson list, a lesson or a case.
+ * @param {string} hash
+ */
 export const isLessonHash = (hash) => /^#(lessons?($|=)|case=)/.test(hash);
 
-/** Parses the lesson name, student ID and seed from a URL fragment. */
+/**
+ * Parses the lesson name, student ID and seed from a URL fragment.
+ * @param {string} hash
+ */
 export function parseLessonHash(hash) {
   const fields = new URLSearchParams(hash.slice(1));
   return { lesson: fields.get("lesson"), student: fields.get("student"), seed: fields.get("seed") };
 }
 
-/** Returns the URL fragment of a lesson. */
+/**
+ * Returns the URL fragment of a lesson.
+ * @param {LessonParams} params
+ */
 export const toLessonHash = ({ lesson, student }) =>
   `#lesson=${encodeURIComponent(lesson)}${student ? `&student=${encodeURIComponent(student)}` : ""}`;
 
-/** Parses a case and the student's progress from a URL fragment. Returns null if the fragment names no case. */
+/**
+ * Parses a case and the student's progress from a URL fragment. Returns null if the fragment names no case.
+ * @param {string} hash
+ * @returns {CaseProgress | null}
+ */
 export function parseCaseHash(hash) {
   const fields = new URLSearchParams(hash.slice(1));
   if (!fields.has("case")) return null;
@@ -22,7 +37,10 @@ export function parseCaseHash(hash) {
   return { case: fields.get("case"), requested_evidence: inquiries, ...Object.fromEntries(entries) };
 }
 
-/** Returns the URL fragment of a case, including the student's progress. */
+/**
+ * Returns the URL fragment of a case, including the student's progress.
+ * @param {CaseProgress} progress
+ */
 export function toCaseHash({ case: name, seed, requested_evidence: inquiries, cause, fix }) {
   const entries = Object.entries({ case: name, seed, asked: inquiries?.join(","), cause, fix }).filter(
     ([, value]) => value,
@@ -30,8 +48,14 @@ export function toCaseHash({ case: name, seed, requested_evidence: inquiries, ca
   return `#${entries.map(([field, value]) => `${field}=${encodeURIComponent(value).replaceAll("%2C", ",")}`).join("&")}`;
 }
 
-/** Builds an engine request of the given kind for a lesson. A student ID takes precedence over a seed. */
+/**
+ * Builds an engine request of the given kind for a lesson. A student ID takes precedence over a seed.
+ * @template {"lesson" | "answer"} Kind
+ * @param {LessonParams} params
+ * @param {Kind} kind
+ */
 export function buildLessonRequest({ lesson, student, seed }, kind) {
+  /** @type {{ request: Kind } & LessonParams} */
   const request = { request: kind, lesson };
   if (student) request.student = student;
   else if (seed) request.seed = seed;
@@ -42,25 +66,27 @@ export function buildLessonRequest({ lesson, student, seed }, kind) {
  * The range of a logarithmic slider, in powers of ten. All questions use the same range, so that the slider does not
  * reveal the magnitude of the answer.
  */
-const SLIDER_DECADES = [-1, 5];
+const SLIDER_DECADES = { lowest: -1, count: 6 };
 
-/** Converts a slider position (0 to 1000) to a value. Percentages are linear; other units are logarithmic. */
-export const sliderToValue = (unit, position) =>
-  unit === "%"
-    ? position / 10
-    : Number((10 ** (SLIDER_DECADES[0] + ((SLIDER_DECADES[1] - SLIDER_DECADES[0]) * position) / 1000)).toPrecision(2));
-/** Converts a value to a slider position (0 to 1000). The inverse of `sliderToValue`. */
-export const valueToSlider = (unit, value) =>
-  Math.round(
-    Math.min(
-      1000,
-      Math.max(
-        0,
-        unit === "%"
-          ? value * 10
-          : ((Math.log10(Math.max(value, 10 ** SLIDER_DECADES[0])) - SLIDER_DECADES[0]) /
-              (SLIDER_DECADES[1] - SLIDER_DECADES[0])) *
-              1000,
-      ),
-    ),
-  );
+/**
+ * Converts a slider position (0 to 1000) to a value. Percentages are linear; other units are logarithmic.
+ * @param {string} unit
+ * @param {number} position
+ */
+export function sliderToValue(unit, position) {
+  if (unit === "%") return position / 10;
+
+  const exponent = SLIDER_DECADES.lowest + (SLIDER_DECADES.count * position) / 1000;
+  return Number((10 ** exponent).toPrecision(2));
+}
+
+/**
+ * Converts a value to a slider position (0 to 1000). The inverse of `sliderToValue`.
+ * @param {string} unit
+ * @param {number} value
+ */
+export function valueToSlider(unit, value) {
+  const exponent = Math.log10(Math.max(value, 10 ** SLIDER_DECADES.lowest));
+  const position = unit === "%" ? value * 10 : ((exponent - SLIDER_DECADES.lowest) / SLIDER_DECADES.count) * 1000;
+  return Math.round(Math.min(1000, Math.max(0, position)));
+}

@@ -1,5 +1,6 @@
 // Entry point of the playground: connects the ring player, the configuration form, the network diagram and the results.
 
+import { createElement } from "#viewer/elements.mjs";
 import { RaftView } from "#viewer/raft_view.mjs";
 import { fromRaftLink, toRaftLink } from "#viewer/view.mjs";
 import { setUpCopyButton } from "./copy_link.mjs";
@@ -32,29 +33,47 @@ import {
 } from "./run_config.mjs";
 import { decodeShareLink, encodeShareLink } from "./share_link.mjs";
 
-const byId = (id) => document.getElementById(id);
-const createElement = (name, properties = {}, ...children) => {
-  const element = Object.assign(document.createElement(name), properties);
-  element.append(...children);
-  return element;
-};
+/** @import { ElementLookup } from "#viewer/types/dom.d.ts" */
+/** @import { Run } from "#viewer/types/model.d.ts" */
+/** @import { Catalogue, FaultFields, RunRequest, RunResponse } from "./types/engine.d.ts" */
+/** @import { ConfigEdit, DisplayOptions, FaultTemplate, PlaygroundElements, RaftAction } from "./types/page.d.ts" */
+/** @import { RecordedRun, RingPlayer, RunConfig, ShareLink, StoredRun } from "./types/page.d.ts" */
+
+const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.getElementById(id));
 
 const isNative = document.documentElement.dataset.engine === "native";
 const engine = isNative ? engines.createNativeEngine() : engines.createWasmEngine();
+/** @type {Catalogue} */
 let catalogue;
-/** The fault templates of each menu, keyed by the menu's element ID. */
+/**
+ * The fault templates of each menu, keyed by the menu's element ID.
+ * @type {Record<"link-kind" | "node-kind", FaultTemplate[]>}
+ */
 let menus;
+/** @type {RunConfig} */
 let config;
-/** Every run so far, with its configuration, the engine's response, and the URLs of its report and scenario file. */
+/**
+ * Every run so far, with its configuration, the engine's response, and the URLs of its report and scenario file.
+ * @type {StoredRun[]}
+ */
 const runs = [];
-/** The run shown in the ring player. */
+/**
+ * The run shown in the ring player.
+ * @type {StoredRun | null}
+ */
 let currentRun = null;
+/** @type {RingPlayer} */
 let ringPlayer;
+/** @type {RaftView} */
 let raftView;
+
+/** @returns {null} */
+const ignoreError = () => null;
 
 const faultStartMs = () => Math.round(Number(byId("at-s").value) * 1000);
 const faultDurationMs = () => Math.max(1, Math.round(Number(byId("for-s").value) * 1000));
 
+/** @param {string | null} message */
 function showError(message) {
   byId("refused").hidden = !message;
   byId("refused").textContent = message ?? "";
@@ -64,7 +83,10 @@ function showError(message) {
   return false;
 }
 
-/** Applies an edit to the configuration and has the engine validate it. Shows the result or the error. */
+/**
+ * Applies an edit to the configuration and has the engine validate it. Shows the result or the error.
+ * @param {ConfigEdit} edit
+ */
 function applyEdit(edit) {
   showError(null);
   try {
@@ -76,14 +98,17 @@ function applyEdit(edit) {
   renderForm();
 }
 
+/**
+ * @param {number} number
+ * @param {string} noun
+ */
 const pluralize = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
 
 function renderForm() {
   const { plan } = config;
   // The title and description apply to the unedited scenario. The engine generates a title for an edited one.
-  const [title, description] = isEdited(config)
-    ? [config.title ?? `${plan.scenario}, edited`, ""]
-    : [plan.title, plan.description];
+  const title = isEdited(config) ? (config.title ?? `${plan.scenario}, edited`) : plan.title;
+  const description = isEdited(config) ? "" : plan.description;
   byId("title").textContent =
     `${title}. ${durationOf(config) / 1000} simulated seconds, ${plan.operations} operations.`;
   byId("description-text").replaceChildren(
@@ -93,18 +118,19 @@ function renderForm() {
       .map((text) => createElement("p", { textContent: text })),
   );
   byId("description").hidden = !description.trim();
-  byId("at").max = durationOf(config);
-  byId("at").value = faultStartMs();
+  byId("at").max = String(durationOf(config));
+  byId("at").value = String(faultStartMs());
   renderSites();
   for (const box of byId("systems").querySelectorAll("input")) {
     box.checked = config.systems.includes(box.value);
   }
+
+  /** @param {keyof typeof menus} menu */
   const chosen = (menu) => menus[menu].find(({ label }) => label === byId(menu).value).fault;
-  const handlers = {
+  const faulty = drawNetwork(byId("network"), config, faultStartMs(), {
     onLink: (a, b) => addFault(chosen("link-kind")(a, b)),
     onNode: (name) => addFault(chosen("node-kind")(name)),
-  };
-  const faulty = drawNetwork(byId("network"), config, faultStartMs(), handlers);
+  });
   const drawn =
     faulty.links.size + faulty.nodes.size
       ? [`${pluralize(faulty.links.size, "link")} and ${pluralize(faulty.nodes.size, "node")} affected`]
@@ -112,6 +138,7 @@ function renderForm() {
   const others = faulty.others.map((fault) => `not drawn: ${fault.description ?? fault.fault}`);
   byId("picture").textContent =
     `At ${formatShortSeconds(faultStartMs())}: ${[...drawn, ...others].join("; ") || "no active faults"}.`;
+
   renderFaults();
   updateUrl();
   byId("forking").hidden = !config.fork;
@@ -128,6 +155,7 @@ function renderForm() {
   }
 }
 
+/** @param {FaultFields} fault */
 const addFault = (fault) =>
   applyEdit((current) =>
     withFault(current, { at_ms: faultStartMs(), for_ms: faultDurationMs(), ...fault }, stoppingKinds(catalogue.kinds)),
@@ -136,13 +164,14 @@ const addFault = (fault) =>
 function renderSites() {
   // Do not replace a field while the user is typing in it.
   if (document.activeElement?.closest("#sites")) return;
+  const counts = /** @type {const} */ (["nodes", "clients"]);
   const fields = sitesOf(config).flatMap((site, index) =>
-    ["nodes", "clients"].map((field) => {
+    counts.map((field) => {
       const input = createElement("input", {
         type: "number",
-        min: 0,
-        max: 20,
-        value: site[field],
+        min: "0",
+        max: "20",
+        value: String(site[field]),
         id: `${field}-${index}`,
       });
       input.onchange = () =>
@@ -187,11 +216,13 @@ function renderFaults() {
   );
 }
 
+/** @param {number} ms */
 function goTo(ms) {
-  byId("at-s").value = ms / 1000;
+  byId("at-s").value = String(ms / 1000);
   renderForm();
 }
 
+/** @param {string} name */
 function selectScenario(name) {
   const plan = catalogue.scenarios.find(({ scenario }) => scenario === name);
   config = createConfig(plan, byId("seed").value.trim() || "0");
@@ -199,7 +230,7 @@ function selectScenario(name) {
   showError(null);
   // A scenario's nemesis generates its faults from the seed.
   refreshPlan();
-  if (plan.faults[0]) byId("at-s").value = plan.faults[0].at_ms / 1000;
+  if (plan.faults[0]) byId("at-s").value = String(plan.faults[0].at_ms / 1000);
   renderForm();
 }
 
@@ -210,12 +241,13 @@ function selectScenario(name) {
 async function refreshPlan() {
   const requested = config;
   // Ignore an engine failure here: the next run fails too and reports it.
-  const plan = await engine.request({ request: "plan", config: toEngineConfig(requested) }).catch(() => null);
+  const plan = await engine.request({ request: "plan", config: toEngineConfig(requested) }).catch(ignoreError);
   if (config !== requested || !plan) return false;
   if (plan.kind === "refused") {
     showError(plan.message);
     return false;
   }
+
   const { faults } = plan;
   const title = isEdited(config) ? plan.title : null;
   config = config.faults ? { ...config, faults, title } : { ...config, title, plan: { ...config.plan, faults } };
@@ -223,6 +255,7 @@ async function refreshPlan() {
   return true;
 }
 
+/** @param {File} file */
 async function openScenarioFile(file) {
   const toml = await file.text();
   const seed = byId("seed").value.trim() || "0";
@@ -235,6 +268,10 @@ async function openScenarioFile(file) {
   renderForm();
 }
 
+/**
+ * @param {string} text
+ * @param {string} type
+ */
 const createBlobUrl = (text, type) => URL.createObjectURL(new Blob([text], { type }));
 
 const isBusy = () => "busy" in document.documentElement.dataset;
@@ -260,6 +297,10 @@ async function submitRun() {
 /**
  * Executes a run and shows the result. `display` holds options for the ring player. Returns whether the run completed.
  * The initial run (`isInitial`) leaves the Run button enabled.
+ * @param {RunConfig} runConfig
+ * @param {RunRequest} request
+ * @param {DisplayOptions} [display]
+ * @param {boolean} [isInitial]
  */
 async function executeRun(runConfig, request, display = {}, isInitial = false) {
   showError(null);
@@ -277,7 +318,13 @@ async function executeRun(runConfig, request, display = {}, isInitial = false) {
   }
 }
 
-/** Stores and shows a completed run. `duration` is in ms, or null for the run recorded at build time. */
+/**
+ * Stores and shows a completed run. `duration` is in ms, or null for the run recorded at build time.
+ * @param {RunConfig} requested
+ * @param {RunResponse} response
+ * @param {number | null} duration
+ * @param {DisplayOptions} display
+ */
 async function addRun(requested, response, duration, display) {
   const runConfig = withExecutedFaults(requested, response.faults);
   if (config === requested) {
@@ -291,9 +338,16 @@ async function addRun(requested, response, duration, display) {
   await showRun(runs.length - 1, display);
 }
 
+/**
+ * @param {boolean} busy
+ * @param {boolean} [isInitial]
+ */
 function setBusy(busy, isInitial = false) {
   byId("run").disabled = busy && !isInitial;
-  byId("crash-leader").disabled = byId("open-raft").disabled = byId("copy-link").disabled = busy || !currentRun;
+  const isRunUnavailable = busy || !currentRun;
+  byId("crash-leader").disabled = isRunUnavailable;
+  byId("open-raft").disabled = isRunUnavailable;
+  byId("copy-link").disabled = isRunUnavailable;
   raftView.setBusy(busy);
   byId("stop").hidden = !busy;
   byId("state").textContent = busy ? "running" : "";
@@ -303,7 +357,11 @@ function setBusy(busy, isInitial = false) {
 
 const VERDICT_SYMBOLS = { pass: "\u2713", violation: "\u2717", inconclusive: "?" };
 
-/** Shows a stored run in the results section and in the ring player. */
+/**
+ * Shows a stored run in the results section and in the ring player.
+ * @param {number} index
+ * @param {DisplayOptions} [display]
+ */
 function showRun(index, display = { t: ringPlayer.view.t }) {
   const { config: runConfig, answer: response, url, file, duration } = runs[index];
   byId("result").hidden = false;
@@ -322,6 +380,7 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
       return tab;
     }),
   );
+
   byId("verdicts").replaceChildren(
     ...response.outcomes.map((outcome) => {
       const found =
@@ -341,6 +400,7 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
       return item;
     }),
   );
+
   byId("partings").textContent = response.divergences
     .map(({ system, shared_events, at_ns }) =>
       at_ns === null
@@ -348,14 +408,16 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
         : `${system}: both runs have the same ${shared_events} events until ${formatShortSeconds(at_ns / 1e6)}, where the fork diverges.`,
     )
     .join(" ");
+
   Object.assign(byId("save"), { href: file, download: response.file });
   byId("whole").href = url;
   byId("command").textContent = response.command;
-  byId("fork-at").value = faultStartMs() / 1000;
-  byId("fork-at").max = durationOf(runConfig) / 1000;
+  byId("fork-at").value = String(faultStartMs() / 1000);
+  byId("fork-at").max = String(durationOf(runConfig) / 1000);
   setViewerUrl(url);
   byId("parity").textContent =
     `${duration === null ? "Recorded at build time on" : `${(duration / 1000).toFixed(1)} s on`} ${response.target}. ${parity}`;
+
   byId("fork").onclick = () => {
     const ms = Math.round(Number(byId("fork-at").value) * 1000);
     loadConfig(forkConfig({ ...runConfig, fork: null }, ms));
@@ -366,13 +428,20 @@ function showRun(index, display = { t: ringPlayer.view.t }) {
   return showInRingPlayer(runs[index], display);
 }
 
-/** Sets the URL of the embedded viewer. The report can be large, so it loads only when it scrolls into view. */
+/**
+ * Sets the URL of the embedded viewer. The report can be large, so it loads only when it scrolls into view.
+ * @param {string} url
+ */
 function setViewerUrl(url) {
   byId("page").dataset.url = url;
   if (byId("page").getAttribute("src")) byId("page").src = url;
 }
 
-/** Decodes a run and shows it in the ring player. Shows nothing if the user selects another run in the meantime. */
+/**
+ * Decodes a run and shows it in the ring player. Shows nothing if the user selects another run in the meantime.
+ * @param {StoredRun} run
+ * @param {DisplayOptions} display
+ */
 async function showInRingPlayer(run, display) {
   const before = currentRun && { run: currentRun, decoded: ringPlayer.runs };
   currentRun = run;
@@ -388,7 +457,11 @@ async function showInRingPlayer(run, display) {
   showInRaftView(run, display);
 }
 
-/** Gives the ring player's runs to the Raft view, which opens if `display.raft` is a position in it. */
+/**
+ * Gives the ring player's runs to the Raft view, which opens if `display.raft` is a position in it.
+ * @param {StoredRun} run
+ * @param {DisplayOptions} options
+ */
 function showInRaftView(run, { raft = null, status = "" }) {
   raftView.load(runTitle(run.config), ringPlayer.runs, isOpenEnded(run.config) ? durationOf(run.config) : null);
   raftView.open(raft);
@@ -398,6 +471,7 @@ function showInRaftView(run, { raft = null, status = "" }) {
 }
 
 function createRaftView() {
+  /** @param {RaftAction} action */
   const fork = (action) =>
     forkCurrentRun(action, action.ms, {
       t: action.ms,
@@ -441,6 +515,7 @@ async function openRaftView() {
   const raft = { t, system: "raft-paper" };
   if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system))
     return raftView.open(raft);
+
   await updateUrl();
   isNewEntry = true;
   loadConfig({ ...currentRun.config, systems: systems.map((system) => (system === "raft" ? raft.system : system)) });
@@ -451,6 +526,7 @@ async function openRaftView() {
   });
 }
 
+/** @param {RunConfig} runConfig */
 const runTitle = (runConfig) =>
   runConfig.fork
     ? `Your run, changed at ${formatShortSeconds(runConfig.fork.at_ms)}`
@@ -458,7 +534,11 @@ const runTitle = (runConfig) =>
       ? (runConfig.title ?? `${runConfig.plan.scenario}, edited`)
       : runConfig.plan.title;
 
-/** Describes, for each system, how long two runs are identical. */
+/**
+ * Describes, for each system, how long two runs are identical.
+ * @param {Run[]} before
+ * @param {Run[]} after
+ */
 const describeCommonPrefixes = (before, after) =>
   after
     .map((run, index) => {
@@ -470,7 +550,10 @@ const describeCommonPrefixes = (before, after) =>
     })
     .join("");
 
-/** Loads a configuration into the form. */
+/**
+ * Loads a configuration into the form.
+ * @param {RunConfig} next
+ */
 function loadConfig(next) {
   config = next;
   byId("seed").value = next.seed;
@@ -478,7 +561,12 @@ function loadConfig(next) {
   renderForm();
 }
 
-/** Forks the current run at time `ms` by applying an action, and by default resumes playback from there. */
+/**
+ * Forks the current run at time `ms` by applying an action, and by default resumes playback from there.
+ * @param {{ edit: ConfigEdit }} action
+ * @param {number} ms
+ * @param {DisplayOptions} [display]
+ */
 async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true }) {
   if (!currentRun) return;
   let fork;
@@ -487,6 +575,7 @@ async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true })
   } catch (error) {
     return showError(error.message);
   }
+
   // Add a history entry, so that Back returns to the original run. Its position may not be in the URL yet.
   await updateUrl();
   isNewEntry = true;
@@ -501,7 +590,10 @@ async function forkCurrentRun({ edit }, ms, display = { t: ms, autoplay: true })
 let isNewEntry = false;
 let urlVersion = 0;
 
-/** Returns the URL fragment for a configuration at the current time or step. */
+/**
+ * Returns the URL fragment for a configuration at the current time or step.
+ * @param {RunConfig} runConfig
+ */
 async function encodeView(runConfig) {
   const raftPosition = raftView.isOpen ? `&${toRaftLink(raftView.position)}` : "";
   return (
@@ -524,7 +616,11 @@ async function updateUrl() {
   isNewEntry = false;
 }
 
-/** Builds the configuration for a parsed link. Missing fields take their values from the catalogue. */
+/**
+ * Builds the configuration for a parsed link. Missing fields take their values from the catalogue.
+ * @param {ShareLink} link
+ * @returns {Promise<RunConfig>}
+ */
 async function configFromLink({ scenario, toml, seed = "7", systems, sites, faults, purchases, writes, duration_ms }) {
   const known = catalogue.scenarios.find((plan) => plan.scenario === scenario);
   if (scenario !== undefined && !known) throw new Error(`There is no scenario \`${scenario}\`.`);
@@ -545,11 +641,16 @@ async function configFromLink({ scenario, toml, seed = "7", systems, sites, faul
   };
 }
 
-/** Shows the run that the URL specifies, executing it unless it is already stored. */
+/**
+ * Shows the run that the URL specifies, executing it unless it is already stored.
+ * @param {RecordedRun | null} [recorded]
+ */
 async function openLink(recorded = null) {
   if (isLessonHash(location.hash)) return;
   const hash = location.hash === "#raft" ? EXPLORE_RAFT_LINK : location.hash;
   await cancelRun();
+
+  /** @type {ShareLink} */
   let params = {};
   let linkConfig = null;
   let linkError = null;
@@ -563,10 +664,12 @@ async function openLink(recorded = null) {
   }
   loadConfig(linkConfig);
   const { faults } = linkConfig.faults ? linkConfig : linkConfig.plan;
-  if (faults[0]) byId("at-s").value = faults[0].at_ms / 1000;
+  if (faults[0]) byId("at-s").value = String(faults[0].at_ms / 1000);
+
   const raft = fromRaftLink(hash);
   const isAtStart = params.t === undefined && !raft;
   const display = { t: params.t ?? null, autoplay: isAtStart && isMotionAllowed(), isAsking: isAtStart, raft };
+
   const link = await encodeShareLink(toEngineConfig(linkConfig), linkConfig.systems);
   const index = runs.findIndex((run) => run.link === link);
   if (index >= 0) {
@@ -577,6 +680,7 @@ async function openLink(recorded = null) {
     await addRun(linkConfig, recorded.answer, null, { isAlreadyShown: true });
     return setBusy(false);
   }
+
   ringPlayer.showPlaceholder(
     runTitle(linkConfig),
     sitesOf(linkConfig),
@@ -598,9 +702,10 @@ async function openLink(recorded = null) {
  */
 async function showRecordedRun() {
   if (isNative || location.hash) return null;
+  /** @type {RecordedRun | null} */
   const found = await fetch("opening.json")
     .then((response) => (response.ok ? response.json() : null))
-    .catch(() => null);
+    .catch(ignoreError);
   if (!found || location.hash) return null;
   ringPlayer.show(found.title, await decodeRuns(found.answer), { autoplay: isMotionAllowed(), isAsking: true });
   return found;
@@ -611,9 +716,10 @@ let parity = "";
 /** Returns a sentence that states whether WebAssembly runs are known to match native runs. */
 async function describeParity() {
   if (isNative) return "";
+  /** @type {{ tested: number, different: string[] } | null} */
   const report = await fetch("parity.json")
     .then((response) => (response.ok ? response.json() : null))
-    .catch(() => null);
+    .catch(ignoreError);
   if (!report)
     return "This build was not tested against the native engine. Compare the digests to check that a run is the same.";
   const { tested, different } = report;
@@ -637,6 +743,7 @@ function installListeners() {
     const { url } = byId("page").dataset;
     if (entries.at(-1).isIntersecting && url && byId("page").getAttribute("src") !== url) byId("page").src = url;
   }).observe(byId("page"));
+
   byId("seed").onchange = () => {
     config = { ...config, seed: byId("seed").value.trim() || "0" };
     refreshPlan();
@@ -654,6 +761,7 @@ function installListeners() {
     });
   byId("clear").onclick = () =>
     applyEdit((current) => ({ ...current, faults: faultsOf(current).filter((fault) => isBeforeFork(current, fault)) }));
+
   byId("setting").onsubmit = (event) => {
     event.preventDefault();
     submitRun();
@@ -671,6 +779,7 @@ async function start() {
   const showsLessons = isLessonHash(location.hash);
   addEventListener("hashchange", () => isLessonHash(location.hash) !== showsLessons && location.reload());
   if (showsLessons) return startLessons(engine, engineLocation);
+
   ringPlayer = createRingPlayer({
     // Offer no actions while the engine is loading or busy.
     getActions: (run, target, ms) =>
@@ -685,13 +794,15 @@ async function start() {
   });
   raftView = createRaftView();
   installListeners();
+
   const recorded = showRecordedRun();
   try {
-    catalogue = await engine.request({ request: "catalogue" });
+    catalogue = engines.throwIfRefused(await engine.request({ request: "catalogue" }));
   } catch (error) {
     byId("engine").textContent = `Cannot start the engine: ${error.message}`;
     return;
   }
+
   parity = await describeParity();
   byId("engine").textContent = `schism ${catalogue.version} runs ${engineLocation}. No data is sent elsewhere.`;
   byId("scenario").replaceChildren(
@@ -705,6 +816,7 @@ async function start() {
     byId(id).replaceChildren(...templates.map(({ label }) => createElement("option", { textContent: label })));
   }
   renderSystems();
+
   await openLink(await recorded);
   document.documentElement.dataset.ready = "true";
 }

@@ -13,17 +13,31 @@ import {
   withWrite,
 } from "./run_config.mjs";
 
+/** @import { NodeState, Run } from "#viewer/types/model.d.ts" */
+/** @import { RaftTarget, Rpc, Step } from "#viewer/types/raft.d.ts" */
+/** @import { FaultCatalogueEntry, PlannedFault } from "./types/engine.d.ts" */
+/** @import { ConfigEdit, RaftAction, RunConfig } from "./types/page.d.ts" */
+
 const EXPLORE_SCENARIO = "raft-basics";
 /** The run that `#raft` opens. */
 export const EXPLORE_RAFT_LINK = `#run=${EXPLORE_SCENARIO}&seed=1&systems=raft-paper&view=raft`;
 
-/** Returns whether the Raft view extends a run at its end. Other runs end with final reads, which may reveal a violation. */
+/**
+ * Returns whether the Raft view extends a run at its end. Other runs end with final reads, which may reveal a violation.
+ * @param {RunConfig} config
+ */
 export const isOpenEnded = (config) => config.plan.scenario === EXPLORE_SCENARIO;
 
 /**
  * Returns the actions at a step on a node (`{ state }`), a message (`{ rpc }`) or the cluster (`{}`). Each is
  * `{ label, ms, edit, outcome }`, where `ms` is the time of the fork and `outcome` describes the change. `kinds` are
  * the fault kinds from the engine's catalogue.
+ * @param {RunConfig} config
+ * @param {Run} run
+ * @param {Step} step
+ * @param {RaftTarget} target
+ * @param {FaultCatalogueEntry[]} kinds
+ * @returns {RaftAction[]}
  */
 export function raftActions(config, run, step, { state, rpc }, kinds) {
   // The first instant that leaves this step and all earlier ones unchanged.
@@ -36,26 +50,42 @@ export function raftActions(config, run, step, { state, rpc }, kinds) {
   return actions.map((action) => ({ ...action, ms, outcome: `${action.outcome} at ${formatShortSeconds(ms)}` }));
 }
 
+/**
+ * @param {RunConfig} config
+ * @param {Run} run
+ * @param {NodeState} state
+ * @param {number} ms
+ * @param {FaultCatalogueEntry[]} kinds
+ * @returns {RaftAction[]}
+ */
 function nodeActions(config, run, { node, up, paused, roles }, ms, kinds) {
   const target = run.name(node);
   const stopping = stoppingKinds(kinds);
   const stops = activeFaultsOn(config, run, { node }, ms).filter(({ fault }) => stopping.has(fault.fault));
+  /** @param {RunConfig} current */
   const restart = (current) => stops.reduce((edited, { index }) => withFaultEnd(edited, index, ms), current);
   if (!up) return stops.length ? [{ label: `Restart ${target}`, outcome: `${target} restarts`, edit: restart }] : [];
+
   const faults = faultTemplates(kinds, "node").map((template) => template.fault(target));
+  /**
+   * @param {string} kind
+   * @returns {ConfigEdit}
+   */
   const inject = (kind) => (current) =>
     withFault(current, { at_ms: ms, ...faults.find(({ fault }) => fault === kind) }, stopping);
   const hasTimer = !paused && roles.get("all")?.role !== "leader";
-  return [
-    ...(hasTimer
-      ? [{ label: `Time out ${target}`, outcome: `${target} times out`, edit: inject("election_timeout") }]
-      : []),
-    { label: `Crash ${target}`, outcome: `${target} crashes`, edit: inject("crash") },
-  ];
+  const crash = { label: `Crash ${target}`, outcome: `${target} crashes`, edit: inject("crash") };
+  const timeOut = { label: `Time out ${target}`, outcome: `${target} times out`, edit: inject("election_timeout") };
+  return hasTimer ? [timeOut, crash] : [crash];
 }
 
-/** Returns the partitions at `ms`, including those that an earlier action at the same step has added. */
+/**
+ * Returns the partitions at `ms`, including those that an earlier action at the same step has added.
+ * @param {RunConfig} config
+ * @param {number} ms
+ */
 function partitionsAt(config, ms) {
+  /** @param {PlannedFault} fault */
   const isActive = ({ fault, at_ms, for_ms }) =>
     fault === "partition" && at_ms <= ms && ms < at_ms + (for_ms ?? Infinity);
   return faultsOf(config)
@@ -63,6 +93,10 @@ function partitionsAt(config, ms) {
     .filter(isActive);
 }
 
+/**
+ * @param {RunConfig} config
+ * @param {number} ms
+ */
 function withoutPartitions(config, ms) {
   return partitionsAt(config, ms).reduceRight(
     (edited, { at_ms, index }) => (at_ms === ms ? withoutFault(edited, index) : withFaultEnd(edited, index, ms)),
@@ -70,24 +104,38 @@ function withoutPartitions(config, ms) {
   );
 }
 
+/**
+ * @param {RunConfig} config
+ * @param {number} ms
+ * @returns {RaftAction[]}
+ */
 function healActions(config, ms) {
-  return partitionsAt(config, ms).length
-    ? [
-        {
-          label: "Heal the partition",
-          outcome: "the partition heals",
-          edit: (current) => withoutPartitions(current, ms),
-        },
-      ]
-    : [];
+  if (!partitionsAt(config, ms).length) return [];
+  return [
+    {
+      label: "Heal the partition",
+      outcome: "the partition heals",
+      edit: (current) => withoutPartitions(current, ms),
+    },
+  ];
 }
 
-/** Returns the action that moves a node to the other side of the partition, or starts a partition if there is none. */
+/**
+ * Returns the action that moves a node to the other side of the partition, or starts a partition if there is none.
+ * @param {RunConfig} config
+ * @param {Run} run
+ * @param {string} target
+ * @param {number} ms
+ * @param {FaultCatalogueEntry[]} kinds
+ * @returns {RaftAction[]}
+ */
 function partitionActions(config, run, target, ms, kinds) {
   const names = run.nodes.map(run.name);
-  const [{ groups: sides } = { groups: [[], names] }, ...others] = partitionsAt(config, ms);
+  const [partition, ...others] = partitionsAt(config, ms);
+  const sides = partition ? partition.groups : [[], names];
   // A scenario's own partition may separate sites with their clients, or have more sides.
   if (others.length || sides.length !== 2 || !names.every((name) => sides.flat().includes(name))) return [];
+
   const groups = sides.map((side) => names.filter((name) => side.includes(name) !== (name === target)));
   if (groups.some((group) => !group.length)) return healActions(config, ms);
   return [
@@ -108,6 +156,10 @@ function partitionActions(config, run, target, ms, kinds) {
 /**
  * Returns the action that loses every message of this kind on this link during the millisecond in which the message was
  * sent. A scenario's list of faults for individual messages would instead replace its random message loss.
+ * @param {Run} run
+ * @param {Rpc} rpc
+ * @param {FaultCatalogueEntry[]} kinds
+ * @returns {RaftAction}
  */
 function dropAction(run, { from, to, kind, name, message, sentIn }, kinds) {
   const ms = Math.floor(message.sent);
@@ -131,15 +183,26 @@ function dropAction(run, { from, to, kind, name, message, sentIn }, kinds) {
   };
 }
 
-/** A client sends one request at a time, so prefer one that is idle, and then one at the leader's site. */
+/**
+ * A client sends one request at a time, so prefer one that is idle, and then one at the leader's site.
+ * @param {Run} run
+ * @param {Step} step
+ * @param {number} ms
+ * @returns {RaftAction[]}
+ */
 function writeActions(run, step, ms) {
   if (run.operations.some(({ buyer }) => buyer)) return [];
+
   const leader = run.roles.findLast(
     ({ role, term, from }) => role === "leader" && term === step.leaderTerm && from <= ms,
   )?.node;
+  /** @param {number} client */
   const isBusy = (client) =>
     run.operations.some((operation) => operation.client === client && operation.planned <= ms && ms < operation.end);
-  const cost = (client) => 2 * isBusy(client) + (run.siteOfClient.get(client) !== run.siteOfHost.get(leader));
+  /** @param {number} client */
+  const isRemote = (client) => run.siteOfClient.get(client) !== run.siteOfHost.get(leader);
+  /** @param {number} client */
+  const cost = (client) => (isBusy(client) ? 2 : 0) + (isRemote(client) ? 1 : 0);
   const [client] = [...run.siteOfClient.keys()].sort((a, b) => cost(a) - cost(b));
   if (client === undefined) return [];
   return [

@@ -1,7 +1,7 @@
 // The ring player at the top of the playground: ring diagrams, playback controls, and the action menu of nodes and
 // links.
 import { inflate } from "#viewer/decode.mjs";
-import { buildElement } from "#viewer/inspector.mjs";
+import { buildElement } from "#viewer/elements.mjs";
 import { createOverview, withRingIndexes } from "#viewer/overview.mjs";
 import { isMotionAllowed, Player } from "#viewer/playback.mjs";
 import {
@@ -17,18 +17,34 @@ import { isClientAvailable, seatOnSaleAt } from "#viewer/seat_sale.mjs";
 import { View } from "#viewer/view.mjs";
 import { Headline } from "./headline.mjs";
 
+/** @import { PageData } from "#viewer/types/data.d.ts" */
+/** @import { ElementLookup, MenuAction, Point } from "#viewer/types/dom.d.ts" */
+/** @import { Run } from "#viewer/types/model.d.ts" */
+/** @import { RingTarget } from "#viewer/types/ring.d.ts" */
+/** @import { RunResponse } from "./types/engine.d.ts" */
+/** @import { PlaygroundElements, RingPlayer, RingPlayerOptions } from "./types/page.d.ts" */
+
 export { isMotionAllowed };
 
-const byId = (id) => document.getElementById(id);
+const byId = /** @type {ElementLookup<PlaygroundElements>} */ ((id) => document.getElementById(id));
 
-/** Decodes the runs in a response of the engine. */
+/**
+ * Decodes the runs in a response of the engine.
+ * @param {RunResponse} response
+ */
 export async function decodeRuns(response) {
+  /** @type {PageData} */
   const page = JSON.parse(await inflate(response.viewer_data));
   return page.systems.map((raw, index) => withRingIndexes(buildRun(page, raw, index)));
 }
 
-/** Returns the number of leading events that two runs share, and the time in ms of the first difference. */
+/**
+ * Returns the number of leading events that two runs share, and the time in ms of the first difference.
+ * @param {Run} first
+ * @param {Run} second
+ */
 export function commonEventPrefix({ events: a }, { events: b }) {
+  /** @param {number} i */
   const same = (i) =>
     a.t[i] === b.t[i] &&
     a.host[i] === b.host[i] &&
@@ -50,32 +66,46 @@ const HASH_FIELDS = new Set(["payload", "outcome", "state"]);
  *
  * `getActions(run, target, ms)` returns the actions on a node or link as `{ label, act }`. `onBuy(client, key, ms)` is
  * called when the user makes a customer request a seat. `onSeek(ms)` is called whenever playback or seeking stops.
+ * @param {RingPlayerOptions} options
  */
 export function createRingPlayer({ getActions, onBuy, onSeek }) {
-  const [play, slow, time, now, all] = ["play", "slow", "time", "now", "all-messages"].map(byId);
-  const ringPlayer = { view: new View(1), runs: [], overview: null, steps: null };
+  const play = byId("play");
+  const slow = byId("slow");
+  const time = byId("time");
+  const now = byId("now");
+  const all = byId("all-messages");
+
+  const ringPlayer = /** @type {RingPlayer} */ ({ view: new View(1), runs: [], overview: null, steps: null });
   ringPlayer.player = new Player(ringPlayer.view, { highlights: [], endTime: Infinity }, () => {
     play.textContent = ringPlayer.player.playing ? "Pause" : "Play";
     if (ringPlayer.player.playing) ringPlayer.headline.skip(ringPlayer.view.t);
     else onSeek(ringPlayer.view.t);
   });
   ringPlayer.headline = new Headline(() => ringPlayer.player.start());
+
   const updateClock = () => {
     time.value = String(Math.round(ringPlayer.view.t));
     now.textContent = `${(ringPlayer.view.t / 1000).toFixed(3)} s`;
     time.setAttribute("aria-valuetext", now.textContent);
   };
+  /** @param {View} view */
   const follow = (view) =>
     view.onChange(() => {
       ringPlayer.overview?.invalidate();
       ringPlayer.headline.follow(view.t);
       updateClock();
     });
+  /** @param {number} client */
   const buy = (client) => {
     const ms = Math.ceil(ringPlayer.view.t);
     ringPlayer.player.stop();
     onBuy(client, seatOnSaleAt(ringPlayer.runs, ms), ms);
   };
+  /**
+   * @param {Run} run
+   * @param {RingTarget} target
+   * @param {Point} position
+   */
   const onSelect = (run, target, position) => {
     if (target.client !== undefined) return buy(target.client);
     const actions = getActions(run, target, Math.ceil(ringPlayer.view.t));
@@ -100,6 +130,7 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
   ringPlayer.show = (title, runs, { t = null, autoplay = false, isAsking = false, seat } = {}) => {
     closeMenu();
     ringPlayer.player.stop();
+
     const view = new View(Math.max(...runs.map(({ end }) => end)));
     const isPlaceholder = runs.some(({ note }) => note);
     Object.assign(ringPlayer, { runs, view, steps: null });
@@ -113,6 +144,7 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     });
     const { highlights, endTime } = ringPlayer.overview;
     Object.assign(ringPlayer.player, { view, highlights, endTime });
+
     time.max = String(Math.ceil(view.end));
     const isAnimated = isMotionAllowed() || endTime < Infinity;
     view.set({
@@ -126,12 +158,14 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     updateClock();
     if (autoplay && !isPlaceholder && !ringPlayer.headline.isAsking) ringPlayer.player.start();
   };
+
   /** Shows the hosts of runs that have not finished yet. */
   ringPlayer.showPlaceholder = (title, sites, systems, end, note) =>
     ringPlayer.show(
       title,
       systems.map((system) => withRingIndexes(placeholderRun(system, sites, end, note))),
     );
+
   ringPlayer.step = (direction) => {
     ringPlayer.player.stop();
     ringPlayer.headline.skip(ringPlayer.view.t);
@@ -139,6 +173,8 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     ringPlayer.view.go(adjacentStepTime(ringPlayer.steps, ringPlayer.view.t, direction));
     onSeek(ringPlayer.view.t);
   };
+
+  /** @param {HTMLElement} button */
   const isPressed = (button) => button.getAttribute("aria-pressed") === "true";
   const selectedSpeed = () => (isPressed(slow) ? SLOW_MOTION_SPEED : null);
   all.onclick = () => {
@@ -165,15 +201,17 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
   return ringPlayer;
 }
 
+/**
+ * @param {KeyboardEvent} event
+ * @param {RingPlayer} ringPlayer
+ */
 function handleKey(event, ringPlayer) {
   if (event.key === "Escape") closeMenu();
-  if (
-    event.ctrlKey ||
-    event.metaKey ||
-    event.altKey ||
-    !(event.target === document.body || event.target.closest("#first"))
-  )
-    return;
+
+  const target = /** @type {Element} */ (event.target);
+  const isInPlayer = target === document.body || target.closest("#first");
+  if (event.ctrlKey || event.metaKey || event.altKey || !isInPlayer) return;
+
   if (/^[1-4]$/.test(event.key)) return ringPlayer.headline.choose(Number(event.key) - 1);
   if (/^[a-z]$/.test(event.key)) return ringPlayer.buyAt(event.key);
   const act = {
@@ -182,20 +220,35 @@ function handleKey(event, ringPlayer) {
     ArrowLeft: () => ringPlayer.step(-1),
   }[event.key];
   // Buttons and the slider handle these keys themselves.
-  if (!act || event.target.closest("button, input")) return;
+  if (!act || target.closest("button, input")) return;
   event.preventDefault();
   act();
 }
 
+/**
+ * @param {Run} run
+ * @param {RingTarget} target
+ */
 const targetName = (run, { node, link }) => (link ? `the link ${link.map(run.name).join(" \u2013 ")}` : run.name(node));
 
-/** The playback state and the focus at the time the menu opened, which are restored when it closes. */
+/**
+ * The playback state and the focus at the time the menu opened, which are restored when it closes.
+ * @type {{ ringPlayer: RingPlayer, wasPlaying: boolean, focus: HTMLElement | null } | null}
+ */
 let menuState = null;
 
+/**
+ * @param {RingPlayer} ringPlayer
+ * @param {MenuAction[]} actions
+ * @param {string} title
+ * @param {Point} position
+ */
 function openMenu(ringPlayer, actions, title, position) {
   closeMenu();
-  menuState = { ringPlayer, wasPlaying: ringPlayer.player.playing, focus: document.activeElement };
+  const focus = /** @type {HTMLElement | null} */ (document.activeElement);
+  menuState = { ringPlayer, wasPlaying: ringPlayer.player.playing, focus };
   ringPlayer.player.stop();
+
   const menu = byId("acts");
   const buttons = actions.map(({ label, act }) =>
     buildElement(
@@ -203,10 +256,9 @@ function openMenu(ringPlayer, actions, title, position) {
       {
         type: "button",
         onclick: () => {
-          const { wasPlaying } = menuState;
           menuState = null;
           menu.hidden = true;
-          act(wasPlaying);
+          act();
         },
       },
       label,
@@ -218,6 +270,7 @@ function openMenu(ringPlayer, actions, title, position) {
     buildElement("button", { type: "button", class: "link", onclick: closeMenu }, "Cancel"),
   );
   menu.hidden = false;
+
   const width = menu.offsetWidth;
   const height = menu.offsetHeight;
   const left = Math.min(Math.max(8, position.x - width / 2), innerWidth - width - 8);
@@ -236,5 +289,6 @@ function closeMenu() {
 }
 
 document.addEventListener("pointerdown", ({ target }) => {
-  if (!target.closest("#acts")) closeMenu();
+  const isInMenu = target instanceof Element && target.closest("#acts");
+  if (!isInMenu) closeMenu();
 });

@@ -8,22 +8,38 @@
 // run was extended.
 import { isLessonHash } from "./lesson_url.mjs";
 
+/** @import { EngineConfig } from "./types/engine.d.ts" */
+/** @import { ShareLink } from "./types/page.d.ts" */
+
+/** @param {Uint8Array<ArrayBuffer>} bytes */
 const encodeBase64Url = (bytes) =>
   btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""))
     .replaceAll("+", "-")
     .replaceAll("/", "_")
     .replace(/=+$/, "");
+/** @param {string} text */
 const decodeBase64Url = (text) =>
   Uint8Array.from(atob(text.replaceAll("-", "+").replaceAll("_", "/")), (character) => character.charCodeAt(0));
+/**
+ * @param {Uint8Array<ArrayBuffer>} bytes
+ * @param {CompressionStream | DecompressionStream} stream
+ */
 const pipeBytes = async (bytes, stream) =>
   new Uint8Array(await new Response(new Blob([bytes]).stream().pipeThrough(stream)).arrayBuffer());
 
+/** @param {string} text */
 const compress = async (text) =>
   encodeBase64Url(await pipeBytes(new TextEncoder().encode(text), new CompressionStream("deflate-raw")));
+/** @param {string} text */
 const decompress = async (text) =>
   new TextDecoder().decode(await pipeBytes(decodeBase64Url(text), new DecompressionStream("deflate-raw")));
 
-/** Returns the URL fragment for a configuration (as returned by `toEngineConfig`), its systems, and a time in ms. */
+/**
+ * Returns the URL fragment for a configuration (as returned by `toEngineConfig`), its systems, and a time in ms.
+ * @param {EngineConfig} config
+ * @param {string[]} systems
+ * @param {number | null} [t]
+ */
 export async function encodeShareLink(
   { scenario, toml, seed, sites, faults, purchases, writes, duration_ms },
   systems,
@@ -45,6 +61,8 @@ export async function encodeShareLink(
  * Parses a URL fragment into `{ scenario | toml, seed, systems, sites, faults, purchases, writes, duration_ms, t }`.
  * Absent fields are undefined.
  *
+ * @param {string} hash
+ * @returns {Promise<ShareLink>}
  * @throws {Error} If the fragment is malformed. The message is suitable for display.
  */
 export async function decodeShareLink(hash) {
@@ -74,6 +92,10 @@ export async function decodeShareLink(hash) {
   };
 }
 
+/**
+ * @param {string} name
+ * @param {string} text
+ */
 function decodeParam(name, text) {
   try {
     return decodeURIComponent(text);
@@ -82,6 +104,10 @@ function decodeParam(name, text) {
   }
 }
 
+/**
+ * @param {Map<string, string>} params
+ * @param {string} name
+ */
 function parseIntegerParam(params, name) {
   if (!params.has(name)) return undefined;
   return /^[1-9]\d*$/.test(params.get(name))
@@ -89,6 +115,10 @@ function parseIntegerParam(params, name) {
     : throwInvalidParam(name, "expected a positive integer");
 }
 
+/**
+ * @param {Map<string, string>} params
+ * @param {string} name
+ */
 function parseListParam(params, name) {
   if (!params.has(name)) return undefined;
   try {
@@ -100,6 +130,11 @@ function parseListParam(params, name) {
   return throwInvalidParam(name, "expected a JSON array of objects");
 }
 
+/**
+ * @param {string} name
+ * @param {string} reason
+ * @returns {never}
+ */
 function throwInvalidParam(name, reason) {
   throw new Error(`cannot read \`${name}\` in this link (${reason}): check that the link was copied completely`);
 }

@@ -11,7 +11,7 @@ compiled.catch(() => {});
 
 // Handle requests strictly in order, because responses carry no request ID.
 let last = Promise.resolve();
-onmessage = ({ data }) => {
+self.onmessage = ({ data }) => {
   last = last.then(async () => {
     try {
       postMessage({ answer: await callEngine(await compiled, data) });

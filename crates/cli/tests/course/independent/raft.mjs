@@ -79,7 +79,7 @@ function truncateAfter(index) {
 function compact(next) {
   const covered = log.splice(0, next.index - image.index);
   save("image", next);
-  for (const [at, _] of covered.entries()) {
+  for (const at of covered.keys()) {
     save(`e${image.index + 1 + at}`, null);
   }
   image = next;

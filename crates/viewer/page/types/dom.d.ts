@@ -1,0 +1,42 @@
+// Elements and geometry.
+
+import type { RaftView } from "#viewer/raft_view.mjs";
+import type { Run } from "#viewer/types/model.d.ts";
+import type { TourStop } from "#viewer/types/timeline.d.ts";
+import type { View } from "#viewer/view.mjs";
+
+/** Attributes, and listeners whose names start with `on`. Null and false omit an attribute. */
+export type Attributes = Record<string, string | number | boolean | null | EventListener>;
+
+export type Child = Node | string | null | undefined;
+export type Children = Child | Child[];
+
+/** `getElementById` for a page whose elements of more specific types are listed in `Elements`. */
+export type ElementLookup<Elements> = <Id extends string>(
+  id: Id,
+) => Id extends keyof Elements ? Elements[Id] : HTMLElement;
+
+/** What a button of a menu says and does. */
+export interface MenuAction {
+  label: string;
+  act(): void;
+}
+
+export interface Point {
+  x: number;
+  y: number;
+}
+
+export interface Box extends Point {
+  width: number;
+  height: number;
+}
+
+declare global {
+  /** The viewer's state, for the playground, the browser's console and tests. */
+  var schism: { runs: Run[]; view: View; stops: TourStop[]; raftView: RaftView };
+
+  interface Window {
+    schism?: typeof schism;
+  }
+}

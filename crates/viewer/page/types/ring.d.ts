@@ -1,0 +1,238 @@
+// The ring diagrams: their contents, captions, layout and animation.
+
+import type { RingTheme } from "#viewer/ring_painter.mjs";
+import type { DirectedLink } from "#viewer/types/data.d.ts";
+import type { Point } from "#viewer/types/dom.d.ts";
+import type { Downtime, Interval, Message, Operation, RoleSpan, Run, VoteCount } from "#viewer/types/model.d.ts";
+import type { View } from "#viewer/view.mjs";
+
+/** The lookup tables of a run from which its scenes are computed. */
+export interface SceneIndex {
+  roles: Map<number, RoleSpan[]>;
+  shards: number;
+  receipts: Operation[];
+  ends: Float64Array;
+  ofClient: Map<number, Operation[]>;
+  starts: Map<number, Float64Array>;
+  conflicts: Conflict[];
+  clientOf: Map<Message, number>;
+  receiptMessages: Set<Message>;
+  previousOnRoute: Map<Message, Message | undefined>;
+  standby: number | null;
+  /** A cache, keyed by the indexes of the active faults. */
+  sides: Map<string, Partition>;
+  sale: Sale | null;
+  featured: FeaturedSale | null;
+}
+
+export interface Conflict {
+  operations: Operation[];
+  at: number;
+}
+
+export interface Partition {
+  links: DirectedLink[];
+  /** The same links, as `"from to"`. */
+  blockedLinks: Set<string>;
+  sides: number[][];
+}
+
+export interface RingNode {
+  node: number;
+  /** The fraction of the shards that the node leads. */
+  leaderFraction: number;
+  since: number;
+  isCandidate: boolean;
+  term: number | null;
+  lowestTerm: number;
+  stop: Downtime["kind"] | null;
+}
+
+export interface Cluster extends Partition {
+  run: Run;
+  t: number;
+  states: Map<number, RingNode>;
+}
+
+export interface Scene extends Cluster {
+  unavailable: Set<number>;
+  waiting: { client: number; fraction: number }[];
+  receipts: Operation[];
+  pair: Conflict | null;
+  tickets: Ticket[];
+  notes: NodeNote[];
+  saleClaims?: Claim[];
+  claims?: Claim[];
+  caption?: TonedText[];
+}
+
+export type Tone = "" | "good" | "bad" | "grey";
+
+export interface TonedText {
+  text: string;
+  tone: Tone;
+}
+
+export interface NodeNote extends TonedText {
+  node: number;
+}
+
+export interface Ticket extends TonedText {
+  client: number;
+  since: number;
+  isVoid?: boolean;
+}
+
+export interface Sale {
+  purchases: Operation[];
+  messages: Map<Message, Operation>;
+  /** The times at which the leader learned of each copy of a purchase. */
+  votes: Map<Operation, number[]>;
+  applied: AppliedCommand[];
+  doubleSales: DoubleSale[];
+  /** Times by request ID. */
+  acknowledged: Map<string, number>;
+}
+
+export interface AppliedCommand {
+  node: number;
+  t: number;
+  requestId: string;
+  receivedAt: number;
+  key: number | null;
+}
+
+export interface DoubleSale extends Conflict {
+  key: number;
+  resolution: { t: number; node: number; winner: Operation; loser: Operation } | null;
+}
+
+export interface FeaturedSale extends Interval {
+  key: number;
+  purchases: Operation[];
+  intervals: Interval[];
+}
+
+/** The details of each kind of claim. */
+interface ClaimDetails {
+  conflict: { operations: Operation[] };
+  lost_writes: { count: number };
+  violation: { check: string; at: number };
+  takeover: { node: number };
+  local_takeover: { node: number; term: number; site: string; standby: number; isNew: boolean };
+  split_brain: { nodes: number[] };
+  leader: { node: number; term: number; isNew: boolean };
+  leaders: { nodes: number[] };
+  leader_without_quorum: { node: number; term: number } & VoteCount;
+  leader_down: { node: number; term: number };
+  election: { nodes: number[]; term: number };
+  no_leader: object;
+  leaderless_majority: { nodes: number[] };
+  stale_leaders: { nodes: number[]; term: number; acknowledged: number | null };
+  stall: { nodes: number[] };
+  standby_isolated: { node: number };
+  no_quorum: { sites: string[] } & VoteCount;
+  down: { nodes: number[] };
+  paused: { nodes: number[] };
+  partition: object;
+  links_down: { count: number };
+  client_links_down: object;
+  running: object;
+  quorum_rule: { voters: number };
+  standby_rule: object;
+  wants: { purchase: Operation };
+  waits: { purchase: Operation; quorum: VoteCount | null };
+  receipt: { purchase: Operation };
+  no_receipt: { purchase: Operation };
+  taken: { purchase: Operation };
+  sold_once: { purchase: Operation };
+  oversold: { purchases: Operation[] };
+  overwritten: { winner: Operation; losers: Operation[] };
+}
+
+export type ClaimKind = keyof ClaimDetails;
+export type Claim<Kinds extends ClaimKind = ClaimKind> = {
+  [Kind in Kinds]: { kind: Kind } & ClaimDetails[Kind];
+}[Kinds];
+export type ClaimSentences = { [Kind in ClaimKind]: [Tone, (claim: Claim<Kind>, run: Run) => string] };
+
+export interface RingPosition extends Point {
+  out: Point;
+}
+
+export interface RingSite {
+  name: string;
+  nodes: number[];
+  clients: number[];
+  /** The angle of the first node. */
+  from: number;
+  rim: RingPosition;
+  centre: RingPosition;
+  label?: Point;
+}
+
+export interface RingLayout {
+  width: number;
+  height: number;
+  tall: boolean;
+  /** The radius of a node. */
+  unit: number;
+  centre: Point;
+  /** The radii of the ellipse of the nodes. */
+  inner: Point;
+  /** The radii of the ellipse of the clients. */
+  outer: Point;
+  /** The angle between two nodes. */
+  step: number;
+  positions: Map<number, RingPosition>;
+  clients: Map<number, RingPosition & { spacing: number }>;
+  sites: RingSite[];
+  at(ellipse: Point, angle: number): RingPosition;
+}
+
+/** What the user has selected. One field is set. */
+export interface RingTarget {
+  node?: number;
+  link?: number[];
+  client?: number;
+}
+
+export type SelectOnRing = (run: Run, target: RingTarget, position: Point) => void;
+
+export interface RingTiming {
+  flightMs: number;
+  fadeMs: number;
+  receiptMs: number;
+  all?: boolean;
+}
+
+export interface Paint {
+  context: CanvasRenderingContext2D;
+  scene: Scene;
+  ring: RingLayout;
+  view: RingTiming;
+  colours: RingTheme;
+  run: Run;
+}
+
+/** An interval around an event, in which playback is slow. */
+export interface PlaybackHighlight extends Interval {
+  at: number;
+  speed: number;
+}
+
+export interface OverviewOptions {
+  title: string;
+  runs: Run[];
+  view: View;
+  seat?: number;
+  onSelect?: SelectOnRing | null;
+  heading?: HTMLElement;
+}
+
+export interface Overview {
+  highlights: PlaybackHighlight[];
+  endTime: number;
+  invalidate(): void;
+  fit(): void;
+}
