@@ -55,7 +55,7 @@ function appliedLog(events) {
 
 /**
  * Returns the write that an operation performs when its key has the value `found`, or undefined if there is none.
- * @param {Operation} operation
+ * @param {Pick<Operation, "op" | "key" | "value" | "expected">} operation
  * @param {number | null} found
  */
 export function writeEffectOf({ op, key, value, expected }, found) {

@@ -195,7 +195,7 @@ function ownerAt(run, node, key, t) {
  * seat requested during a fault, or the last seat requested. Other seats are hidden from the first request for the
  * featured seat until every system has a stable leader again. Returns null if any run has no sale.
  * @param {Run[]} runs
- * @param {number | undefined} seat
+ * @param {number} [seat]
  */
 function chooseFeaturedSale(runs, seat) {
   if (!runs.length || !runs.every(({ scene }) => scene.sale)) return null;
@@ -269,7 +269,7 @@ export function visibleClients({ scene }, { clients }, max) {
 /**
  * Chooses the featured sale for a set of runs, and stores it in each run's scene. Returns null if there is no sale.
  * @param {Run[]} runs
- * @param {number | undefined} seat
+ * @param {number} [seat]
  */
 export function assignFeaturedSale(runs, seat) {
   const featured = chooseFeaturedSale(runs, seat);

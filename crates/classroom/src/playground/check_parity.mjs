@@ -13,7 +13,7 @@ const SYSTEMS = ["raft", "dual-primary"];
 
 const [command, wasm, ...names] = isMainThread ? process.argv.slice(2) : workerData.argv;
 // Import the copy in the built site, which has the WASI shim next to it.
-const { callEngine } = await import(new URL("wasm.mjs", pathToFileURL(wasm)));
+const { callEngine } = await import(new URL("wasm.mjs", pathToFileURL(wasm)).href);
 const module = isMainThread ? await WebAssembly.compile(fs.readFileSync(wasm)) : workerData.module;
 const sendRequest = async (request) => JSON.parse(await callEngine(module, JSON.stringify(request)));
 

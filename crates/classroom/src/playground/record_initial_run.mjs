@@ -7,7 +7,7 @@ const SEED = "7";
 
 const [wasm] = process.argv.slice(2);
 // Import the copy in the built site, which has the WASI shim next to it.
-const { callEngine } = await import(new URL("wasm.mjs", pathToFileURL(wasm)));
+const { callEngine } = await import(new URL("wasm.mjs", pathToFileURL(wasm)).href);
 const module = await WebAssembly.compile(fs.readFileSync(wasm));
 const sendRequest = async (request) => JSON.parse(await callEngine(module, JSON.stringify(request)));
 

@@ -1,11 +1,14 @@
 // Helpers that launch Debian's Chromium without background networking, and that start the playground's two servers.
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import fs from "node:fs";
 import http from "node:http";
 import { createRequire } from "node:module";
 import path from "node:path";
 import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
+
+/** @typedef {import("playwright-core").BrowserContextOptions & { hash?: string }} VisitOptions */
 
 const root = path.resolve(import.meta.dirname, "../../../..");
 /** The directory of the playground's static site. */
@@ -30,8 +33,10 @@ async function serveFiles() {
     response.writeHead(200, { "content-type": CONTENT_TYPES[path.extname(file)] ?? "application/octet-stream" });
     return fs.createReadStream(file).pipe(response);
   });
-  await new Promise((listening) => files.listen(0, "127.0.0.1", listening));
-  return { address: `http://127.0.0.1:${files.address().port}${SITE_PATH}`, stop: () => files.close() };
+  files.listen(0, "127.0.0.1");
+  await once(files, "listening");
+  const { port } = /** @type {import("node:net").AddressInfo} */ (files.address());
+  return { address: `http://127.0.0.1:${port}${SITE_PATH}`, stop: () => files.close() };
 }
 
 /** Starts `cargo run -- playground`. With `--class`, `phones` is the URL for players. */
@@ -51,6 +56,7 @@ export function setUpPlayground() {
   const addressOf = (engine) => servers[engine].address;
   const fixture = {
     addressOf,
+    /** @type {(engine: string, options?: VisitOptions) => ReturnType<typeof visit>} */
     visit: (engine, { hash = "", ...options } = {}) => visit(fixture.browser, addressOf(engine) + hash, options),
   };
   before(async () => {
@@ -145,7 +151,12 @@ export async function waitUntil(page, predicate, argument, timeout = 30_000) {
   }
 }
 
-/** Opens a page from disk like `visit`, and waits until it is drawn. Also returns the elapsed `duration` in ms. */
+/**
+ * Opens a page from disk like `visit`, and waits until it is drawn. Also returns the elapsed `duration` in ms.
+ * @param {import("playwright-core").Browser} browser
+ * @param {string} file
+ * @param {VisitOptions} [options]
+ */
 export async function openFile(browser, file, { hash = "", ...options } = {}) {
   const startTime = performance.now();
   const visited = await visit(browser, `file://${file}${hash}`, options);

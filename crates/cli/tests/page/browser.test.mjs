@@ -20,7 +20,7 @@ const viewOf = (page) =>
 const waitForRedraw = (page) =>
   page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
 const pixels = (page, pane) =>
-  page.evaluate((index) => document.querySelectorAll(".stage canvas")[index].toDataURL(), pane);
+  page.evaluate((index) => document.querySelectorAll(".stage")[index].querySelector("canvas").toDataURL(), pane);
 
 test("the viewer opens from disk without errors or network requests", async () => {
   const { context, errors, requests } = await openSplitBrain();
@@ -247,6 +247,7 @@ test("the viewer fits a narrow screen and prints", async () => {
   // timelines and open the tables synchronously.
   const inked = await page.evaluate(() => {
     dispatchEvent(new Event("beforeprint"));
+    /** @type {HTMLCanvasElement} */
     const canvas = document.querySelector(".stage canvas");
     const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
     return {
@@ -279,9 +280,9 @@ const recordCanvasText = (page) =>
     CanvasRenderingContext2D.prototype.fillText = function write(text, x, y) {
       const width = this.measureText(text).width;
       const left = { left: x, right: x - width, center: x - width / 2 }[this.textAlign] ?? x;
-      writing.push({
+      globalThis.writing.push({
         text,
-        pane: this.canvas.closest(".pane")?.dataset.system,
+        pane: this.canvas.closest(".pane")?.getAttribute("data-system"),
         left,
         right: left + width,
         top: y - 9,
@@ -315,14 +316,20 @@ test("on a narrow screen, each tour stop shows its pane and its text", async () 
 });
 
 test("the timeline starts within one screen of the summary, and the legend is open if there is room", async () => {
-  for (const [width, height, open] of [
+  /** @type {[number, number, boolean][]} */
+  const cases = [
     [1280, 800, false],
     [390, 844, false],
     [1600, 1300, true],
-  ]) {
+  ];
+  for (const [width, height, open] of cases) {
     const { page, context } = await openSplitBrain({ viewport: { width, height } });
     await page.evaluate(() => document.querySelector(".top").scrollIntoView());
-    assert.equal(await page.evaluate(() => document.querySelector(".legend").open), open, `${width} x ${height}`);
+    assert.equal(
+      await page.evaluate(() => document.querySelector(".legend").hasAttribute("open")),
+      open,
+      `${width} x ${height}`,
+    );
     const { top, until: bottom } = await visibleArea(page, "raft");
     if (width > 640) assert.ok(bottom - top > 150, `${bottom - top} pixels of the timeline are visible`);
     // A closed legend is above the first timeline, not beside it.
@@ -443,18 +450,20 @@ test("the time axis has at least three labels at every zoom level", async () => 
   for (const width of [390, 1280]) {
     const { page, context } = await openSplitBrain({ viewport: { width, height: 800 } });
     await recordCanvasText(page);
-    for (const [zoom, min] of [
+    /** @type {[string, number][]} */
+    const cases = [
       ["8.45-8.454", 3],
       ["8.4-8.51", 3],
       ["8.36-8.77", 3],
       ["3-4.05", 3],
       ["5-15", 3],
       ["0-26", 3],
-    ]) {
+    ];
+    for (const [zoom, min] of cases) {
       // Simulate the race with the timer that rewrites the URL shortly after every view change.
       await page.evaluate((hash) => {
         const before = location.hash;
-        writing.length = 0;
+        globalThis.writing.length = 0;
         location.hash = hash;
         history.replaceState(null, "", before);
       }, `#t=8.45&zoom=${zoom}`);
@@ -462,7 +471,7 @@ test("the time axis has at least three labels at every zoom level", async () => 
       await waitUntil(page, (zoom) => `${schism.view.from / 1000}-${schism.view.until / 1000}` === zoom, zoom);
       await waitForRedraw(page);
       const times = await page.evaluate(() =>
-        writing.filter(({ text, pane }) => pane === "raft" && /^[\d.]+ s$/.test(text)).slice(-12),
+        globalThis.writing.filter(({ text, pane }) => pane === "raft" && /^[\d.]+ s$/.test(text)).slice(-12),
       );
       const texts = [...new Set(times.map(({ text }) => text))];
       assert.ok(texts.length >= min, `${zoom} s at ${width}: ${texts}`);
@@ -477,7 +486,7 @@ test("the conflict label does not overlap other text", async () => {
     await recordCanvasText(page);
     await page.keyboard.press("3");
     await waitForRedraw(page);
-    const all = (await page.evaluate(() => writing)).filter(({ pane }) => pane === "dual-primary");
+    const all = (await page.evaluate(() => globalThis.writing)).filter(({ pane }) => pane === "dual-primary");
     const last = all.findLastIndex(({ text }) => text.includes("✗"));
     assert.match(all[last].text, /^put k0=300 {2}✗ {2}put k0=221$/);
     const callout = {

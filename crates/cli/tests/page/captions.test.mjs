@@ -11,6 +11,8 @@ import { buildRun } from "#viewer/run_model.mjs";
 import { assignFeaturedSale } from "#viewer/seat_sale.mjs";
 import { readPageData } from "./pages.mjs";
 
+/** @import { Claim, ClaimKind } from "#viewer/types/ring.d.ts" */
+
 const namesIn = (directory) =>
   fs
     .readdirSync(path.resolve(import.meta.dirname, directory))
@@ -141,7 +143,10 @@ const peersOf = (oracle, node) =>
   oracle.nodes.filter((peer) => peer === node || (oracle.isRunning(peer) && oracle.isLinked(node, peer)));
 const standbyOf = (oracle) => oracle.page.scenario.sites.find(({ standby }) => standby).nodes[0];
 
-/** For each kind of claim, whether it is true in the oracle's state. */
+/**
+ * For each kind of claim, whether it is true in the oracle's state.
+ * @type {{ [Kind in ClaimKind]: (oracle: Oracle, claim: Claim<Kind>) => unknown }}
+ */
 const IS_TRUE = {
   conflict: (oracle, { operations }) =>
     operations.every(({ end }) => end <= oracle.t) &&
@@ -245,6 +250,9 @@ const IS_TRUE = {
       winner.value,
 };
 
+/** @type {<Kind extends ClaimKind>(oracle: Oracle, claim: Claim<Kind>) => unknown} */
+const isTrue = (oracle, claim) => IS_TRUE[claim.kind](oracle, claim);
+
 /** Checks the rendered caption, and that it omits nothing essential. */
 function checkText(oracle, caption, context) {
   const text = caption.map((sentence) => sentence.text).join(" ");
@@ -256,7 +264,7 @@ function checkText(oracle, caption, context) {
   );
   for (const [, votes, voters] of text.matchAll(/(\d+) of (\d+) \w+ (?:is|are) not a quorum/g))
     assert.ok(votes * 2 <= voters, context);
-  if (/partitioned/.test(text)) assert.ok(IS_TRUE.partition(oracle), context);
+  if (/partitioned/.test(text)) assert.ok(isTrue(oracle, { kind: "partition" }), context);
   if (oracle.isSafe && oracle.isRaft)
     assert.ok(
       caption.every(({ tone }) => tone !== "bad"),
@@ -294,7 +302,7 @@ for (const name of SCENARIOS) {
         const context = `${run.system} at ${t} ms: ${caption.map(({ text }) => text).join(" ")}`;
         checkText(oracle, caption, context);
         for (const claim of claims) {
-          assert.ok(IS_TRUE[claim.kind](oracle, claim), `${claim.kind} is false for ${context}`);
+          assert.ok(isTrue(oracle, claim), `${claim.kind} is false for ${context}`);
           checkedKinds.add(claim.kind);
         }
         deniedSince = checkDeniedWrites(oracle, deniedSince, claims, context);

@@ -10,7 +10,9 @@ import { accessibilityViolations, launchBrowser, schismBinary, servePlayground, 
 const PHONES = 20;
 const GAMES = 10;
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), "schism-class-"));
-let [browser, server, teacher] = [];
+let browser;
+let server;
+let teacher;
 const phones = [];
 
 before(async () => {

@@ -54,10 +54,10 @@ async function assertShareScreen(page, ...locators) {
 
 /** Runs in the page. Makes each canvas keep the boxes of the texts of its latest frame in `labels`. */
 function recordCanvasLabels() {
-  const {
-    prototype,
-    prototype: { clearRect, fillText },
-  } = CanvasRenderingContext2D;
+  const prototype = /** @type {CanvasRenderingContext2D & { canvas: { labels: Map<string, object> } }} */ (
+    CanvasRenderingContext2D.prototype
+  );
+  const { clearRect, fillText } = prototype;
   prototype.clearRect = function (...area) {
     this.canvas.labels = new Map();
     clearRect.apply(this, area);
@@ -220,7 +220,7 @@ test("the game's buttons and results stay on the projector with 100 players", as
   };
   await page.getByText("Players: 100").waitFor();
   await assertFits("game-joining", "#qr", ".people");
-  assert.equal(...backgrounds, "a pressed button keeps its colour under the pointer");
+  assert.equal(backgrounds[0], backgrounds[1], "a pressed button keeps its colour under the pointer");
   await page.click("#begin");
   await page.click("#cable:enabled");
   await waitUntil(page, () => /was sold twice/.test(document.getElementById("twice").textContent), null, 60_000);

@@ -122,7 +122,7 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
   });
   const focused = () =>
     page.evaluate(() => {
-      const { tagName, type, name } = document.activeElement;
+      const { tagName, type, name } = /** @type {HTMLInputElement} */ (document.activeElement);
       return [tagName, type, name].join(" ");
     });
   const tabTo = async (prefix) => {
@@ -256,7 +256,7 @@ testWithEngine("native", "the lesson list links to every lesson and to the playg
   await page.getByRole("link", { name: "Playground" }).click();
   await waitUntil(
     page,
-    () => document.querySelector("#scenario")?.options.length > 0 && document.documentElement.dataset.ready === "true",
+    () => document.querySelectorAll("#scenario option").length > 0 && document.documentElement.dataset.ready === "true",
   );
   await page.getByRole("link", { name: "Lessons" }).click();
   await page.locator("ol.lessons").waitFor();
@@ -371,7 +371,9 @@ test("lessons meet WCAG AA in both themes and at both widths, before and after a
         else await item.getByRole("spinbutton").fill("50");
       }
       await reveal(page);
-      await page.evaluate(() => document.querySelectorAll("details").forEach((item) => (item.open = true)));
+      await page.evaluate(() => {
+        for (const item of document.querySelectorAll("details")) item.open = true;
+      });
       await check(page, `${lesson} after, ${width}`);
       const overflow = await page.evaluate(
         () => document.documentElement.scrollWidth > document.documentElement.clientWidth,

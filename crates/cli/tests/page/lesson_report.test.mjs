@@ -55,6 +55,7 @@ test("the load histogram counts each request once", () => {
 });
 
 test("the chart handles 300,000 requests and counts unknown results as unserved", () => {
+  /** @type {[number, number, number][]} */
   const rows = Array.from({ length: 300_000 }, (_, at) => [at, at + 50 + at, at % 2 ? 1 : -1]);
   const all = decodeRequests({ span_kinds: [], rows });
   const { low, high: height } = createRequestScale(all, 600_000, 640);
@@ -110,7 +111,9 @@ test("both reports meet WCAG AA in both themes and at both widths", async () => 
         page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
         await page.goto(`file://${pagePath(name)}`);
         if (name !== "class") await page.waitForSelector("html[data-ready=true]");
-        await page.evaluate(() => document.querySelectorAll("details").forEach((item) => (item.open = true)));
+        await page.evaluate(() => {
+          for (const item of document.querySelectorAll("details")) item.open = true;
+        });
         assert.deepEqual(errors, []);
         assert.deepEqual(await accessibilityViolations(page), [], `${name}, ${colorScheme}, ${width}`);
         const overflow = await page.evaluate(

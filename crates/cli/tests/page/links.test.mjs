@@ -93,7 +93,7 @@ test("a link that only this computer can open says so, and a page without a clip
   const page = await open(t, `${fixture.addressOf("native")}#lessons`);
   await page.getByRole("button", { name: "Copy the link" }).click();
   await page.getByText("Copied (this computer only)").waitFor();
-  await page.evaluate(() => delete Navigator.prototype.clipboard);
+  await page.evaluate(() => Reflect.deleteProperty(Navigator.prototype, "clipboard"));
   const shown = page.waitForEvent("dialog").then((dialog) => dialog.dismiss().then(() => dialog.defaultValue()));
   await page.getByRole("button", { name: /^Cop/ }).click();
   assert.equal(await shown, page.url());

@@ -1,7 +1,5 @@
 // Tests of the model that the viewer derives from a run. They need no browser.
 import assert from "node:assert/strict";
-import fs from "node:fs";
-import path from "node:path";
 import { test } from "node:test";
 import { SITE_CHARTS } from "#viewer/charts.mjs";
 import { searchRuns } from "#viewer/controls.mjs";
@@ -16,6 +14,7 @@ import { axisLabels, axisTicks, createTimeScale, layoutTimeline } from "#viewer/
 import { buildTour } from "#viewer/tour.mjs";
 import { fromHash, toHash, View } from "#viewer/view.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
+import { stub } from "./stub.mjs";
 
 const pages = Object.fromEntries(["split-brain", "chaos"].map((name) => [name, readPageData(name)]));
 const runsOf = (name) => pages[name].systems.map((raw, index) => prepareRun(pages[name], raw, index));
@@ -80,6 +79,7 @@ test("every message in view is shown, collapsed or filtered", () => {
 });
 
 test("only delivered heartbeats without effect are collapsed", () => {
+  /** @type {[name: string, host: number, message: number | null, fields: Record<string, unknown>][]} */
   const rows = [
     ["send", 1, 1, { class: "append_entries", to: 2 }],
     ["deliver", 2, 1, {}],
@@ -108,7 +108,7 @@ test("only delivered heartbeats without effect are collapsed", () => {
     },
   };
   assert.deepEqual(
-    buildMessages(events, 100).map(({ isRoutine, delivery }) => [isRoutine, delivery]),
+    buildMessages(stub(events), 100).map(({ isRoutine, delivery }) => [isRoutine, delivery]),
     [
       [true, "delivered"],
       [true, "delivered"],
@@ -129,6 +129,7 @@ test("leader overlaps match the command's output", () => {
 });
 
 test("a partition splits the nodes into sides and identifies the minority's clients", () => {
+  /** @type {[number, number][]} */
   const links = [
     [1, 3],
     [3, 1],

@@ -35,7 +35,8 @@ const headline = (page) => page.locator(".headline h1").textContent();
 const caption = (page, system) => page.locator(`.ring[data-system="${system}"] .caption`).textContent();
 const waitForRedraw = (page) =>
   page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
-const currentTime = (page) => page.evaluate(() => Number(document.querySelector("#time").value));
+const currentTime = (page) =>
+  page.evaluate(() => Number(/** @type {HTMLInputElement} */ (document.querySelector("#time")).value));
 const digests = (page) =>
   page.locator("#verdicts li").evaluateAll((items) => items.map(({ dataset }) => dataset.digest));
 async function seek(page, ms) {
@@ -92,6 +93,7 @@ async function assertPartitionCaptions(page) {
 const countPixels = (page, system, colour) =>
   page.evaluate(
     ([name, property]) => {
+      /** @type {HTMLCanvasElement} */
       const canvas = document.querySelector(`.ring[data-system="${name}"] canvas`);
       const probe = Object.assign(document.createElement("canvas"), { width: 1, height: 1 }).getContext("2d");
       probe.fillStyle = getComputedStyle(document.body).getPropertyValue(property).trim();
@@ -107,7 +109,7 @@ const countPixels = (page, system, colour) =>
   );
 
 for (const viewport of SCREENS) {
-  for (const colorScheme of ["light", "dark"]) {
+  for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
     test(`the viewer opens with the overview, ${viewport.width} wide, ${colorScheme}`, async () => {
       const { page, context, errors } = await openFile(fixture.browser, pagePath("split-brain"), {
         viewport,
@@ -133,7 +135,11 @@ for (const viewport of SCREENS) {
 test("the viewer plays automatically until user input, unless motion is reduced", async () => {
   const { page, context } = await openFile(fixture.browser, pagePath("split-brain"), { viewport: SCREENS[0] });
   const first = await currentTime(page);
-  await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t + 100, first);
+  await waitUntil(
+    page,
+    (t) => Number(/** @type {HTMLInputElement} */ (document.querySelector("#time")).value) > t + 100,
+    first,
+  );
   await page.keyboard.press("ArrowRight");
   const stopped = await currentTime(page);
   await waitBriefly(page);
@@ -215,7 +221,11 @@ testWithEngine("wasm", "playback starts after the prediction and stops at the en
   await waitBriefly(page);
   assert.equal(await currentTime(page), first, "playback waits for the prediction");
   await page.locator(".vote button", { hasText: "Raft" }).click();
-  await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t, first);
+  await waitUntil(
+    page,
+    (t) => Number(/** @type {HTMLInputElement} */ (document.querySelector("#time")).value) > t,
+    first,
+  );
   // Seek near the end to keep the test fast.
   await seek(page, 15_000);
   await page.click("#play");
@@ -260,7 +270,11 @@ testWithEngine("native", "playback supports play, slow motion and stepping", asy
   const first = await currentTime(page);
   // Playback also works without a prediction.
   await page.click("#play");
-  await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t, first);
+  await waitUntil(
+    page,
+    (t) => Number(/** @type {HTMLInputElement} */ (document.querySelector("#time")).value) > t,
+    first,
+  );
   await page.click("#slow");
   assert.equal(await page.locator("#slow").getAttribute("aria-pressed"), "true");
   await page.click("#step");
@@ -290,7 +304,11 @@ testWithEngine("native", "an action on a node or link forks the run, and playbac
   }
   assert.match(await headline(page), /^(The network is partitioned\. )?n1 has crashed\.$/);
   assert.match(await page.locator("#faults").textContent(), /crash of n1, from [\d.]+ s/);
-  await waitUntil(page, (t) => Number(document.querySelector("#time").value) > t, Math.ceil(at * 1000));
+  await waitUntil(
+    page,
+    (t) => Number(/** @type {HTMLInputElement} */ (document.querySelector("#time")).value) > t,
+    Math.ceil(at * 1000),
+  );
   const crashed = await digests(page);
   assert.notDeepEqual(crashed, original);
   // A crashed node can be restarted, and a link can be partitioned and healed.
@@ -349,7 +367,11 @@ testWithEngine(
     await page.goBack();
     await waitUntil(page, () => !location.hash.includes("faults="));
     await waitUntilIdle(page);
-    await waitUntil(page, (digest) => document.querySelector("#verdicts li").dataset.digest === digest, original[0]);
+    await waitUntil(
+      page,
+      (digest) => document.querySelector("#verdicts li").getAttribute("data-digest") === digest,
+      original[0],
+    );
     await seek(page, 18_000);
     assert.equal(await headline(page), VERDICT);
     assert.deepEqual(errors, []);
@@ -391,7 +413,7 @@ test("the ring player can be used by keyboard alone", async () => {
     "crash-leader",
   ])
     assert.ok(reached.has(item), item);
-  await page.evaluate(() => document.activeElement.blur());
+  await page.evaluate(() => /** @type {HTMLElement} */ (document.activeElement).blur());
   const at = await currentTime(page);
   await page.keyboard.press("ArrowRight");
   assert.ok((await currentTime(page)) > at);
@@ -399,10 +421,12 @@ test("the ring player can be used by keyboard alone", async () => {
 });
 
 test("a truncated link or an unknown scenario shows an error on the first screen", async () => {
-  for (const [hash, pattern] of [
+  /** @type {[string, RegExp][]} */
+  const cases = [
     ["#run=split-brain&faults=%5B%7B", /cannot read `faults` in this link/],
     ["#split-brian", /There is no scenario `split-brian`/],
-  ]) {
+  ];
+  for (const [hash, pattern] of cases) {
     const { page, context } = await start("native", { hash });
     await waitUntil(page, () => document.querySelector("#told").textContent !== "");
     assert.match(await page.locator("#told").textContent(), pattern);
@@ -414,7 +438,7 @@ test("the ring player and its action menu meet WCAG AA in both themes and at bot
   for (const viewport of SCREENS) {
     const { page, context } = await start("native", { viewport });
     await page.getByRole("button", { name: "Raft: node n2" }).click();
-    for (const colorScheme of ["light", "dark"]) {
+    for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
       await page.emulateMedia({ colorScheme });
       await waitForRedraw(page);
       assert.deepEqual(await accessibilityViolations(page, "#first"), [], `${colorScheme}, ${viewport.width}`);

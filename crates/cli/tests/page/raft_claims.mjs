@@ -34,6 +34,7 @@ const hasVoted = (node, term, candidate) => node.votes.includes(`${term} ${candi
 /**
  * The claims that a sentence can make. A check receives the acting node `before` and `after` the step, all `nodes`
  * (where n1 has index 1), the `step`, and the numbers in the text.
+ * @type {Record<string, [RegExp, (facts, ...numbers: number[]) => unknown]>}
  */
 const CLAIMS = {
   election: [
@@ -128,7 +129,10 @@ const CLAIMS = {
   ],
 };
 
-/** The changes that a step must mention. */
+/**
+ * The changes that a step must mention.
+ * @type {[(facts) => unknown, RegExp][]}
+ */
 const REQUIRED_MENTIONS = [
   [({ before, after }) => after.role === "leader" && before.role !== "leader", /the leader of term/],
   [({ before, after }) => after.role === "candidate" && after.term > before.term, /starts an election|restarts/],

@@ -4,7 +4,10 @@ import { setUpPlayground, testWithEngine } from "./browser.mjs";
 
 const fixture = setUpPlayground();
 
-/** For each lesson: the engine, the correct choices, and a step that may appear only after the student has answered. */
+/**
+ * For each lesson: the engine, the correct choices, and a step that may appear only after the student has answered.
+ * @type {Record<string, [string, RegExp[], RegExp]>}
+ */
 const LESSONS = {
   "raft-intro": ["wasm", [/Yes/, /still has it/, /No/], /n2 becomes the leader of term 2/],
   "raft-election": ["wasm", [/Two/, /In term 3/, /\) n2/], /n4 becomes the leader of term 3/],

@@ -7,6 +7,7 @@ import { buildMessages, buildRun } from "#viewer/run_model.mjs";
 import { fromRaftLink, toRaftLink } from "#viewer/view.mjs";
 import { readPageData } from "./pages.mjs";
 import { assertSentencesAgreeWithTrace } from "./raft_claims.mjs";
+import { stub } from "./stub.mjs";
 
 const runsOf = (page) => page.systems.map((raw, index) => buildRun(page, raw, index));
 const chaos = new RaftSteps(runsOf(readPageData("chaos"))[0]);
@@ -25,16 +26,18 @@ function stepsOf(...instants) {
     name: (i) => list[i].name,
     field: (i, field) => list[i].fields[field] ?? null,
   };
-  const messages = buildMessages(events, instants.length);
-  return new RaftSteps({
-    events,
-    messages,
-    nodes: [1, 2, 3],
-    faults: [],
-    byRequestId: new Map(),
-    outcome: { violations: [] },
-    name: (node) => `n${node}`,
-  });
+  const messages = buildMessages(stub(events), instants.length);
+  return new RaftSteps(
+    stub({
+      events,
+      messages,
+      nodes: [1, 2, 3],
+      faults: [],
+      byRequestId: new Map(),
+      outcome: { violations: [] },
+      name: (node) => `n${node}`,
+    }),
+  );
 }
 
 const role = (name, term) => ["role", { role: name, term }];

@@ -28,6 +28,7 @@ const digestOf = (page) => page.locator("#verdicts li").getAttribute("data-diges
 /** Steps forward until the sentence matches. */
 async function stepUntil(page, pattern) {
   const isFound = await page.evaluate((source) => {
+    /** @type {HTMLButtonElement} */
     const next = document.querySelector(".raft-forward");
     const matches = () => new RegExp(source).test(document.querySelector(".raft-sentence").textContent);
     // At the end of an open-ended run, the button starts a longer run instead of being disabled.
@@ -52,7 +53,8 @@ async function fork(page, label) {
   await waitUntil(
     page,
     (old) =>
-      document.querySelector("#verdicts li").dataset.digest !== old && !("busy" in document.documentElement.dataset),
+      document.querySelector("#verdicts li").getAttribute("data-digest") !== old &&
+      !("busy" in document.documentElement.dataset),
     digest,
   );
   assert.deepEqual(await screenOf(page), screen);
@@ -110,7 +112,7 @@ testWithEngine(
     await page.goBack();
     await waitUntil(
       page,
-      (digest) => document.querySelector("#verdicts li").dataset.digest === digest,
+      (digest) => document.querySelector("#verdicts li").getAttribute("data-digest") === digest,
       digestBeforeRestart,
     );
     await page.getByText(screen[0]).waitFor();

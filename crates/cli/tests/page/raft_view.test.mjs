@@ -55,7 +55,7 @@ test("a message opens its fields, and state that was not reported is not shown",
     await page.locator(".raft-panel").innerText(),
     /RequestVote n1 → n4, in flight\s+term\s+1\s+candidateId\s+n1/,
   );
-  assert.equal(await page.evaluate(() => document.activeElement.dataset.key), "link 1 4");
+  assert.equal(await page.evaluate(() => document.activeElement.getAttribute("data-key")), "link 1 4");
   assert.equal(await page.getByText("timer not reported").count(), 9);
   assert.match(
     await page.locator(".raft-key").textContent(),

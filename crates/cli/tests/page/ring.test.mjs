@@ -28,6 +28,7 @@ import {
 } from "../../../classroom/src/playground/page/run_config.mjs";
 import { decodeShareLink, encodeShareLink } from "../../../classroom/src/playground/page/share_link.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
+import { stub } from "./stub.mjs";
 
 const page = readPageData("split-brain");
 const [raft, dual] = page.systems.map((raw, index) => prepareRun(page, raw, index));
@@ -35,7 +36,7 @@ const sale = readPageData("seat-14c").systems.map((raw, index) => prepareRun(rea
 const featured = assignFeaturedSale(sale);
 const chaos = prepareRun(readPageData("chaos"), readPageData("chaos").systems[0], 0);
 const kinds = readJsonLines("faults").filter(({ kind }) => kind === "fault_kind");
-const captionOf = ({ caption }) => caption.map(({ text }) => text).join(" ");
+const captionOf = (scene) => scene.caption.map(({ text }) => text).join(" ");
 const leading = (scene) =>
   [...scene.states.values()]
     .filter(({ leaderFraction }) => leaderFraction > 0)
@@ -200,14 +201,11 @@ test("responses are attributed to the client that sent the request", () => {
 /** Returns a fake canvas context that logs every call and assignment. */
 function recordingContext() {
   const log = [];
-  const canvas = new Proxy(
-    {},
-    {
-      get: (_, name) =>
-        name === "measureText" ? (text) => ({ width: text.length * 8 }) : (...args) => log.push([name, ...args]),
-      set: (_, name, value) => log.push([name, value]) > 0,
-    },
-  );
+  const canvas = new Proxy(/** @type {CanvasRenderingContext2D} */ ({}), {
+    get: (_, name) =>
+      name === "measureText" ? (text) => ({ width: text.length * 8 }) : (...args) => log.push([name, ...args]),
+    set: (_, name, value) => log.push([name, value]) > 0,
+  });
   return { canvas, log };
 }
 
@@ -219,7 +217,7 @@ test("a frame depends only on the time, not on earlier frames", () => {
     const ring = layoutRing(run, 600, 520);
     const painted = (t) => {
       const { canvas, log } = recordingContext();
-      paintRing(canvas, sceneAt(run, t, 200), ring, animationTimingAt(0.2), colours);
+      paintRing(canvas, sceneAt(run, t, 200), ring, animationTimingAt(0.2), stub(colours));
       return JSON.stringify(log);
     };
     const times = run.scene.featured
@@ -234,9 +232,14 @@ test("a frame depends only on the time, not on earlier frames", () => {
 /** Paints a frame at the highest playback speed and returns the calls, each with the fill colour at that time. */
 function paintedCalls(run, ring, t) {
   const { canvas, log } = recordingContext();
-  paintRing(canvas, sceneAt(run, t, 400), ring, animationTimingAt(1.2), { good: "good", family: "f" });
+  paintRing(canvas, sceneAt(run, t, 400), ring, animationTimingAt(1.2), stub({ good: "good", family: "f" }));
   let colour = null;
-  return log.map(([name, ...args]) => ({ name, args, colour: (colour = name === "fillStyle" ? args[0] : colour) }));
+  const calls = [];
+  for (const [name, ...args] of log) {
+    if (name === "fillStyle") colour = args[0];
+    calls.push({ name, args, colour });
+  }
+  return calls;
 }
 
 test("labels stay inside the canvas, and messages are too few to merge into lines", () => {
@@ -283,7 +286,13 @@ test("receipts of adjacent clients do not overlap on a phone", () => {
   const ring = layoutRing(dual, 180, 430);
   const { canvas, log } = recordingContext();
   for (let t = 0; t < dual.end; t += 50)
-    paintRing(canvas, { ...sceneAt(dual, t, 400), pair: null, tickets: [] }, ring, animationTimingAt(0.2), colours);
+    paintRing(
+      canvas,
+      { ...sceneAt(dual, t, 400), pair: null, tickets: [] },
+      ring,
+      animationTimingAt(0.2),
+      stub(colours),
+    );
   const receipts = log.filter(([name, text]) => name === "fillText" && /^k\d/.test(text));
   const [a, b] = dual.sites[0].clients.map((client) => ring.clients.get(client));
   assert.ok(receipts.length > 100);
@@ -485,13 +494,14 @@ const plan = {
     },
   ],
 };
-const defaultConfig = () => createConfig(plan, "7");
+const defaultConfig = () => createConfig(stub(plan), "7");
 
 test("a configuration round-trips through a share link", async () => {
   const faults = [
     { at_ms: 1, for_ms: 2, fault: "messages", note: "a&b=c#d %41 \u{1f512}" },
     { at_ms: 3, fault: "crash", target: "@leader" },
   ];
+  /** @type {Parameters<typeof encodeShareLink>[]} */
   const settings = [
     [toEngineConfig(defaultConfig()), ["raft", "dual-primary"], null],
     [toEngineConfig({ ...defaultConfig(), purchases: [{ at_ms: 10000, client: 1, key: 3 }] }), ["raft"], 10000],

@@ -19,6 +19,7 @@ import {
   withSite,
 } from "../../../classroom/src/playground/page/run_config.mjs";
 import { readJsonLines } from "./pages.mjs";
+import { stub } from "./stub.mjs";
 
 const kinds = readJsonLines("faults").filter(({ kind }) => kind === "fault_kind");
 const stoppingKindNames = stoppingKinds(kinds);
@@ -54,7 +55,7 @@ const plan = {
   ],
   faults: [partition],
 };
-const defaultConfig = () => createConfig(plan, "7");
+const defaultConfig = () => createConfig(stub(plan), "7");
 
 test("an unedited configuration requests the scenario by name", () => {
   assert.deepEqual(buildRunRequest(defaultConfig()), {
@@ -116,7 +117,7 @@ test("a node can be made to time out more than once", () => {
   const run = { nodes: [1, 2], name: (node) => `n${node}` };
   const state = { node: 2, up: true, roles: new Map() };
   const timeOut = (config, until) =>
-    raftActions(config, run, { until }, { state }, kinds)
+    raftActions(config, stub(run), stub({ until }), { state: stub(state) }, kinds)
       .find(({ label }) => label === "Time out n2")
       .edit(config);
   const config = [2000, 3000, 1000].reduce(timeOut, defaultConfig());
@@ -151,7 +152,7 @@ test("the faulty links and nodes at a time match the active faults", () => {
   assert.deepEqual(links(defaultConfig(), 5999), []);
   assert.deepEqual(links(defaultConfig(), 6000), ["n1 n4", "n1 n5", "n2 n4", "n2 n5", "n3 n4", "n3 n5"]);
   assert.deepEqual(links(defaultConfig(), 18000), []);
-  const isolated = add(createConfig({ ...plan, faults: [] }, "7"), {
+  const isolated = add(createConfig(stub({ ...plan, faults: [] }), "7"), {
     at_ms: 0,
     fault: "isolate",
     target: "n5",
@@ -172,12 +173,12 @@ test("milliseconds are formatted as seconds", () => {
 
 test("no node lies on a link between two others, for any cluster shape", () => {
   const shapes = [[1, 1, 1, 1, 1], [3, 2], [2, 3], [2, 2, 1], [1, 1, 1], [5], [4, 3], [2, 1], [3, 3], [3, 2, 2]];
-  for (const [shape, firstName] of shapes.flatMap((shape) => [
-    [shape, "east"],
-    [shape, "west"],
+  for (const { shape, firstName } of shapes.flatMap((shape) => [
+    { shape, firstName: "east" },
+    { shape, firstName: "west" },
   ])) {
     const sites = shape.map((nodes, index) => ({ name: index ? `s${index}` : firstName, nodes, clients: 1 }));
-    const config = createConfig({ scenario: "x", systems: [], sites, faults: [] }, "1");
+    const config = createConfig(stub({ scenario: "x", systems: [], sites, faults: [] }), "1");
     const positions = [...layoutNetwork(sitesWithNodeNames(config)).positions.values()];
     const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
     for (const [first, a] of positions.entries()) {

@@ -41,6 +41,7 @@ async function sendAction(action) {
     headers: { "content-type": "application/json" },
     body: JSON.stringify(action),
   });
+  /** @type {{ message?: string }} */
   const { message } = await response.json();
   byId("refused").textContent = message ?? "";
   byId("refused").hidden = !message;
