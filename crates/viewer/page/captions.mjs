@@ -39,8 +39,9 @@ export function claimsOf(scene) {
 
   const isIntroduction =
     run.scene.featured && (run.isRaft || run.scene.standby !== null) && run.faults.every(({ from }) => t < from);
-  if (isIntroduction)
+  if (isIntroduction) {
     return [run.isRaft ? { kind: "quorum_rule", voters: run.nodes.length } : { kind: "standby_rule" }];
+  }
 
   /** @param {number} node */
   const isMentioned = (node) => leadership.some((claim) => claim.kind === "leader_down" && claim.node === node);
@@ -120,8 +121,9 @@ function leaderClaim({ run, t, states, blockedLinks }, tenures) {
   const isNew = t < from + NEW_LEADER_MS && run.tenures.some((other) => other.from < from);
   const { standby } = run.scene;
   const site = run.sites[run.siteOfHost.get(node)];
-  if (standby !== null && !site.standby && node !== site.nodes[0])
+  if (standby !== null && !site.standby && node !== site.nodes[0]) {
     return { kind: "local_takeover", node, term, site: site.name, standby, isNew };
+  }
   return { kind: "leader", node, term, isNew };
 }
 
@@ -156,10 +158,11 @@ function electionClaims({ run, t, sides, states }, tenures) {
   const majority = run.isRaft ? running.find((side) => !missingQuorum(run, side, t)) : undefined;
   const candidates = (majority ?? []).map((node) => states.get(node)).filter(({ isCandidate }) => isCandidate);
   const term = Math.max(...candidates.map((state) => state.term));
-  if (candidates.length)
+  if (candidates.length) {
     return [
       { kind: "election", term, nodes: candidates.filter((state) => state.term === term).map(({ node }) => node) },
     ];
+  }
 
   if (!tenures.length) return [{ kind: "no_leader" }];
   return majority && !tenures.some(({ node }) => majority.includes(node))
@@ -200,8 +203,9 @@ function availabilityClaims(scene) {
 
   const { standby } = run.scene;
   const primaries = [...states.values()].filter(({ leaderFraction }) => leaderFraction > 0);
-  if (primaries.length && primaries.every(({ node }) => blockedLinks.has(`${node} ${standby}`)))
+  if (primaries.length && primaries.every(({ node }) => blockedLinks.has(`${node} ${standby}`))) {
     return [{ kind: "standby_isolated", node: standby }];
+  }
 
   const sites = run.sites
     .filter(({ clients }) => clients.length)

@@ -84,9 +84,11 @@ function searchMessagesAndEvents(run, query) {
   const found = messages.map((message) => ({ run, t: message.sent, message, label: formatMessage(run, message) }));
   if (!run.events.names.includes(kind)) return found;
 
-  for (let i = 0; i < run.events.count; i++)
-    if (run.events.name(i) === kind)
+  for (let i = 0; i < run.events.count; i++) {
+    if (run.events.name(i) === kind) {
       found.push({ run, t: run.events.t[i], host: run.events.host[i], label: formatEvent(run, i) });
+    }
+  }
   return found;
 }
 
@@ -275,8 +277,9 @@ export function setUpPlayback(view, runs, overview) {
 function adjacentEvent(run, view, direction) {
   const { events } = run;
   let i = direction > 0 ? lowerBound(events.t, view.t + 1e-6) : lowerBound(events.t, view.t - 1e-6) - 1;
-  for (; i >= 0 && i < events.count; i += direction)
+  for (; i >= 0 && i < events.count; i += direction) {
     if (isEventVisible(run, view, i)) return { run, i, t: events.t[i] };
+  }
   return null;
 }
 

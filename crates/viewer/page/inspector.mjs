@@ -111,8 +111,9 @@ function nodesTable(run, states, view) {
  */
 function diskText({ synced, lost, log }, raft) {
   const parts = [];
-  if (synced !== null)
+  if (synced !== null) {
     parts.push(raft && log.length ? `log durable up to entry ${log.length - 1}` : `synced at ${formatSeconds(synced)}`);
+  }
   if (lost !== null) parts.push(`lost ${lost} unsynced writes`);
   return parts.join(", ") || "not recorded";
 }

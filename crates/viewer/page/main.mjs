@@ -222,7 +222,9 @@ function createPane(run, view, stops, onSelect, shards) {
       renderInspector(panel, run, view, colours);
       inspected = stateKey;
       inspectedAt = performance.now();
-    } else setTimeout(invalidate, 100);
+    } else {
+      setTimeout(invalidate, 100);
+    }
   };
 
   // During playback, skip redrawing a pane that is off screen.
@@ -327,12 +329,13 @@ function timelineAltText(run) {
 function hostLabel(run, row, view, rows) {
   const name = run.name(row.host);
   const style = `top: ${row.y - 11}px; width: ${rows.gutter - 8}px`;
-  if (!row.isNode)
+  if (!row.isNode) {
     return buildElement(
       "span",
       { class: "host", style },
       rows.gutter < 80 ? name.replace(".clients", "") : name.replace(".", " "),
     );
+  }
   const site = run.sites[run.siteOfHost.get(row.host)]?.name ?? "";
   return buildElement(
     "button",
@@ -355,8 +358,9 @@ function countsText({ shown, routine, filtered, arrows }) {
       ? `${formatCount(shown.length, "message")} in view, shown as arrows.`
       : `${formatCount(shown.length, "message")} in view, shown as counts over time: zoom in for arrows.`,
   ];
-  if (routine)
+  if (routine) {
     parts.push(`${routine.toLocaleString("en")} heartbeats and AppendEntries that had no effect are collapsed.`);
+  }
   if (filtered) parts.push(`${filtered.toLocaleString("en")} are hidden by the filters.`);
   return parts.join(" ");
 }
@@ -409,11 +413,13 @@ function setUpPointer(canvas, { run, view, hoverText, rows, frame }) {
     "wheel",
     (event) => {
       // Without a modifier, the wheel scrolls the page as usual.
-      if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY))
+      if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) {
         view.pan((event.deltaX || event.deltaY) / 1500);
-      else if (event.ctrlKey || event.metaKey || event.altKey)
+      } else if (event.ctrlKey || event.metaKey || event.altKey) {
         view.zoom(Math.exp(event.deltaY / 400), timeAt(at(event)[0]));
-      else return;
+      } else {
+        return;
+      }
       event.preventDefault();
     },
     { passive: false },

@@ -120,8 +120,9 @@ function createRing(run, view, highlights, onSelect) {
       " ",
       buildElement("span", { "data-tone": tone }, text),
     ]);
-    if (caption.textContent !== scene.caption.map(({ text }) => text).join(" "))
+    if (caption.textContent !== scene.caption.map(({ text }) => text).join(" ")) {
       caption.replaceChildren(...sentences.slice(1));
+    }
   };
 
   if (onSelect) {

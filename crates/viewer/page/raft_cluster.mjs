@@ -105,13 +105,14 @@ export function buildClusterDiagram(model, step, states, rpcs, selection, onSele
   // Each direction of a link is the half next to its sender, so a one-way partition is half a dashed line.
   for (const [from, a] of cards) {
     for (const [to, b] of cards) {
-      if (from !== to)
+      if (from !== to) {
         svg.append(
           createSvgElement("path", {
             class: blocked.has(`${from} ${to}`) ? "link cut" : "link",
             d: `M${a.x} ${a.y}L${(a.x + b.x) / 2} ${(a.y + b.y) / 2}`,
           }),
         );
+      }
     }
   }
 
@@ -124,12 +125,13 @@ export function buildClusterDiagram(model, step, states, rpcs, selection, onSele
   });
 
   // In the second pass, each label also avoids those that were placed after it.
-  for (const route of [...routes, ...routes])
+  for (const route of [...routes, ...routes]) {
     route.box = placeRpcLabel(
       route,
       routes.filter((other) => other !== route && other.box),
       [...cards.values()],
     );
+  }
 
   const labels = routes.map(({ link, rpc, text, status, from, to, box }) => {
     const classes = `${status} ${rpc.purpose?.startsWith("vote") ? "vote" : "append"} ${rpc.isAccepted === false ? "refused" : ""}`;
@@ -256,12 +258,14 @@ function placeRpcLabel(route, others, cards) {
       const x = clamp(from.x + dx * along - (dy / length) * aside, width, CLUSTER_SIZE.width);
       const y = clamp(from.y + dy * along + (dx / length) * aside, height, CLUSTER_SIZE.height);
       const box = { x, y, width, height, cost: Math.abs(along - fraction) * 8 + Math.abs(aside - LANE_OFFSET) };
-      for (const card of cards)
+      for (const card of cards) {
         box.cost += 20 * overlapArea(box, card, LABEL_MARGIN) + 2 * overlapArea(box, card, CARD_MARGIN);
+      }
       for (const other of others) box.cost += 20 * overlapArea(box, other.box, LABEL_MARGIN);
       if (box.cost >= best.cost) continue;
-      for (const segment of segmentsOf(route, box))
+      for (const segment of segmentsOf(route, box)) {
         box.cost += 2 * obstacles.filter((obstacle) => segmentsCross(segment, obstacle)).length;
+      }
       if (box.cost < best.cost) best = box;
     }
   }

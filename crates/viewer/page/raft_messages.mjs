@@ -165,8 +165,9 @@ export function interpretRpcs({ step, before, after, votes, isLogChanged }) {
 function purposeOfRpc({ kind }, request, role, isNewCandidate) {
   if (kind.startsWith("request") || kind.startsWith("members")) return null;
   if (kind === "vote_reply" || request?.purpose === "vote request") return "vote reply";
-  if (kind.endsWith("_reply") || request?.purpose === "append request")
+  if (kind.endsWith("_reply") || request?.purpose === "append request") {
     return kind === "other_reply" && !request ? null : "append reply";
+  }
   if (kind === "vote" || isNewCandidate) return "vote request";
   return role === "leader" ? "append request" : null;
 }

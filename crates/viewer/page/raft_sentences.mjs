@@ -130,12 +130,13 @@ export class RaftNarrator {
    * @param {NodeStates} states
    */
   describe(step, before, states) {
-    if (step.node === 0)
+    if (step.node === 0) {
       return {
         sentence: `A fault ${step.isFaultEnd ? "ends" : "starts"}: ${formatFault(this.run, step.fault)}.`,
         details: "",
         hasEffect: true,
       };
+    }
 
     const { events, name } = this.run;
     const after = states.get(step.node);
@@ -167,8 +168,9 @@ export class RaftNarrator {
     );
 
     for (const candidate of context.votes) this.noteVote(step.node, after.ballot.term, candidate);
-    for (let index = this.committed.length; index <= (after.committed ?? -1); index++)
+    for (let index = this.committed.length; index <= (after.committed ?? -1); index++) {
       this.committed.push({ index, entry: after.log[index], step });
+    }
     if (step.sent.length) this.promises.set(step.node, { term: after.term, vote: currentVoteOf(after) });
 
     const [sentence = `${context.self} reports its state.`, ...details] = clauses.map(({ text }) => `${text}.`);
@@ -272,8 +274,9 @@ function describeProcess({ narrator, step, self, has, before, after }) {
     narrator.promises.delete(step.node);
     return effectClause(`${self} ${has("crash") ? "crashes and " : ""}loses everything on its disk`);
   }
-  if (has("crash"))
+  if (has("crash")) {
     return effectClause(`${self} ${has("panic") ? "panics" : has("power_off") ? "loses power" : "crashes"}`);
+  }
   if (has("pause")) return effectClause(`${self} is paused`);
   if (has("resume")) return effectClause(`${self} resumes`);
   if (!has("start") && !has("found_log")) return null;
@@ -293,12 +296,13 @@ function describeProcess({ narrator, step, self, has, before, after }) {
   const text = `${self} restarts`;
   const last = lastLogPosition(after).index;
   const { term = 0, vote = 0 } = narrator.promises.get(step.node) ?? {};
-  if (after.term !== null && after.term < term)
+  if (after.term !== null && after.term < term) {
     return warningClause(
       `${text} in term ${after.term}`,
       `it had sent a message in term ${term}, which it had to save first`,
       "5.1",
     );
+  }
   if (vote && after.term === term && !currentVoteOf(after)) {
     return warningClause(
       `${text} without a vote in term ${term}`,
@@ -308,8 +312,9 @@ function describeProcess({ narrator, step, self, has, before, after }) {
   }
 
   // A vote that was neither saved nor sent does not count.
-  if (!(vote && term === before.term) && (after.term < before.term || !currentVoteOf(after)))
+  if (!(vote && term === before.term) && (after.term < before.term || !currentVoteOf(after))) {
     narrator.firstVotes.delete(`${step.node} ${before.term}`);
+  }
 
   const log = has("found_log") && narrator.hasLog ? [last ? `a log up to index ${last}` : "an empty log"] : [];
   const recovered = [...(has("role") || has("vote") ? [`term ${after.term}`] : []), ...log];
@@ -330,11 +335,12 @@ function describeVictory({ narrator, self, name, has, before, after }) {
 
   const received = narrator.supportersOf(after, narrator.receivedVotes);
   const cast = narrator.supportersOf(after, narrator.castVotes);
-  if (narrator.isMajority(received))
+  if (narrator.isMajority(received)) {
     return withReason(
       text,
       `it has the votes of ${narrator.formatShare(received)} (${formatList(received.map(name))})`,
     );
+  }
 
   // The replies of a program may not reveal whether they grant a vote.
   const votes = `${narrator.formatShare(cast)} voted for it in this term (${formatList(cast.map(name))})`;
@@ -347,10 +353,11 @@ function describeCandidacy({ step, self, has, before, after, votes, receivedFor 
   const isNewCandidate =
     raftRoleOf(after) === "candidate" && (raftRoleOf(before) !== "candidate" || before.term !== after.term);
   if (has("start") && after.term === before.term) return null;
-  if (!isNewCandidate)
+  if (!isNewCandidate) {
     return hasVoted && raftRoleOf(after) === "candidate"
       ? effectClause(`${self} votes for itself in term ${after.term}`)
       : null;
+  }
 
   const isSpontaneous = !step.received.length && !has("start") && before.term !== null;
   const subject = step.isForced ? `${self} times out early and` : isSpontaneous ? `${self} times out and` : self;
@@ -418,8 +425,9 @@ function describeGrant(context, request) {
   const { narrator, step, self, name, before, after } = context;
   const candidate = name(request.from);
   const term = request.term ?? after.term;
-  if (request.isPreVote)
+  if (request.isPreVote) {
     return effectClause(`${self} tells ${candidate} that it would vote for it in term ${term} (a pre-vote)`);
+  }
 
   const text = `${self} votes for ${candidate} in term ${term}`;
   const outdated = compareCandidateLog(context, request);
@@ -429,10 +437,11 @@ function describeGrant(context, request) {
   if (earlier === request.from) return effectClause(`${self} repeats its vote for ${candidate} in term ${term}`);
   if (term < before.term) return warningClause(text, `it is already in term ${before.term}`, "5.1");
   if (outdated) return warningClause(text, outdated, "5.4.1");
-  if (earlier && narrator.isOpenraft)
+  if (earlier && narrator.isOpenraft) {
     return effectClause(
       `${text} after voting for ${name(earlier)}: unlike the paper, openraft allows a second vote in a term`,
     );
+  }
   if (earlier) return warningClause(text, `it has already voted for ${name(earlier)} in this term`, "5.2");
   return withReason(
     text,
@@ -451,12 +460,14 @@ function describeDenial(context, request) {
   const isDenied = request.reply?.isAccepted === false;
   const object = `${candidate}'s ${request.isPreVote ? "pre-vote" : "vote"} request`;
   // A pre-vote changes no state, so only the reply can show whether it was granted.
-  if (!isDenied && (!narrator.hasVotes || request.isPreVote || vote === request.from))
+  if (!isDenied && (!narrator.hasVotes || request.isPreVote || vote === request.from)) {
     return effectClause(`${self} receives ${object}`);
+  }
 
   const text = isDenied ? `${self} rejects ${object}` : `${self} does not vote for ${candidate}`;
-  if (request.term !== null && request.term < after.term)
+  if (request.term !== null && request.term < after.term) {
     return withReason(text, `it is for term ${request.term}, and ${self} is in term ${after.term}`);
+  }
   // In openraft, a vote excludes only the candidates with a lower ID.
   if (request.term === after.term && vote && (narrator.isOpenraft ? request.from < vote : request.from !== vote)) {
     return withReason(
@@ -476,8 +487,9 @@ function describeLeaderCommit({ narrator, step, self, has, before, after, states
   const entry = after.log[index];
   const holders = narrator.holdersOf(after, index, states);
   if (!entry) return effectClause(text);
-  if (narrator.voters && !narrator.isMajority(holders))
+  if (narrator.voters && !narrator.isMajority(holders)) {
     return warningClause(text, `it is on only ${narrator.formatShare(holders)}`, "5.3");
+  }
 
   const known = narrator.knownHoldersOf(after, index, states);
   const share = narrator.isMajority(known)
@@ -488,8 +500,9 @@ function describeLeaderCommit({ narrator, step, self, has, before, after, states
   // An older entry is safe if it is already committed, is on every node, or precedes a current entry that is on a majority.
   const current = after.log.findIndex((other) => other?.term === after.term);
   const isCovered = current > index && narrator.isMajority(narrator.knownHoldersOf(after, current, states));
-  if (narrator.wasCommitted(index, entry, step) || known.length === narrator.voters?.length || isCovered)
+  if (narrator.wasCommitted(index, entry, step) || known.length === narrator.voters?.length || isCovered) {
     return effectClause(text);
+  }
   return warningClause(
     `${text}, which is ${share}`,
     `it is from term ${entry.term}, not from ${self}'s current term ${after.term}`,
@@ -525,11 +538,12 @@ function describeStepDown({ step, self, name, has, before, after, receivedFor })
 
   const text = role === "leader" ? `${self} steps down as leader` : `${self} gives up its election`;
   const source = step.received.find(({ term }) => term === after.term);
-  if (source && after.term > before.term)
+  if (source && after.term > before.term) {
     return withReason(
       text,
       `${name(source.from)}'s message has term ${after.term}, which is newer than its own term ${before.term}`,
     );
+  }
   const leader = receivedFor("append request").find(({ term }) => term === after.term);
   return leader
     ? withReason(text, `${name(leader.from)} is the leader of term ${after.term}`)
@@ -539,14 +553,17 @@ function describeStepDown({ step, self, name, has, before, after, receivedFor })
 /** @param {StepContext} context */
 function describeLogChange(context) {
   const { narrator, self, has, before, after, appended } = context;
-  if (has("snapshot_installed"))
+  if (has("snapshot_installed")) {
     return effectClause(`${self} installs a snapshot that replaces its log up to index ${after.purged}`);
+  }
   if (!context.isLogChanged || has("start") || has("found_log")) return null;
 
   let firstDeleted = Math.min(before.log.length, after.log.length);
-  for (const index of appended)
-    if (before.log[index] && !isSameEntry(before.log[index], after.log[index]))
+  for (const index of appended) {
+    if (before.log[index] && !isSameEntry(before.log[index], after.log[index])) {
       firstDeleted = Math.min(firstDeleted, index);
+    }
+  }
   const actions = [
     ...(firstDeleted < before.log.length ? [`deletes ${formatIndexes(firstDeleted, before.log.length - 1)}`] : []),
     ...(appended.length ? [`appends ${formatIndexes(appended[0], appended.at(-1))}`] : []),
@@ -557,17 +574,19 @@ function describeLogChange(context) {
   const lost = narrator.committed
     .slice(firstDeleted, before.log.length)
     .find(({ index, entry }) => isSameEntry(entry, before.log[index]) && !isSameEntry(entry, after.log[index]));
-  if (lost)
+  if (lost) {
     return warningClause(
       text,
       `${narrator.run.name(lost.step.node)} had committed the deleted entry at index ${lost.index}`,
       "5.4",
     );
+  }
   if (raftRoleOf(after) !== "leader") return describeReplication(context, text, firstDeleted);
 
   const operation = narrator.run.byRequestId.get(after.log.at(-1)?.requestId);
-  if (appended.length === 1 && operation)
+  if (appended.length === 1 && operation) {
     return effectClause(`${text}, which holds a client's command: ${formatOperation(operation)}`);
+  }
   if (appended.length === 1 && narrator.hasCommands) {
     const isNewLeader = raftRoleOf(before) !== "leader";
     return effectClause(
@@ -590,8 +609,9 @@ function describeReplication({ self, name, before, after, states, appended, rece
   const leader = states.get(request.from);
   const sender = name(request.from);
   const text = `${action} ${appended.length ? "from" : "after a message from"} ${sender}`;
-  if (request.term < before.term)
+  if (request.term < before.term) {
     return warningClause(text, `${sender}'s term ${request.term} is older than its own term ${before.term}`, "5.1");
+  }
 
   // The sender's log is that of the message only as long as the sender leads the same term.
   if (raftRoleOf(leader) !== "leader" || leader.term !== request.term) return effectClause(text);
@@ -604,8 +624,9 @@ function describeReplication({ self, name, before, after, states, appended, rece
       ? `${self}'s entry at index ${index} is from term ${log[index].term}, but ${sender}'s is from term ${leader.log[index].term}`
       : null;
   const previous = appended[0] - 1;
-  if (previous > Math.max(after.purged, leader.purged) && conflictAt(after.log, previous))
+  if (previous > Math.max(after.purged, leader.purged) && conflictAt(after.log, previous)) {
     return warningClause(text, conflictAt(after.log, previous), "5.3");
+  }
   if (firstDeleted < before.log.length) return withReason(text, conflictAt(before.log, firstDeleted));
   return withReason(
     text,
@@ -639,11 +660,12 @@ function describeRejection({ self, name, before, after, isLogChanged }, request)
   const index = rpcNumber(request, "prev_log_index");
   const term = rpcNumber(request, "prev_log_term");
   const last = lastLogPosition(before).index;
-  if (index > last)
+  if (index > last) {
     return withReason(
       text,
       `it has no entry at prevLogIndex ${index}, because its log ${last ? `ends at index ${last}` : "is empty"}`,
     );
+  }
   const own = before.log[index]?.term ?? term;
   return withReason(
     text,

@@ -141,8 +141,9 @@ export class RaftSteps {
         : { ...state, log: state.log.slice(), roles: new Map(state.roles), progress: new Map(state.progress) };
       const states = this.statesAt(index);
 
-      if (step.node === 0)
+      if (step.node === 0) {
         faults = step.isFaultEnd ? faults.filter((fault) => fault !== step.fault) : [...faults, step.fault];
+      }
       until = Math.max(until, step.until);
       Object.assign(step, { index, until, faults, leaderTerm: newestLeader(states)?.term ?? null, violations: [] });
 
@@ -285,14 +286,16 @@ function groupIntoSteps({ events, nodes, faults }, rpcs) {
 function continuesStep(events, i, step, unanswered) {
   const name = events.name(i);
   const isSimultaneous = events.t[i] === step.until;
-  if (PROCESS_EVENTS.has(name))
+  if (PROCESS_EVENTS.has(name)) {
     return (
       isSimultaneous &&
       [i, step.events[0] ?? -1].every((other) => other >= 0 && PROCESS_END_EVENTS.has(events.name(other)))
     );
+  }
   // A node may handle several deliveries as a batch, whose consequences cannot be told apart.
-  if (name === "deliver")
+  if (name === "deliver") {
     return !step.sent.length && (unanswered.length > 0 || (isSimultaneous && !step.events.length));
+  }
   // What follows a reply is a consequence of the requests that are still waiting.
   if (unanswered.length) return name === "send" || !step.received.some(({ reply }) => step.sent.includes(reply));
   // A node that starts as a candidate may save its vote and send its requests only at its first tick.

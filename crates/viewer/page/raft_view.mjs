@@ -629,9 +629,10 @@ function replaceWithMotion(diagram, children) {
   );
   diagram.replaceChildren(...children);
   if (!isMotionAllowed()) return;
-  for (const label of findLabels())
+  for (const label of findLabels()) {
     label.animate([{ offset: 0, ...(places.get(label.dataset.message) ?? { opacity: 0 }) }], {
       duration: 200,
       easing: "ease-out",
     });
+  }
 }

@@ -91,13 +91,15 @@ export function layoutRing(run, width, height) {
     for (const site of sites) {
       placeClientsInRow(ring, site);
     }
-  } else
-    for (const side of [-1, 1])
+  } else {
+    for (const side of [-1, 1]) {
       placeClientsInColumn(
         ring,
         sites.filter(({ rim }) => (rim.out.x < -1e-9 ? -1 : 1) === side),
         side,
       );
+    }
+  }
   for (const [index, { client_host: host }] of run.sites.entries()) {
     if (host !== null) positions.set(host, sites[index].rim);
   }

@@ -99,8 +99,9 @@ function paintLabel({ context, ring }, text, x, y) {
  */
 function ellipsize(context, text, maxWidth) {
   let shortened = text;
-  for (let length = [...text].length - 1; length > 0 && context.measureText(shortened).width > maxWidth; length--)
+  for (let length = [...text].length - 1; length > 0 && context.measureText(shortened).width > maxWidth; length--) {
     shortened = `${[...text].slice(0, length).join("")}\u2026`;
+  }
   return shortened;
 }
 
@@ -222,9 +223,11 @@ function paintMessages(paint) {
     const lost = message.delivery === "dropped";
     // A message may wait on a broken connection before it is dropped, so animate only the end of its flight.
     const progress = lost ? Math.min(1, Math.max(0, 1 - (message.end - t) / view.flightMs)) : elapsed;
-    if (lost && t > message.end) paintDrop(paint, from, to, (t - message.end) / (view.flightMs * 2));
-    else if (progress > 0 && progress <= 1 && elapsed >= 0)
+    if (lost && t > message.end) {
+      paintDrop(paint, from, to, (t - message.end) / (view.flightMs * 2));
+    } else if (progress > 0 && progress <= 1 && elapsed >= 0) {
       paintMessage(paint, message, from, to, lost ? progress * 0.5 : progress);
+    }
   }
   context.globalAlpha = 1;
 }

@@ -111,8 +111,9 @@ function mapMessagesToClients(run, ofClient) {
   const receiptMessages = new Set([...clientOf.keys()].filter(({ to }) => siteOf.has(to)));
 
   for (const message of run.messages) {
-    if (siteOf.has(message.to) && message.cause && !clientOf.has(message))
+    if (siteOf.has(message.to) && message.cause && !clientOf.has(message)) {
       clientOf.set(message, clientOf.get(message.cause));
+    }
     const site = siteOf.get(message.from);
     if (!site || clientOf.has(message)) continue;
 
@@ -328,8 +329,9 @@ function operationsAt({ scene }, t, receiptMs) {
   const waiting = [];
   for (const [client, operations] of scene.ofClient) {
     const open = operations[lowerBound(scene.starts.get(client), t + 1e-9) - 1];
-    if (open && open.end > t && t - open.start > WAIT_THRESHOLD_MS)
+    if (open && open.end > t && t - open.start > WAIT_THRESHOLD_MS) {
       waiting.push({ client, fraction: (t - open.start) / (open.end - open.start) });
+    }
   }
 
   const receipts = scene.receipts.slice(lowerBound(scene.ends, t - receiptMs), lowerBound(scene.ends, t + 1e-9));

@@ -215,11 +215,16 @@ export function buildMessages(events, end) {
       message.arrivals.push(t);
       if (message.delivery === "open") Object.assign(message, { delivery: "discarded", end: t });
     } else if (name === "drop") {
-      if (message.delivery === "open")
+      if (message.delivery === "open") {
         Object.assign(message, { delivery: "dropped", end: t, reason: events.field(i, "reason") });
-    } else if (name === "delay") message.delay = events.field(i, "by_ns") / 1e6;
-    else if (name === "hold") message.held = true;
-    else if (name === "duplicate") message.copies = 2;
+      }
+    } else if (name === "delay") {
+      message.delay = events.field(i, "by_ns") / 1e6;
+    } else if (name === "hold") {
+      message.held = true;
+    } else if (name === "duplicate") {
+      message.copies = 2;
+    }
   }
 
   for (const message of messages) {
@@ -299,8 +304,9 @@ function buildNodeTimelines({ events, nodes, end }) {
       });
       if (scope === "all") {
         const leader = role === "leader" ? node : null;
-        if (role === "leader" || role === "candidate")
+        if (role === "leader" || role === "candidate") {
           begin(believed, node, beliefs, { node, leader, term, from: t, until: end });
+        }
       }
     } else if (name === "vote") {
       const term = events.field(i, "term");
@@ -311,13 +317,17 @@ function buildNodeTimelines({ events, nodes, end }) {
       if (!last || last.leader !== now || last.term !== term) {
         begin(believed, node, beliefs, { node, leader: now, term, from: t, until: end });
       }
-    } else if (name === "commit") commits.get(node)?.push({ t, index: events.field(i, "upto.index") });
-    else if (name === "crash") {
+    } else if (name === "commit") {
+      commits.get(node)?.push({ t, index: events.field(i, "upto.index") });
+    } else if (name === "crash") {
       for (const key of [...open.keys()]) if (key.startsWith(`${node} `)) close(open, key, t);
       close(believed, node, t);
       begin(stopped, node, downtimes, { node, kind: "down", from: t, until: end });
-    } else if (name === "start" || name === "resume") close(stopped, node, t);
-    else if (name === "pause") begin(stopped, node, downtimes, { node, kind: "paused", from: t, until: end });
+    } else if (name === "start" || name === "resume") {
+      close(stopped, node, t);
+    } else if (name === "pause") {
+      begin(stopped, node, downtimes, { node, kind: "paused", from: t, until: end });
+    }
   }
 
   const scopes = [...new Set(roles.map((span) => span.scope))].sort();

@@ -42,11 +42,12 @@ export function indexSale(run, clientOf) {
     const arrived = replies
       .filter(({ to, delivery }) => to === operation.by && delivery === "delivered")
       .map(({ end }) => end);
-    if (run.isRaft && localApply)
+    if (run.isRaft && localApply) {
       votes.set(
         operation,
         [localApply.receivedAt, ...arrived].sort((a, b) => a - b),
       );
+    }
   }
 
   const doubleSales = findDoubleSales(run, purchases, applied);
@@ -101,9 +102,11 @@ function traceReplication(run) {
       if (REPLICATION_KINDS.has(message?.kind)) last.set(node, message);
       // A client request is not replication: the receiving server decides itself.
       else if (message?.kind === "request") last.delete(node);
-    } else if (name === "append") recordReceipt(node, requestIdOf(events, i, "command"), t);
-    else if (name === "acknowledge") acknowledged.set(requestIdOf(events, i, "request_id"), t);
-    else if (name === "apply") {
+    } else if (name === "append") {
+      recordReceipt(node, requestIdOf(events, i, "command"), t);
+    } else if (name === "acknowledge") {
+      acknowledged.set(requestIdOf(events, i, "request_id"), t);
+    } else if (name === "apply") {
       const requestId = requestIdOf(events, i, "request_id");
       if (!run.isRaft) recordReceipt(node, requestId, t);
       applied.push({
@@ -389,8 +392,9 @@ function seatClaims(scene, purchases, doubleSale) {
   const { run, t } = scene;
   const sold = purchases.filter((purchase) => isSold(purchase) && purchase.end <= t).sort((a, b) => a.end - b.end);
   const { winner, t: resolvedAt } = doubleSale?.resolution ?? {};
-  if (resolvedAt <= t && sold.includes(winner))
+  if (resolvedAt <= t && sold.includes(winner)) {
     return [{ kind: "overwritten", winner, losers: sold.filter((purchase) => purchase !== winner) }];
+  }
   if (doubleSale) return [{ kind: "oversold", purchases: sold }];
 
   const { key, until } = run.scene.featured;

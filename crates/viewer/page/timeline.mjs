@@ -77,8 +77,9 @@ export function drawTimeline(context, run, view, rows, colours, stops) {
   });
 
   const selected = view.operation === null ? null : run.byId.get(view.operation);
-  if (messages.arrows)
+  if (messages.arrows) {
     drawArrows(context, messages.shown, rows, scale, colours, selected && evidenceMessageIds(run, selected));
+  }
   drawDensity(context, messages.shown, rows, scale, colours);
   withClip(context, rows, scale, () => {
     drawNodeAnnotations(context, run, rows, scale, colours);
@@ -275,9 +276,11 @@ function drawRoleBars(context, run, rows, scale, colours) {
     const y = row.y - row.ribbon / 2 + (span.scope === "all" ? 0 : shards.indexOf(span.scope) * height);
     const colour = termColour(colours, span.term);
     context.fillStyle = colour;
-    if (span.role === "leader") context.fillRect(box.x, y, box.width, height - (lanes > 1 ? 1 : 0));
-    else if (span.role === "candidate") drawStripes(context, box.x, y, box.width, height, colour);
-    else {
+    if (span.role === "leader") {
+      context.fillRect(box.x, y, box.width, height - (lanes > 1 ? 1 : 0));
+    } else if (span.role === "candidate") {
+      drawStripes(context, box.x, y, box.width, height, colour);
+    } else {
       context.globalAlpha = 0.55;
       context.fillRect(box.x, y + height / 2 - 2, box.width, 3);
       context.globalAlpha = 1;
@@ -370,8 +373,9 @@ function drawOverlaps(context, run, rows, scale, colours) {
     const colour = span.isSplitBrain ? colours.bad : colours.warn;
     drawGroupMarker(context, span, label, colour, rows, scale, colours);
   }
-  for (const span of run.stalls)
+  for (const span of run.stalls) {
     drawGroupMarker(context, span, "connected but unavailable", colours.warn, rows, scale, colours);
+  }
 }
 
 /**
@@ -488,8 +492,9 @@ function drawOperations(context, run, view, rows, scale, colours, selected) {
     const evidence = run.evidence.has(operation.id);
     context.globalAlpha = isOperationVisible(view, operation) ? 1 : 0.12;
     const unknown = operation.status === "info";
-    if (unknown) drawOpenEnded(context, x, y, width, height, colours);
-    else {
+    if (unknown) {
+      drawOpenEnded(context, x, y, width, height, colours);
+    } else {
       context.fillStyle =
         operation.status === "fail" ? colours.fail : operation.op === "get" ? colours.read : colours.write;
       context.fillRect(x, y, width, height);
@@ -633,8 +638,9 @@ function findConnectors(run, view, rows, scale) {
   return run.outcome.violations.flatMap(({ check, certificate }, at) => {
     const ids = certificate.operations ?? [];
     const selected = view.operation !== null && ids.includes(view.operation);
-    if (ids.length < 2 || !run.safetyChecks[at] || !(check === "split_brain" || (selected && check === "lost_write")))
+    if (ids.length < 2 || !run.safetyChecks[at] || !(check === "split_brain" || (selected && check === "lost_write"))) {
       return [];
+    }
     const operations = ids
       .slice(0, 2)
       .map((id) => run.byId.get(id))

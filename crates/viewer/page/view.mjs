@@ -127,8 +127,9 @@ export function fromHash(hash) {
   if (node) changes.node = Number(node[1]);
   if (/^\d+$/.test(params.op ?? "")) changes.operation = Number(params.op);
   const zoom = /^([\d.]+)-([\d.]+)$/.exec(params.zoom ?? "");
-  if (zoom && Number(zoom[1]) < Number(zoom[2]))
+  if (zoom && Number(zoom[1]) < Number(zoom[2])) {
     Object.assign(changes, { from: Number(zoom[1]) * 1000, until: Number(zoom[2]) * 1000 });
+  }
   return changes;
 }
 

@@ -152,8 +152,9 @@ export class Node {
   #handle(event) {
     this.now = event.now_ms;
     this.#random = BigInt(event.random);
-    if (event.event === "message") this.#message(event);
-    else if (event.event === "timer") {
+    if (event.event === "message") {
+      this.#message(event);
+    } else if (event.event === "timer") {
       const handler = this.#timers.get(event.timer);
       this.#timers.delete(event.timer);
       handler?.();
@@ -168,9 +169,11 @@ export class Node {
   #message(message) {
     const handler = this.#handlers.get(message.body.type);
     try {
-      if (handler) handler(message);
-      else if (message.body.in_reply_to === undefined)
+      if (handler) {
+        handler(message);
+      } else if (message.body.in_reply_to === undefined) {
         throw new NodeError(NodeError.NOT_SUPPORTED, `unsupported message type: ${message.body.type}`);
+      }
     } catch (error) {
       if (!(error instanceof NodeError)) throw error;
       this.reply(message, error.body);

@@ -10,8 +10,9 @@ const isFirst = () => node.id === node.ids[0];
 
 function onPrimary(handler) {
   return (message) => {
-    if (!isFirst())
+    if (!isFirst()) {
       throw new NodeError(NodeError.TEMPORARILY_UNAVAILABLE, "not the first node", { leader: node.ids[0] });
+    }
     handler(message, String(message.body.key), message.body);
   };
 }

@@ -291,8 +291,9 @@ function renderClaimsLegend(hasStudentPredictions) {
     ],
     [symbol(createSvgElement("rect", { class: "bar", y: 4, width: 24, height: 6 })), "measured"],
   ];
-  if (hasStudentPredictions)
+  if (hasStudentPredictions) {
     items.push([symbol(createSvgElement("path", { class: "own", d: "M12 1 18 7 12 13 6 7z" })), "your prediction"]);
+  }
   return createElement(
     "ul",
     { className: "legend" },
@@ -318,10 +319,11 @@ function renderClaimRow(claim, variant, max, prediction) {
   const until = x(predicted + tolerance);
   svg.append(createSvgElement("rect", { class: "ground", width: CHART_WIDTH, y: 7, height: 6 }));
   svg.append(createSvgElement("rect", { class: "band", x: from, width: Math.max(until - from, 1), y: 1, height: 18 }));
-  if (measured !== null)
+  if (measured !== null) {
     svg.append(createSvgElement("rect", { class: "bar", width: Math.max(x(measured), 1), y: 7, height: 6 }));
+  }
   svg.append(createSvgElement("line", { class: "predicted", x1: x(predicted), x2: x(predicted), y1: 1, y2: 19 }));
-  if (prediction)
+  if (prediction) {
     svg.append(
       createSvgElement("path", {
         class: "own",
@@ -329,6 +331,7 @@ function renderClaimRow(claim, variant, max, prediction) {
         d: "M0 -7 6 0 0 7 -6 0z",
       }),
     );
+  }
 
   const found = measured === null ? "nothing was measured" : `measured ${format(measured)}`;
   const text = `predicted ${format(predicted)}, ${found}${prediction ? `, you predicted ${formatQuantity(prediction.value, unit)}` : ""}`;

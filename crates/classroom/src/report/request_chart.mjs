@@ -174,8 +174,9 @@ function drawRequests(svg, all, selected, until) {
     createSvgElement("path", { class: "dots", d: dots(all.filter(isServed)) }),
     createSvgElement("path", { class: "dots unserved", d: dots(all.filter((request) => !isServed(request))) }),
   );
-  if (selected)
+  if (selected) {
     svg.append(createSvgElement("circle", { class: "chosen", cx: x(selected.at), cy: y(latencyOf(selected)), r: 6 }));
+  }
 
   const base = LATENCY_PLOT_HEIGHT + LOAD_PLOT_HEIGHT - 18;
   const step = (right - PLOT_LEFT) / bins;

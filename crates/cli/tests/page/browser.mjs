@@ -76,8 +76,9 @@ export function setUpPlayground() {
  * the page sends the same requests to both and the build checks that their responses match.
  */
 export function testWithEngine(engine, name, body) {
-  for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine])
+  for (const each of process.env.ENGINES === "all" ? ["wasm", "native"] : [engine]) {
     test(`${each}: ${name}`, (t) => body(each, t));
+  }
 }
 
 /** Launches headless Chromium. */

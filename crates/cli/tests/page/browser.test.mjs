@@ -42,10 +42,11 @@ test("the verdicts match the command's output", async () => {
     assert.match(await card.locator(".badge").textContent(), new RegExp(`${outcome.verdict}, as expected`));
     assert.equal(await card.locator(".digest code").getAttribute("title"), outcome.digest);
     const witness = outcome.violations.find(({ check }) => check === "split_brain");
-    if (witness)
+    if (witness) {
       assert.ok(
         (await card.locator("blockquote").textContent()).includes(witness.certificate.explanation.replace(/\.$/, "")),
       );
+    }
   }
   assert.equal(outcomes.length, 2);
   assert.equal(await page.locator("#command").textContent(), "cargo run -- compare split-brain --seed 7 --sim turmoil");

@@ -96,12 +96,19 @@ class Oracle {
       this.roles = this.roles.filter((old) => old.node !== node);
       this.down.add(node);
       this.paused.delete(node);
-    } else if (name === "start") this.down.delete(node);
-    else if (name === "pause") this.paused.add(node);
-    else if (name === "resume") this.paused.delete(node);
-    else if (name === "fault_start") this.faults.add(field("fault"));
-    else if (name === "fault_end") this.faults.delete(field("fault"));
-    else if (name === "members") this.voterSets.push(this.nodes.filter((voter) => (field("voters") >> voter) & 1));
+    } else if (name === "start") {
+      this.down.delete(node);
+    } else if (name === "pause") {
+      this.paused.add(node);
+    } else if (name === "resume") {
+      this.paused.delete(node);
+    } else if (name === "fault_start") {
+      this.faults.add(field("fault"));
+    } else if (name === "fault_end") {
+      this.faults.delete(field("fault"));
+    } else if (name === "members") {
+      this.voterSets.push(this.nodes.filter((voter) => (field("voters") >> voter) & 1));
+    }
   }
 
   isRunning = (node) => !this.down.has(node) && !this.paused.has(node);
@@ -262,14 +269,16 @@ function checkText(oracle, caption, context) {
     /undefined|null|NaN|Infinity|n\d, n\d.* both|and n\d (is|has|requests)\b|(^|\. )n\d (are|have|request)\b|\b1 \w+ \w+s were/,
     context,
   );
-  for (const [, votes, voters] of text.matchAll(/(\d+) of (\d+) \w+ (?:is|are) not a quorum/g))
+  for (const [, votes, voters] of text.matchAll(/(\d+) of (\d+) \w+ (?:is|are) not a quorum/g)) {
     assert.ok(votes * 2 <= voters, context);
+  }
   if (/partitioned/.test(text)) assert.ok(isTrue(oracle, { kind: "partition" }), context);
-  if (oracle.isSafe && oracle.isRaft)
+  if (oracle.isSafe && oracle.isRaft) {
     assert.ok(
       caption.every(({ tone }) => tone !== "bad"),
       context,
     );
+  }
   const hasLeaderCrashed = oracle.isRaft && !oracle.leaders.length && oracle.elected.at(-1)?.hasCrashed;
   if (hasLeaderCrashed && !/sold once/.test(text)) assert.match(text, /election|term \d/i, context);
 }

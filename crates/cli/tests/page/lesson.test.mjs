@@ -58,8 +58,9 @@ test("slider positions and values round-trip on linear and logarithmic scales", 
     [0, 50, 100],
   );
   for (const unit of ["%", "ms", ""]) {
-    for (const position of [0, 130, 500, 999, 1000])
+    for (const position of [0, 130, 500, 999, 1000]) {
       assert.ok(Math.abs(valueToSlider(unit, sliderToValue(unit, position)) - position) <= 4, `${unit} ${position}`);
+    }
   }
   assert.ok(sliderToValue("ms", 0) === 0.1);
   assert.ok(sliderToValue("ms", 1000) === 100_000);
@@ -142,8 +143,9 @@ testWithEngine("native", "a lesson can be completed by keyboard on a 390-pixel s
     ["question-2", "After random delays"],
   ]) {
     await tabTo(`INPUT radio ${question}`);
-    for (let press = 0; press < 4 && !(await chosen()).includes(right); press += 1)
+    for (let press = 0; press < 4 && !(await chosen()).includes(right); press += 1) {
       await page.keyboard.press("ArrowDown");
+    }
     await page.keyboard.press("Space");
   }
   await tabTo("BUTTON submit");

@@ -169,8 +169,9 @@ test("the reconstructed stores agree with the results of reads", () => {
       const operation = run.byRequestId.get(
         `p${events.field(i, "request_id.session")}#${events.field(i, "request_id.sequence")}`,
       );
-      if (operation?.op !== "get" || operation.status !== "ok" || operation.attempts > 1 || operation.by !== node)
+      if (operation?.op !== "get" || operation.status !== "ok" || operation.attempts > 1 || operation.by !== node) {
         continue;
+      }
       const held = past.get(`${node} ${operation.key}`) ?? [];
       const during = held.filter((_, at) => (held[at + 1]?.t ?? Infinity) >= operation.start).map(({ value }) => value);
       (during.length ? during : [null]).includes(operation.found) ? right++ : wrong++;

@@ -101,8 +101,9 @@ const countPixels = (page, system, colour) =>
       const [r, g, b] = probe.getImageData(0, 0, 1, 1).data;
       const { data } = canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height);
       let count = 0;
-      for (let i = 0; i < data.length; i += 4)
+      for (let i = 0; i < data.length; i += 4) {
         if (data[i] === r && data[i + 1] === g && data[i + 2] === b && data[i + 3] === 255) count += 1;
+      }
       return count;
     },
     [system, colour],
@@ -411,8 +412,9 @@ test("the ring player can be used by keyboard alone", async () => {
     "time",
     "all-messages",
     "crash-leader",
-  ])
+  ]) {
     assert.ok(reached.has(item), item);
+  }
   await page.evaluate(() => /** @type {HTMLElement} */ (document.activeElement).blur());
   const at = await currentTime(page);
   await page.keyboard.press("ArrowRight");

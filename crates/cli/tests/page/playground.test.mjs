@@ -114,8 +114,9 @@ testWithEngine("native", "an edited run shows its own fork time, title and verdi
   const { page, context, errors } = await open(engine);
   assert.match(await page.locator("#title").textContent(), /12-second partition/);
   await run(page);
-  for (const item of await page.locator("#verdicts li").allTextContents())
+  for (const item of await page.locator("#verdicts li").allTextContents()) {
     assert.match(item, /(passed|operation)\. [\d,]+ operations? acknowledged/);
+  }
   // Seek to the tour's third stop and fork at that time.
   const frame = page.frames().find((item) => item !== page.mainFrame());
   await frame.locator("#stops button").nth(2).click();

@@ -7,8 +7,9 @@ const EFFECTS = {
   role: (node, field) => Object.assign(node, { role: field("role"), term: field("term") }),
   vote: (node, field) => {
     node.term = field("term");
-    if (!field("committed") && field("candidate"))
+    if (!field("committed") && field("candidate")) {
       node.votes = [...node.votes, `${field("term")} ${field("candidate")}`];
+    }
   },
   append: (node, field) => (node.terms[field("at.index")] = field("at.term")),
   truncate: (node, field) => node.terms.splice(field("from")),
@@ -163,8 +164,9 @@ export function assertSentencesAgreeWithTrace({ run: { events, nodes: ids }, ste
         assert.ok(holds(facts, ...match.slice(1).map(Number)), `${name} is wrong ${where}`);
       }
     }
-    for (const [hasChanged, pattern] of REQUIRED_MENTIONS)
+    for (const [hasChanged, pattern] of REQUIRED_MENTIONS) {
       if (hasChanged(facts)) assert.match(text, pattern, `${pattern} is missing ${where}`);
+    }
   }
   return seen;
 }

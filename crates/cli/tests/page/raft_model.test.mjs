@@ -72,8 +72,18 @@ test("every event of a node's state belongs to one step, in the order of the tra
 
 test("the sentences about a correct system agree with the trace and have no warnings", () => {
   const seen = assertSentencesAgreeWithTrace(chaos);
-  for (const claim of ["election", "victory", "supporters", "vote", "upToDate", "majority", "matchingLogs", "conflict"])
+  for (const claim of [
+    "election",
+    "victory",
+    "supporters",
+    "vote",
+    "upToDate",
+    "majority",
+    "matchingLogs",
+    "conflict",
+  ]) {
     assert.ok(seen.has(claim), claim);
+  }
   assert.deepEqual(
     chaos.steps.filter(({ isWarning }) => isWarning).map(({ sentence }) => sentence),
     [],
@@ -274,8 +284,9 @@ test("the grid covers every index, and marks the entries that conflict with the 
         assert.ok(!classes.includes("committed-divergent"));
         for (const index of [first, last].filter((at) => at > purged)) {
           assert.equal(term, log[index]?.term ?? null);
-          if (term !== null && leader?.log[index] && index > leader.purged)
+          if (term !== null && leader?.log[index] && index > leader.purged) {
             assert.equal(classes.includes("divergent"), leader.log[index].payload !== log[index].payload);
+          }
         }
       }
     });

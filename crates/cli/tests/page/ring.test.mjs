@@ -66,13 +66,16 @@ test("all nodes and clients fit the canvas without overlap, at desktop and phone
         assert.ok(y <= height, `${text}: ${x}, ${y}`);
       }
       for (const [index, a] of positions.entries()) {
-        for (const b of positions.slice(index + 1))
+        for (const b of positions.slice(index + 1)) {
           assert.ok(Math.hypot(a.x - b.x, a.y - b.y) > ring.unit * 1.5, `${text}: two nodes overlap`);
+        }
       }
       const others = ring.tall ? [] : [...ring.clients.values(), ...ring.sites.map(({ label }) => label)];
-      for (const a of positions)
-        for (const b of others)
+      for (const a of positions) {
+        for (const b of others) {
           assert.ok(Math.hypot(a.x - b.x, a.y - b.y) > ring.unit * 1.3, `${text}: a client or name covers a node`);
+        }
+      }
     }
   }
 });
@@ -114,10 +117,12 @@ test("the ring and the fault editor show each site on the same side, with the we
     const editor = layoutNetwork(sites);
     const order = (points, axis) =>
       points.flatMap((a) => points.map((b) => Math.sign(Math.round(a[axis] - b[axis])) || 0));
-    for (const axis of ["x", "y"])
+    for (const axis of ["x", "y"]) {
       assert.deepEqual(order([...editor.positions.values()], axis), order([...positions.values()], axis), `${names}`);
-    if (names.includes("west"))
+    }
+    if (names.includes("west")) {
       assert.ok(positions.get(names.indexOf("west") + 1).x < positions.get(names.indexOf("east") + 1).x);
+    }
   }
 });
 
@@ -285,7 +290,7 @@ test("receipts of adjacent clients do not overlap on a phone", () => {
   const colours = { family: "f" };
   const ring = layoutRing(dual, 180, 430);
   const { canvas, log } = recordingContext();
-  for (let t = 0; t < dual.end; t += 50)
+  for (let t = 0; t < dual.end; t += 50) {
     paintRing(
       canvas,
       { ...sceneAt(dual, t, 400), pair: null, tickets: [] },
@@ -293,6 +298,7 @@ test("receipts of adjacent clients do not overlap on a phone", () => {
       animationTimingAt(0.2),
       stub(colours),
     );
+  }
   const receipts = log.filter(([name, text]) => name === "fillText" && /^k\d/.test(text));
   const [a, b] = dual.sites[0].clients.map((client) => ring.clients.get(client));
   assert.ok(receipts.length > 100);
@@ -440,16 +446,21 @@ test("a sale plays in under 45 seconds, and each message is visible long enough 
   let realMs = 0;
   const taken = new Map();
   for (; t < featured.until; t += playbackSpeedAt(highlights, t) * 10, realMs += 10) {
-    for (const run of sale)
-      for (const message of run.messages)
-        if (isSaleMessage(run.scene, message) && message.sent <= t && t < message.end)
+    for (const run of sale) {
+      for (const message of run.messages) {
+        if (isSaleMessage(run.scene, message) && message.sent <= t && t < message.end) {
           taken.set(message, (taken.get(message) ?? 0) + 10);
+        }
+      }
+    }
   }
   assert.ok(realMs < 45_000, `${realMs} ms`);
   const [ana] = sale[0].operations.filter(({ buyer, seat }) => buyer === "Ana" && seat === "14C");
-  for (const [message, ms] of taken)
-    if (sale[0].scene.sale.messages.get(message) === ana)
+  for (const [message, ms] of taken) {
+    if (sale[0].scene.sale.messages.get(message) === ana) {
       assert.ok(ms >= 350, `${message.kind} is in flight for ${ms} ms`);
+    }
+  }
 });
 
 test("a user's purchase targets the seat on sale and uses an available customer", () => {

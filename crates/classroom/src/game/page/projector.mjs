@@ -68,8 +68,9 @@ async function pollForUpdates() {
 /** @param {TeacherView} view */
 function render(view) {
   // A rejected action may be possible now, so hide its error.
-  if (view.phase !== currentView?.phase || view.players.length !== currentView.players.length)
+  if (view.phase !== currentView?.phase || view.players.length !== currentView.players.length) {
     byId("refused").hidden = true;
+  }
   currentView = view;
 
   const { phase, length_s: length } = view;

@@ -144,10 +144,12 @@ function describeFaultsAt(runs, t) {
 
   const [{ faults, sites, scene }] = runs;
   const active = faults.filter(({ from, until }) => from <= t && t < until);
-  if (active.length)
+  if (active.length) {
     return `${active.length > 1 ? "Active faults" : "Active fault"}: ${formatList(active.map(({ name }) => name))}.`;
-  if (faults.length && faults.every(({ until }) => until <= t))
+  }
+  if (faults.length && faults.every(({ until }) => until <= t)) {
     return `All faults have ended. Who has seat ${scene.featured.purchases[0].seat}?`;
+  }
   const sellers = sites.filter(({ clients }) => clients.length).map(({ name }) => name);
   return `${capitalizeSentence(formatList(sellers))} ${sellers.length > 1 ? "sell the same" : "sells"} seats.`;
 }

@@ -109,10 +109,11 @@ async function render() {
   }
   delete document.documentElement.dataset.ready;
   // Keep a case visible while its next step loads.
-  if (!main.hasAttribute("aria-busy"))
+  if (!main.hasAttribute("aria-busy")) {
     main.replaceChildren(
       createElement("p", { className: "faint", role: "status", textContent: "The engine is starting \u2026" }),
     );
+  }
 
   try {
     if (progress) {
@@ -233,7 +234,7 @@ function renderLesson(params, lesson) {
 function renderPausedRun({ background: paragraphs, replays: [replay] }, background, form) {
   const { frame, seek } = createReplayFrame(replay, replay.paragraph_ms[0] ?? replay.question_ms);
   const stage = createElement("div", { className: "replay" }, frame);
-  if (replay.paragraph_ms.length)
+  if (replay.paragraph_ms.length) {
     return [
       createElement(
         "div",
@@ -243,6 +244,7 @@ function renderPausedRun({ background: paragraphs, replays: [replay] }, backgrou
         form,
       ),
     ];
+  }
   const help = createElement("p", {
     className: "faint",
     textContent:

@@ -452,8 +452,9 @@ async function showInRingPlayer(run, display) {
   const { config: runConfig, answer: response } = run;
   // Feature the seat that the user bought last.
   ringPlayer.show(runTitle(runConfig), decoded, { autoplay: false, seat: runConfig.purchases?.at(-1).key, ...display });
-  if (runConfig.fork && !response.divergences.length && before)
+  if (runConfig.fork && !response.divergences.length && before) {
     byId("partings").textContent = describeCommonPrefixes(before.decoded, decoded);
+  }
   showInRaftView(run, display);
 }
 
@@ -513,8 +514,9 @@ async function openRaftView() {
   const { t } = ringPlayer.view;
   const { systems } = currentRun.config;
   const raft = { t, system: "raft-paper" };
-  if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system))
+  if (!ringPlayer.runs[0].scene.featured || !systems.includes("raft") || systems.includes(raft.system)) {
     return raftView.open(raft);
+  }
 
   await updateUrl();
   isNewEntry = true;
@@ -720,8 +722,9 @@ async function describeParity() {
   const report = await fetch("parity.json")
     .then((response) => (response.ok ? response.json() : null))
     .catch(ignoreError);
-  if (!report)
+  if (!report) {
     return "This build was not tested against the native engine. Compare the digests to check that a run is the same.";
+  }
   const { tested, different } = report;
   return different.length === 0
     ? `For this build, all ${tested} tested WebAssembly runs have the same digests as the native runs.`
@@ -787,8 +790,9 @@ async function start() {
         (action) => ({ label: action.label, act: () => forkCurrentRun(action, ms) }),
       ),
     onBuy: (client, key, ms) => {
-      if (!byId("crash-leader").disabled)
+      if (!byId("crash-leader").disabled) {
         forkCurrentRun({ edit: (current) => withPurchase(current, { at_ms: ms, client, key }) }, ms);
+      }
     },
     onSeek: () => updateUrl(),
   });

@@ -117,10 +117,11 @@ export function createRingPlayer({ getActions, onBuy, onSeek }) {
     const [run] = ringPlayer.runs;
     const site =
       run?.scene.featured && run.sites.find(({ name, clients }) => clients.length && name.startsWith(letter));
-    if (site)
+    if (site) {
       buy(
         site.clients.find((client) => isClientAvailable(ringPlayer.runs, client, ringPlayer.view.t)) ?? site.clients[0],
       );
+    }
   };
 
   /**

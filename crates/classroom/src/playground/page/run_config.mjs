@@ -262,8 +262,9 @@ export function withoutFault(config, index) {
  * @throws {Error} If `at_ms` is before the fork point.
  */
 export function withFaultEnd(config, index, at_ms) {
-  if (config.fork && at_ms < config.fork.at_ms)
+  if (config.fork && at_ms < config.fork.at_ms) {
     throw new Error(`cannot end a fault before the fork at ${formatShortSeconds(config.fork.at_ms)}`);
+  }
   const faults = faultsOf(config).map(withoutDerivedFields);
   return {
     ...config,
