@@ -36,7 +36,6 @@ macro_rules! message {
 }
 
 /// Returns the text template for an event.
-#[expect(clippy::too_many_lines, reason = "one arm for each kind of event")]
 pub fn event_template(kind: &EventKind) -> &'static str {
     match kind {
         EventKind::Send { .. } => concat!("sends {class} ", message!(), " to {to:host}"),
