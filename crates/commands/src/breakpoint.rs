@@ -59,17 +59,27 @@ impl BreakpointArgs {
                 dir.display()
             )));
         }
-        let result: Rc<RefCell<Option<Result<String, CliError>>>> = Rc::default();
-        let (args, report, style) = (self.clone(), result.clone(), terminal.style);
+
+        // The breakpoint is reached once, or with `--signal` a second time, to collect the response of the process.
+        let report: Rc<RefCell<Option<Result<String, CliError>>>> = Rc::default();
+        let shared_report = report.clone();
+        let args = self.clone();
+        let style = terminal.style;
         let inspect = move |nodes: &[Host]| {
-            let nodes = Vec::from_iter(nodes.iter().filter(|host| node.is_none_or(|node| node == host.id())));
-            if let Some(Ok(text)) = &mut *report.borrow_mut() {
+            let is_selected = |host: &&Host| node.is_none_or(|node| node == host.id());
+            let nodes: Vec<&Host> = nodes.iter().filter(is_selected).collect();
+            let mut report = shared_report.borrow_mut();
+            if let Some(Ok(text)) = &mut *report {
                 *text += &format_new_output(nodes[0], style);
                 return None;
             }
-            let is_ok = report.borrow_mut().insert(args.inspect(at, &nodes)).is_ok();
-            (is_ok && args.signal.is_some()).then_some(at + SIGNAL_RESPONSE_TIME)
+
+            let inspection = args.inspect(at, &nodes);
+            let awaits_response = inspection.is_ok() && args.signal.is_some();
+            *report = Some(inspection);
+            awaits_response.then_some(at + SIGNAL_RESPONSE_TIME)
         };
+
         let hooks = RunHooks {
             breakpoint: Some(Breakpoint {
                 at,
@@ -78,59 +88,46 @@ impl BreakpointArgs {
             ..RunHooks::default()
         };
         let run = execute_with_hooks(spec, system, &RunOptions::default(), hooks);
-        match result.take() {
-            Some(text) => {
-                terminal.print_note(text?.trim_end());
-                Ok(CommandStatus::Expected)
-            }
-            None => {
-                let end = format_seconds((run?.outcome.simulated_s * 1e9) as u64);
-                Err(CliError::Usage(format!(
-                    "the run ends at {end}; give --at an earlier time"
-                )))
-            }
-        }
+
+        let Some(text) = report.take() else {
+            let end = format_seconds((run?.outcome.simulated_s * 1e9) as u64);
+            return Err(CliError::Usage(format!(
+                "the run ends at {end}; give --at an earlier time"
+            )));
+        };
+        terminal.print_note(text?.trim_end());
+        Ok(CommandStatus::Expected)
     }
 
     /// Acts on the stopped `nodes`, and returns the text to print.
     fn inspect(&self, at: Duration, nodes: &[&Host]) -> Result<String, CliError> {
         let mut text = format!("stopped at {}\n", format_seconds(at.as_nanos() as u64));
         for host in nodes {
-            let processes = host.programs().map(|programs| programs.processes()).unwrap_or_default();
-            let names = Vec::from_iter(processes.into_iter().map(|process| process.name)).join(", ");
-            let state = if host.is_halted() {
-                "is down"
-            } else if names.is_empty() {
-                "runs within schism"
-            } else {
-                "runs "
-            };
-            text += &format!("  {} {state}{names}\n", host.name());
-            if let Some(dir) = self.copy_data.as_ref().map(|dir| dir.join(host.name())) {
-                let failed = |error| {
-                    CliError::Usage(format!(
-                        "cannot copy the data of {} to {}: {error}",
-                        host.name(),
-                        dir.display()
-                    ))
-                };
-                text += &format!(
-                    "    copied {} to {}\n",
-                    pluralize(copy_data(host, &dir).map_err(failed)?, "file"),
-                    dir.display()
-                );
+            text += &format!("  {} {}\n", host.name(), describe_processes(host));
+
+            if let Some(dir) = &self.copy_data {
+                let node = host.name();
+                let dir = dir.join(node);
+                let files = copy_data(host, &dir).map_err(|error| {
+                    CliError::Usage(format!("cannot copy the data of {node} to {}: {error}", dir.display()))
+                })?;
+                text += &format!("    copied {} to {}\n", pluralize(files, "file"), dir.display());
             }
         }
+
         if let Some(signal) = &self.signal {
             let (programs, process) = self.select_process(nodes)?;
+            // Discard earlier output, so that only the response to the signal is printed.
             nodes[0].sim_state().take_output();
-            if !programs.send_signal(process.pid, signal.trim_start_matches("SIG")) {
+            let is_sent = programs.send_signal(process.pid, signal.trim_start_matches("SIG"));
+            if !is_sent {
                 return Err(CliError::Usage(format!(
                     "unknown signal `{signal}`; use a name such as QUIT or USR1"
                 )));
             }
             text += &format!("sent {signal} to {}\n", process.name);
         }
+
         if let Some(debugger) = &self.debug {
             let (programs, process) = self.select_process(nodes)?;
             programs.detach(process.pid);
@@ -143,38 +140,48 @@ impl BreakpointArgs {
                 )));
             }
         }
+
         Ok(text)
     }
 
     fn select_process(&self, nodes: &[&Host]) -> Result<(Rc<dyn HostPrograms>, ProcessInfo), CliError> {
-        let is_named = |process: &ProcessInfo| self.process.as_ref().is_none_or(|name| *name == process.name);
-        let found = nodes.first().and_then(|host| host.programs()).and_then(|programs| {
-            let process = programs
-                .processes()
-                .into_iter()
-                .filter(is_named)
-                .min_by_key(|process| process.is_auxiliary)?;
-            Some((programs, process))
-        });
         let message = "the node has no such process at this time; --at alone lists the processes";
-        found.ok_or_else(|| CliError::Usage(message.into()))
+        let not_found = || CliError::Usage(message.into());
+        let is_named = |process: &ProcessInfo| self.process.as_ref().is_none_or(|name| *name == process.name);
+
+        let programs = nodes.first().and_then(|host| host.programs()).ok_or_else(not_found)?;
+        let candidates = programs.processes().into_iter().filter(is_named);
+        let process = candidates
+            .min_by_key(|process| process.is_auxiliary)
+            .ok_or_else(not_found)?;
+        Ok((programs, process))
     }
+}
+
+fn describe_processes(host: &Host) -> String {
+    let processes = host.programs().map(|programs| programs.processes()).unwrap_or_default();
+    let names: Vec<String> = processes.into_iter().map(|process| process.name).collect();
+    let names = names.join(", ");
+
+    let state = if host.is_halted() {
+        "is down"
+    } else if names.is_empty() {
+        "runs within schism"
+    } else {
+        "runs "
+    };
+    format!("{state}{names}")
 }
 
 /// Formats the lines that `host` has printed since the output was last taken.
 fn format_new_output(host: &Host, style: TerminalStyle) -> String {
-    let lines = host
-        .sim_state()
-        .take_output()
-        .lines
-        .into_iter()
-        .filter(|line| line.host == host.id());
-    let source = || host.name().to_owned();
+    let output = host.sim_state().take_output();
+    let lines = output.lines.into_iter().filter(|line| line.host == host.id());
     let entries = lines.map(|line| LogEntry {
         t_ns: line.t_ns,
         kind: LogKind::Output,
         host: None,
-        source: source(),
+        source: host.name().to_owned(),
         text: line.text,
     });
     entries.map(|entry| format_entry(&entry, style)).collect()
@@ -185,28 +192,38 @@ fn copy_data(host: &Host, to: &Path) -> io::Result<u64> {
     if let Some(dir) = host.programs().and_then(|programs| programs.data_dir_in_memory()) {
         return copy_tree(&dir, to);
     }
-    let mut result = Ok(0);
-    let mut write = |name: &str, contents: &[u8]| {
+
+    let mut results = Vec::new();
+    let has_data_dir = host.export_data_dir(&mut |name: &str, contents: &[u8]| {
         let path = to.join(name);
         let written = fs::create_dir_all(path.parent().unwrap_or(to)).and_then(|()| fs::write(&path, contents));
-        result = std::mem::replace(&mut result, Ok(0)).and_then(|count| written.map(|()| count + 1));
-    };
-    if host.export_data_dir(&mut write) {
-        result
-    } else {
-        Err(io::Error::other("it has no data directory"))
+        results.push(written);
+    });
+    if !has_data_dir {
+        return Err(io::Error::other("it has no data directory"));
     }
+
+    let files = results.len() as u64;
+    for written in results {
+        written?;
+    }
+    Ok(files)
 }
 
 fn copy_tree(from: &Path, to: &Path) -> io::Result<u64> {
     fs::create_dir_all(to)?;
-    let copy = |entry: io::Result<fs::DirEntry>| {
+
+    let mut files = 0;
+    for entry in fs::read_dir(from)? {
         let entry = entry?;
-        match (entry.file_type()?, to.join(entry.file_name())) {
-            (kind, to) if kind.is_dir() => copy_tree(&entry.path(), &to),
-            (kind, to) if kind.is_file() => fs::copy(entry.path(), to).map(|_| 1),
-            _ => Ok(0),
+        let kind = entry.file_type()?;
+        let target = to.join(entry.file_name());
+        if kind.is_dir() {
+            files += copy_tree(&entry.path(), &target)?;
+        } else if kind.is_file() {
+            fs::copy(entry.path(), target)?;
+            files += 1;
         }
-    };
-    fs::read_dir(from)?.map(copy).sum()
+    }
+    Ok(files)
 }

@@ -53,13 +53,15 @@ impl CiReportArgs {
         terminal: &mut Terminal,
     ) -> Result<(), CliError> {
         if let Some(path) = &self.junit {
-            let text = render_junit(results);
-            write_errors.warn_on_error(write_atomic(path, text).map_err(CliError::from), UNWRITABLE_DIR_HINT)?;
+            let written = write_atomic(path, render_junit(results)).map_err(CliError::from);
+            write_errors.warn_on_error(written, UNWRITABLE_DIR_HINT)?;
         }
+
         if let Some(path) = &self.markdown {
-            let text = render_markdown(results);
-            write_errors.warn_on_error(write_atomic(path, text).map_err(CliError::from), UNWRITABLE_DIR_HINT)?;
+            let written = write_atomic(path, render_markdown(results)).map_err(CliError::from);
+            write_errors.warn_on_error(written, UNWRITABLE_DIR_HINT)?;
         }
+
         if self.annotations {
             for failure in results.untolerated().take(MAX_ANNOTATIONS) {
                 terminal.print_note(&format_annotation(&results.summary, failure));
@@ -77,63 +79,69 @@ fn title(summary: &SweepSummary) -> String {
 fn render_junit(results: &SeedResults) -> String {
     let summary = &results.summary;
     let mut suite = TestSuite::new(title(summary));
+
     let class = format!("schism.{}.{}", summary.scenario, summary.system);
-    let mut case = |seed: u64, status| {
+    let seed_case = |seed: u64, status| {
         let mut case = TestCase::new(format!("seed {seed}"), status);
         case.set_classname(class.as_str());
-        suite.add_test_case(case);
+        case
     };
     for seed in &results.expected {
-        case(*seed, TestCaseStatus::success());
+        suite.add_test_case(seed_case(*seed, TestCaseStatus::success()));
     }
-    for SeedFailure { report, replay, .. } in &results.failures {
-        let mut status = match report.class {
-            class if summary.tally.tolerates(class) => TestCaseStatus::skipped(),
-            SeedClass::HarnessError | SeedClass::NoVerdict => TestCaseStatus::non_success(NonSuccessKind::Error),
-            _ => TestCaseStatus::non_success(NonSuccessKind::Failure),
-        };
-        status
-            .set_message(escape_control_chars(&report.reason))
-            .set_description(replay.as_str());
-        case(report.seed, status);
+    for failure in &results.failures {
+        suite.add_test_case(seed_case(failure.report.seed, junit_status(summary, failure)));
     }
-    if let Some(reason) = summary
-        .tally
-        .describe_missing_evidence()
-        .filter(|_| summary.tally.seeds > 0)
+
+    if let Some(reason) = summary.tally.describe_missing_evidence()
+        && summary.tally.seeds > 0
     {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
         status.set_message(format!("inconclusive: {reason}"));
         suite.add_test_case(TestCase::new("all seeds", status));
     }
+
     for (check, statuses) in &summary.properties {
-        let counts = statuses
+        let counts: Vec<String> = statuses
             .iter()
-            .map(|(status, seeds)| format!("{status} in {}", pluralize(*seeds, "seed")));
-        suite.add_property((check.name(), Vec::from_iter(counts).join(", ").as_str()));
+            .map(|(status, seeds)| format!("{status} in {}", pluralize(*seeds, "seed")))
+            .collect();
+        suite.add_property((check.name(), counts.join(", ").as_str()));
     }
+
     let mut report = Report::new("schism sweep");
     report.add_test_suite(suite);
     report.to_string().expect("the report should serialize to a string")
+}
+
+fn junit_status(summary: &SweepSummary, failure: &SeedFailure) -> TestCaseStatus {
+    let mut status = match failure.report.class {
+        class if summary.tally.tolerates(class) => TestCaseStatus::skipped(),
+        SeedClass::HarnessError | SeedClass::NoVerdict => TestCaseStatus::non_success(NonSuccessKind::Error),
+        _ => TestCaseStatus::non_success(NonSuccessKind::Failure),
+    };
+    status.set_message(escape_control_chars(&failure.report.reason));
+    status.set_description(failure.replay.as_str());
+    status
 }
 
 /// Groups the failed seeds by symptom. Each group is sorted by seed.
 fn group_failures(results: &SeedResults) -> BTreeMap<String, Vec<&SeedFailure>> {
     let mut groups: BTreeMap<_, Vec<&SeedFailure>> = BTreeMap::new();
     for failure in results.untolerated() {
-        group_names(&failure.report)
-            .into_iter()
-            .for_each(|name| groups.entry(name).or_default().push(failure));
+        for name in group_names(&failure.report) {
+            groups.entry(name).or_default().push(failure);
+        }
     }
-    groups
-        .values_mut()
-        .for_each(|group| group.sort_by_key(|failure| failure.report.seed));
+
+    for group in groups.values_mut() {
+        group.sort_by_key(|failure| failure.report.seed);
+    }
     groups
 }
 
 fn render_markdown(results: &SeedResults) -> String {
     let summary = &results.summary;
-    let mut text = format!("## {}: ", title(summary));
     let seeds = pluralize(summary.tally.seeds, "seed");
     let failures = results.untolerated().count() as u64;
     let verdict = if failures == 0 && summary.tally.describe_missing_evidence().is_some() {
@@ -143,38 +151,46 @@ fn render_markdown(results: &SeedResults) -> String {
     } else {
         format!("**{} not as expected**", pluralize(failures, "seed"))
     };
-    let _ = writeln!(text, "{seeds}, {verdict}\n");
-    text.extend(verdict_lines(summary).iter().map(|(line, _)| format!("* {line}\n")));
+
+    let mut text = format!("## {}: {seeds}, {verdict}\n\n", title(summary));
+    for line in verdict_lines(summary) {
+        let _ = writeln!(text, "* {}", line.text);
+    }
     text.push('\n');
     if summary.not_run > 0 {
         let _ = writeln!(text, "{} did not run.\n", pluralize(summary.not_run, "seed"));
     }
+
     if failures > 0 {
         text.push_str("| failure | seeds | command to reproduce the smallest |\n|---|---|---|\n");
     }
     for (name, group) in group_failures(results) {
-        let mut seeds: Vec<String> = group
-            .iter()
-            .take(MAX_LISTED_SEEDS)
-            .map(|failure| failure.report.seed.to_string())
-            .collect();
-        if group.len() > MAX_LISTED_SEEDS {
-            seeds.push(format!("and {} more", group.len() - MAX_LISTED_SEEDS));
-        }
-        let first = (&group[0].report.reason, &group[0].replay);
-        let (label, replay) = summary
-            .symptoms
-            .get(&name)
-            .map_or(first, |symptom| (&name, &symptom.replay));
-        let _ = writeln!(
-            text,
-            "| {} | {} | `{}` |",
-            escape_table_cell(label),
-            seeds.join(", "),
-            escape_table_cell(replay)
-        );
+        text += &format_failure_row(summary, &name, &group);
     }
     text
+}
+
+/// Formats the row of the Markdown table for the group of failures that is called `name`.
+fn format_failure_row(summary: &SweepSummary, name: &str, group: &[&SeedFailure]) -> String {
+    let mut seeds: Vec<String> = group
+        .iter()
+        .take(MAX_LISTED_SEEDS)
+        .map(|failure| failure.report.seed.to_string())
+        .collect();
+    if group.len() > MAX_LISTED_SEEDS {
+        seeds.push(format!("and {} more", group.len() - MAX_LISTED_SEEDS));
+    }
+
+    let (label, replay) = match summary.symptoms.get(name) {
+        Some(symptom) => (name, &symptom.replay),
+        None => (group[0].report.reason.as_str(), &group[0].replay),
+    };
+    format!(
+        "| {} | {} | `{}` |\n",
+        escape_table_cell(label),
+        seeds.join(", "),
+        escape_table_cell(replay)
+    )
 }
 
 /// Escapes text for a Markdown table cell.
@@ -190,20 +206,14 @@ fn format_annotation(summary: &SweepSummary, failure: &SeedFailure) -> String {
     let title = escaped(&format!("{}, seed {}", title(summary), failure.report.seed))
         .replace(':', "%3A")
         .replace(',', "%2C");
-    format!(
-        "::error title={title}::{}",
-        escaped(&format!(
-            "{}\n{}",
-            escape_control_chars(&failure.report.reason),
-            failure.replay
-        ))
-    )
+    let message = format!("{}\n{}", escape_control_chars(&failure.report.reason), failure.replay);
+    format!("::error title={title}::{}", escaped(&message))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::seed_results::ExpectedVerdict;
+    use crate::sweep_results::ExpectedVerdict;
     use crate::sweep_results::log::{AbortedSeed, ParsedLog, SeedEntry, test_header};
     use crate::test_fixtures::passing_outcome;
     use schism_core::check::{CheckName, Violation};
@@ -223,15 +233,13 @@ mod tests {
             };
             results.add(&SeedEntry::Outcome(Box::new(outcome)), || None);
         }
-        let reason = "<a|b> 100 %\nat \u{1b}[1m".into();
-        results.add(
-            &SeedEntry::NoOutcome(AbortedSeed {
-                seed: 4,
-                cause: ErrorClass::Panicked,
-                reason,
-            }),
-            || None,
-        );
+
+        let aborted = AbortedSeed {
+            seed: 4,
+            cause: ErrorClass::Panicked,
+            reason: "<a|b> 100 %\nat \u{1b}[1m".into(),
+        };
+        results.add(&SeedEntry::NoOutcome(aborted), || None);
         results
     }
 
@@ -249,6 +257,7 @@ mod tests {
     #[test]
     fn junit_has_one_case_per_seed_and_reports_harness_errors_separately() {
         let text = render_junit(&sample_results());
+
         assert!(
             text.contains(r#"<testsuite name="split-brain under raft" tests="5" skipped="0" errors="1" failures="2">"#),
             "{text}"
@@ -261,10 +270,8 @@ mod tests {
             text.contains(&format!("<failure message=\"lost_write\">{}</failure>", command(7))),
             "{text}"
         );
-        assert!(
-            text.contains("<error message=\"harness: &lt;a|b&gt; 100 %") && !text.contains('\u{1b}'),
-            "{text}"
-        );
+        assert!(text.contains("<error message=\"harness: &lt;a|b&gt; 100 %"), "{text}");
+        assert!(!text.contains('\u{1b}'), "{text}");
     }
 
     #[test]
@@ -279,6 +286,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("| harness: <a\\|b> 100 % at \\u001b[1m | 4 |"), "{text}");
+
         let mut clean = empty_results();
         clean.add(&SeedEntry::Outcome(Box::new(passing_outcome(0))), || None);
         assert_eq!(

@@ -24,7 +24,9 @@ use std::path::PathBuf;
 #[derive(Args)]
 pub(crate) struct SystemsArg {
     #[arg(long, value_delimiter = ',', value_parser = parse_system)]
-    #[arg(help = with_system_names("Comma-separated systems [default: the built-in ones with an expectation in the scenario]"))]
+    #[arg(help = with_system_names(
+        "Comma-separated systems [default: the built-in ones with an expectation in the scenario]"
+    ))]
     systems: Vec<System>,
     #[command(flatten)]
     parameters: ParameterArgs,
@@ -71,6 +73,7 @@ impl CompareArgs {
         let systems = self.systems.resolve(input.settings())?;
         let inputs = scenario_inputs(&self.scenario_args.scenario, &input, &systems);
         ensure_no_overwrite(&inputs, &[("--html", &self.html)])?;
+
         let seed = self.seed.resolve(&input);
         let input = self.sim.apply(input, &systems)?;
         let options = self
@@ -78,6 +81,7 @@ impl CompareArgs {
             .run_options()
             .with_message_descriptions(self.html.is_some());
         let comparison = compare(input.clone(), &systems, seed, &options)?;
+
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(dir) = &self.out {
             // The name of a recording is known only after its run.
@@ -89,21 +93,18 @@ impl CompareArgs {
             for path in &paths {
                 ensure_no_overwrite(&inputs, &[("--out", &Some(path.clone())), ("--html", &self.html)])?;
             }
-            write_errors.warn_on_error(
-                write_recordings(&comparison, &paths),
-                "choose another directory with --out",
-            )?;
+            let written = write_recordings(&comparison, &paths);
+            write_errors.warn_on_error(written, "choose another directory with --out")?;
         }
+
         terminal.print_report(&ComparisonReport {
             comparison: &comparison,
             verbose: self.verbose,
         });
+
         if let Some(path) = &self.html {
-            let command = format!(
-                "{} {}",
-                command_name(),
-                self.reproduce_args(&systems, seed, input.settings().simulator())
-            );
+            let arguments = self.reproduce_args(&systems, seed, input.settings().simulator());
+            let command = format!("{} {arguments}", command_name());
             let page = render_html_report(&comparison.runs, Some(&comparison), &command);
             write_errors.write_html(&page, path, terminal)?;
         }

@@ -49,7 +49,7 @@ struct Diagnosis {
 
 /// An aspect of the environment that is changed for a run in a fresh process. The system clock cannot be changed per
 /// process, so only the time zone is varied.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum EnvFactor {
     Home,
     Path,
@@ -60,39 +60,51 @@ enum EnvFactor {
     Logging,
 }
 
-const ENV_FACTORS: [(EnvFactor, &str); 7] = [
-    (EnvFactor::Home, "the home directory"),
-    (EnvFactor::Path, "PATH"),
-    (EnvFactor::TimeZone, "the time zone (and thus the local time and date)"),
-    (EnvFactor::Locale, "the locale"),
-    (EnvFactor::WorkingDir, "the working directory"),
-    (EnvFactor::CpuCount, "the number of CPUs"),
-    (EnvFactor::Logging, "logging"),
-];
+impl EnvFactor {
+    const ALL: [EnvFactor; 7] = [
+        EnvFactor::Home,
+        EnvFactor::Path,
+        EnvFactor::TimeZone,
+        EnvFactor::Locale,
+        EnvFactor::WorkingDir,
+        EnvFactor::CpuCount,
+        EnvFactor::Logging,
+    ];
+
+    fn description(self) -> &'static str {
+        match self {
+            EnvFactor::Home => "the home directory",
+            EnvFactor::Path => "PATH",
+            EnvFactor::TimeZone => "the time zone (and thus the local time and date)",
+            EnvFactor::Locale => "the locale",
+            EnvFactor::WorkingDir => "the working directory",
+            EnvFactor::CpuCount => "the number of CPUs",
+            EnvFactor::Logging => "logging",
+        }
+    }
+}
 
 /// Calls `start` with `command` modified to change the given factors. `dir` is an empty directory.
 fn with_changed_env<T: Send>(
-    varied: &[(EnvFactor, &str)],
+    varied: &[EnvFactor],
     mut command: Command,
     dir: &Path,
     start: impl FnOnce(Command) -> T + Send,
 ) -> T {
-    let mut is_pinned = false;
-    for (varied, _) in varied {
-        match varied {
-            EnvFactor::Home => _ = command.env("HOME", dir).env("USERPROFILE", dir),
-            EnvFactor::Path => _ = command.env("PATH", dir),
+    for factor in varied {
+        match factor {
+            EnvFactor::Home => command.env("HOME", dir).env("USERPROFILE", dir),
+            EnvFactor::Path => command.env("PATH", dir),
             // A POSIX TZ string needs no time zone database. No real zone has this offset.
-            EnvFactor::TimeZone => _ = command.env("TZ", "SCH-11:47"),
-            EnvFactor::Locale => {
-                _ = command.envs([("LANG", "tr_TR.UTF-8"), ("LC_ALL", "tr_TR.UTF-8"), ("LANGUAGE", "tr")])
-            }
-            EnvFactor::WorkingDir => _ = command.current_dir(dir),
-            EnvFactor::CpuCount => is_pinned = true,
-            EnvFactor::Logging => _ = command.env("SCHISM_LOG", "debug"),
-        }
+            EnvFactor::TimeZone => command.env("TZ", "SCH-11:47"),
+            EnvFactor::Locale => command.envs([("LANG", "tr_TR.UTF-8"), ("LC_ALL", "tr_TR.UTF-8"), ("LANGUAGE", "tr")]),
+            EnvFactor::WorkingDir => command.current_dir(dir),
+            EnvFactor::Logging => command.env("SCHISM_LOG", "debug"),
+            EnvFactor::CpuCount => continue,
+        };
     }
-    if is_pinned {
+
+    if varied.contains(&EnvFactor::CpuCount) {
         on_one_cpu(|| start(command))
     } else {
         start(command)
@@ -107,39 +119,22 @@ impl DeterminismCheck<'_> {
     /// Repeats the run under each condition and prints one line for each. Returns `true` if all repetitions were
     /// identical.
     pub(crate) fn check(&self, first: &CompletedRun, terminal: &mut Terminal) -> Result<bool, CliError> {
-        let rerun = |seed| execute(&self.spec.with_seed(seed), self.system, self.options);
-        let mut same_process = true;
-        for (condition, run) in determinism::repeat_in_process(self.spec.seed, rerun)? {
-            same_process &= report_repetition(first, condition, run.outcome.digest, &run.trace, terminal);
-        }
-        let (digest, trace) = self.run_in_fresh_process(&[], self.spec)?;
-        let fresh = report_repetition(first, "in a fresh process", digest, &trace, terminal);
-        let mut factors = ENV_FACTORS.to_vec();
-        let mut description = CHANGED_ENV_DESCRIPTION;
-        if self.system.program().is_some() {
-            description = "in a fresh process with a different time zone and locale, on one CPU, with logging";
-            // Keep these factors unchanged. They determine which executable is started for the external program.
-            factors.retain(|(varied, _)| !matches!(varied, EnvFactor::Home | EnvFactor::Path | EnvFactor::WorkingDir));
-        }
-        let (digest, trace) = self.run_in_fresh_process(&factors, self.spec)?;
-        let changed_env = report_repetition(first, description, digest, &trace, terminal);
-        let mut culprits = Vec::new();
-        for varied in factors.into_iter().filter(|_| fresh && !changed_env) {
-            let (digest, _) = self.run_in_fresh_process(&[varied], self.spec)?;
-            culprits.extend((digest != first.outcome.digest).then_some(varied.1));
-        }
-        let conclusion = match diagnose(same_process, fresh, changed_env, &culprits) {
+        let repetitions = self.repeat(first, terminal)?;
+
+        let conclusion = match repetitions.diagnose() {
             Some(_) if first.inputs.has_processes() => PROGRAM_NONDETERMINISM.to_owned(),
             Some(conclusion) => conclusion,
             None => {
                 let recording = Recording::parse("the recording", &first.to_recording().to_toml())?;
                 let (digest, trace) = self.run_in_fresh_process(&[], &recording.spec)?;
-                if report_repetition(first, "from its recording", digest, &trace, terminal) {
+                let is_identical = report_repetition(first, "from its recording", digest, &trace, terminal);
+                if is_identical {
                     return Ok(true);
                 }
                 RECORDING_DIVERGENCE.to_owned()
             }
         };
+
         if terminal.json {
             terminal.line(&json_lines::to_json_line("nondeterminism", Diagnosis { conclusion }));
         } else {
@@ -148,73 +143,117 @@ impl DeterminismCheck<'_> {
         Ok(false)
     }
 
+    /// Repeats the run in this process, in a fresh one, and in a changed environment, and prints each result.
+    fn repeat(&self, first: &CompletedRun, terminal: &mut Terminal) -> Result<Repetitions, CliError> {
+        let rerun = |seed| execute(&self.spec.with_seed(seed), self.system, self.options);
+        let mut matches_in_process = true;
+        for (condition, run) in determinism::repeat_in_process(self.spec.seed, rerun)? {
+            let is_identical = report_repetition(first, condition, run.outcome.digest, &run.trace, terminal);
+            matches_in_process &= is_identical;
+        }
+
+        let (digest, trace) = self.run_in_fresh_process(&[], self.spec)?;
+        let matches_in_fresh_process = report_repetition(first, "in a fresh process", digest, &trace, terminal);
+
+        let mut factors = EnvFactor::ALL.to_vec();
+        let mut description = CHANGED_ENV_DESCRIPTION;
+        if self.system.program().is_some() {
+            description = "in a fresh process with a different time zone and locale, on one CPU, with logging";
+            // Keep these factors unchanged. They determine which executable is started for the external program.
+            factors.retain(|factor| !matches!(factor, EnvFactor::Home | EnvFactor::Path | EnvFactor::WorkingDir));
+        }
+        let (digest, trace) = self.run_in_fresh_process(&factors, self.spec)?;
+        let matches_in_changed_env = report_repetition(first, description, digest, &trace, terminal);
+
+        let mut culprits = Vec::new();
+        let depends_on_env = matches_in_fresh_process && !matches_in_changed_env;
+        if depends_on_env {
+            for factor in factors {
+                let (digest, _) = self.run_in_fresh_process(&[factor], self.spec)?;
+                if digest != first.outcome.digest {
+                    culprits.push(factor.description());
+                }
+            }
+        }
+
+        Ok(Repetitions {
+            matches_in_process,
+            matches_in_fresh_process,
+            matches_in_changed_env,
+            culprits,
+        })
+    }
+
     /// Executes `spec` in a new process with the given factors changed.
-    fn run_in_fresh_process(&self, varied: &[(EnvFactor, &str)], spec: &RunSpec) -> Result<(Digest, Trace), CliError> {
+    fn run_in_fresh_process(&self, varied: &[EnvFactor], spec: &RunSpec) -> Result<(Digest, Trace), CliError> {
         let failed = |cause: &dyn Display| CliError::Harness(format!("the run in a fresh process failed: {cause}"));
         let dir = tempfile::tempdir().map_err(|error| add_path_to_error(&std::env::temp_dir(), &error))?;
         let setup = WorkerSetup::new(self.system, self.options, None);
+
         let reply = with_changed_env(varied, worker_process::command(), dir.path(), |command| {
             let mut worker = setup.spawn(command, |_| ())?;
-            worker.send(&WorkerRequest::new(
-                spec.into(),
-                Capture {
-                    trace: true,
-                    ..Capture::default()
-                },
-            ));
+            let capture = Capture {
+                trace: true,
+                ..Capture::default()
+            };
+            worker.send(&WorkerRequest::new(spec.into(), capture));
             worker.receive::<Result<WorkerResponse, RunError>>(Duration::MAX)
         });
-        let reply = reply
-            .map_err(|error| failed(&error))?
-            .map_err(|cause| failed(&cause))?
-            .summary;
-        let recorded = reply.trace.and_then(|bytes| recording_file::decode_trace(&bytes[..]));
-        Ok((
-            reply.outcome.digest,
-            recorded.ok_or_else(|| failed(&"the trace is too long"))?.trace,
-        ))
+        let run_result = reply.map_err(|worker_error| failed(&worker_error))?;
+        let summary = run_result.map_err(|run_error| failed(&run_error))?.summary;
+
+        let recorded = summary.trace.and_then(|bytes| recording_file::decode_trace(&bytes[..]));
+        let recorded = recorded.ok_or_else(|| failed(&"the trace is too long"))?;
+        Ok((summary.outcome.digest, recorded.trace))
     }
 }
 
-/// Returns the likely cause of nondeterminism, or `None` if there is none. Each flag is `true` if the corresponding
-/// repetition (same process, fresh process, changed environment) matched the first run.
-fn diagnose(same_process: bool, fresh: bool, changed_env: bool, culprits: &[&str]) -> Option<String> {
-    let text = match (same_process, fresh, changed_env) {
-        (true, true, true) => return None,
-        (false, true, true) => {
-            "state persists between runs in one process: look for a static, a thread-local, a process-wide \
-             counter, or tasks spawned without `Host::spawn`"
-                .into()
-        }
-        (_, true, false) if culprits.is_empty() => {
-            "the run depends on its environment, but changing any one factor alone does not affect the result".into()
-        }
-        (_, true, false) => format!("the run depends on its environment: {}", culprits.join(", ")),
-        (true, false, _) => {
+/// For each kind of repetition, whether it matched the first run.
+#[derive(Default)]
+struct Repetitions {
+    matches_in_process: bool,
+    matches_in_fresh_process: bool,
+    matches_in_changed_env: bool,
+    /// The descriptions of the factors of the environment that change the run on their own.
+    culprits: Vec<&'static str>,
+}
+
+impl Repetitions {
+    /// Returns the likely cause of nondeterminism, or `None` if there is none.
+    fn diagnose(&self) -> Option<String> {
+        let cause = if !self.matches_in_fresh_process && self.matches_in_process {
             "runs are identical within a process but differ between processes: look for a per-process value, \
              such as an address, a process ID, or a hash map's random seed"
-                .into()
-        }
-        (false, false, _) => {
-            "every run differs: look for the wall clock, unseeded randomness, hash map order, or threads".into()
-        }
-    };
-    Some(text)
+        } else if !self.matches_in_fresh_process {
+            "every run differs: look for the wall clock, unseeded randomness, hash map order, or threads"
+        } else if !self.matches_in_changed_env && self.culprits.is_empty() {
+            "the run depends on its environment, but changing any one factor alone does not affect the result"
+        } else if !self.matches_in_changed_env {
+            &format!("the run depends on its environment: {}", self.culprits.join(", "))
+        } else if !self.matches_in_process {
+            "state persists between runs in one process: look for a static, a thread-local, a process-wide \
+             counter, or tasks spawned without `Host::spawn`"
+        } else {
+            return None;
+        };
+        Some(cause.to_owned())
+    }
 }
 
 /// Calls `work` on a thread that is pinned to one CPU. Processes that `work` starts inherit the pinning.
 #[cfg(target_os = "linux")]
 fn on_one_cpu<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+
     let pin = || {
         let allowed = sched_getaffinity(None)?;
         let mut single_cpu = CpuSet::new();
-        (0..CpuSet::MAX_CPU)
-            .find(|cpu| allowed.is_set(*cpu))
-            .iter()
-            .for_each(|cpu| single_cpu.set(*cpu));
+        if let Some(cpu) = (0..CpuSet::MAX_CPU).find(|cpu| allowed.is_set(*cpu)) {
+            single_cpu.set(cpu);
+        }
         sched_setaffinity(None, &single_cpu)
     };
+
     // A child process inherits the affinity of the thread that starts it, so use a temporary thread.
     let work = || {
         // If pinning fails, one factor goes untested, but the result is still valid.
@@ -229,6 +268,7 @@ fn on_one_cpu<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     work()
 }
 
+/// Prints whether a repetition with this `digest` and `trace` is identical to the `first` run, and returns that.
 fn report_repetition(
     first: &CompletedRun,
     circumstance: &str,
@@ -238,6 +278,7 @@ fn report_repetition(
 ) -> bool {
     let identical = first.outcome.digest == digest;
     let divergence = (!identical).then(|| event_format::describe_digest_mismatch(&first.trace, trace));
+
     if terminal.json {
         let line = RepetitionReport {
             circumstance,
@@ -261,21 +302,30 @@ mod tests {
 
     #[test]
     fn diagnosis_names_kind_of_nondeterminism() {
-        assert_eq!(diagnose(true, true, true, &[]), None);
-        let diagnosis = |same_process, fresh, changed_env, culprits: &[&str]| {
-            diagnose(same_process, fresh, changed_env, culprits).unwrap()
-        };
-        assert!(diagnosis(false, true, true, &[]).contains("persists between runs in one process"));
-        assert!(diagnosis(true, true, false, &["PATH"]).ends_with("its environment: PATH"));
-        assert!(diagnosis(true, false, false, &[]).contains("differ between processes"));
-        assert!(diagnosis(false, false, false, &[]).contains("every run differs"));
+        let mut repetitions = Repetitions::default();
+        assert!(repetitions.diagnose().unwrap().contains("every run differs"));
+
+        repetitions.matches_in_process = true;
+        assert!(repetitions.diagnose().unwrap().contains("differ between processes"));
+
+        repetitions.matches_in_fresh_process = true;
+        repetitions.culprits.push("PATH");
+        assert!(repetitions.diagnose().unwrap().ends_with("its environment: PATH"));
+
+        repetitions.matches_in_changed_env = true;
+        repetitions.culprits.clear();
+        assert_eq!(repetitions.diagnose(), None);
+
+        repetitions.matches_in_process = false;
+        let diagnosis = repetitions.diagnose().unwrap();
+        assert!(diagnosis.contains("persists between runs in one process"));
     }
 
     #[cfg(target_os = "linux")]
     #[test]
     fn all_environment_factors_are_changed() {
         let dir = tempfile::tempdir().unwrap();
-        let observe = |varied: &[(EnvFactor, &str)]| {
+        let observe = |varied: &[EnvFactor]| {
             let mut command = Command::new("/bin/sh");
             command.args([
                 "-c",
@@ -288,7 +338,11 @@ mod tests {
                 .map(String::from)
                 .collect::<Vec<_>>()
         };
-        let (original, changed) = (observe(&[]), observe(&ENV_FACTORS));
+
+        let original = observe(&[]);
+        let changed = observe(&EnvFactor::ALL);
+
+        // The fourth line, the number of CPUs, does not change on a machine that has only one.
         for (original, changed) in original.iter().zip(&changed).take(3) {
             assert_ne!(original, changed);
         }

@@ -20,16 +20,14 @@ pub(crate) struct FaultArgs {
 impl FaultArgs {
     /// Returns the options that are set, each with a leading space.
     pub(crate) fn to_options(&self) -> String {
-        let bound = self
-            .enumerate
-            .as_ref()
-            .map_or(String::new(), |bound| format!(" --enumerate {bound}"));
-        bound
-            + if self.random_sequences {
-                " --random-sequences"
-            } else {
-                ""
-            }
+        let mut options = String::new();
+        if let Some(bound) = &self.enumerate {
+            options += &format!(" --enumerate {bound}");
+        }
+        if self.random_sequences {
+            options += " --random-sequences";
+        }
+        options
     }
 
     /// Applies the options. Sequences use the scenario's own kinds of fault and ranges, because a system may not
@@ -55,20 +53,17 @@ impl FaultArgs {
                 "cannot add faults to an enumeration; omit --random-sequences".into(),
             ));
         }
-        let (start_ms, until_ms) = (scenario.workload.start_ms, scenario.settings.timing.duration_ms);
+
         let without_faults = Nemesis {
             faults: 0,
-            start_ms,
-            until_ms,
+            start_ms: scenario.workload.start_ms,
+            until_ms: scenario.settings.timing.duration_ms,
             min_ms: 1,
             max_ms: 1,
             ..Nemesis::default()
         };
-        scenario
-            .nemesis
-            .get_or_insert(without_faults)
-            .patterns
-            .push(FaultPattern::RandomSequence);
+        let nemesis = scenario.nemesis.get_or_insert(without_faults);
+        nemesis.patterns.push(FaultPattern::RandomSequence);
         Ok(RunInput::Scenario(scenario))
     }
 }

@@ -78,12 +78,12 @@ pub fn main(other_systems: OtherSystems) -> ExitCode {
         .map(|word| word.to_string_lossy().into_owned());
     let is_global_option = |word: &str| word.starts_with('-') || OutputFormat::from_str(word, false).is_ok();
     let subcommand = words.find(|word| word != "help" && !is_global_option(word));
-    if OTHER_SUBCOMMANDS
-        .iter()
-        .any(|(name, _)| subcommand.as_deref() == Some(name))
+    if let Some(subcommand) = subcommand
+        && OTHER_SUBCOMMANDS.iter().any(|(name, _)| *name == subcommand)
     {
         hand_over();
     }
+
     OTHER_SYSTEMS.get_or_init(|| other_systems);
     let listed = OTHER_SUBCOMMANDS.map(|(name, about)| Command::new(name).about(about));
     run_command_line::<NoExtension>(Cli::<NoExtension>::command().subcommands(listed))
@@ -91,11 +91,12 @@ pub fn main(other_systems: OtherSystems) -> ExitCode {
 
 /// Returns the names of the systems of the complete executable. In the small one, [`BUG_PREFIX`] stands for the injected bugs.
 pub(crate) fn system_names() -> Vec<&'static str> {
-    let others = OTHER_SYSTEMS
-        .get()
-        .into_iter()
-        .flat_map(|others| others.names().chain([BUG_PREFIX]));
-    System::names().into_iter().chain(others).collect()
+    let mut names = System::names();
+    if let Some(others) = OTHER_SYSTEMS.get() {
+        names.extend(others.names());
+        names.push(BUG_PREFIX);
+    }
+    names
 }
 
 /// Hands the command line over if this is the small executable and one of `systems` names a system that it lacks. Only
@@ -112,8 +113,8 @@ pub(crate) fn require_systems(systems: impl IntoIterator<Item: AsRef<str>>) {
 
 /// Hands the command line over if this is the small executable and `settings` state a result for a design that it lacks.
 pub(crate) fn require_designs(settings: &RunSettings) {
-    let mut designs = OTHER_SYSTEMS.get().into_iter().flat_map(|others| others.designs);
-    if designs.any(|name| settings.expect.contains_key(*name)) {
+    let Some(others) = OTHER_SYSTEMS.get() else { return };
+    if others.designs.iter().any(|name| settings.expect.contains_key(*name)) {
         hand_over();
     }
 }
@@ -136,6 +137,7 @@ fn hand_over() -> ! {
 fn exec(path: &Path) -> Result<std::convert::Infallible, CliError> {
     let mut command = process::Command::new(path);
     command.args(std::env::args_os().skip(1));
+
     #[cfg(unix)]
     let error = std::os::unix::process::CommandExt::exec(&mut command);
     #[cfg(not(unix))]

@@ -13,7 +13,8 @@ pub fn example(arguments: &str) -> String {
 
 /// Returns the help of an option that selects systems: `description`, followed by the most common values.
 pub fn with_system_names(description: &str) -> String {
-    let stores = Vec::from_iter(default_stores().iter().map(|system| system.name())).join(", ");
+    let stores: Vec<&str> = default_stores().iter().map(|system| system.name()).collect();
+    let stores = stores.join(", ");
     format!("{description} [possible values: {stores}, FILE.toml, nodes:COMMAND, and others (see `list --all`)]")
 }
 
@@ -30,8 +31,9 @@ fn assert_subcommand_examples_parse<M: CliExtension>(parent: &Command, parent_pa
         let path = [parent_path, &[command.get_name()]].concat();
         let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
         let arguments = help.strip_prefix(&example("")).unwrap_or_default();
-        let words = Vec::from_iter(["schism"].into_iter().chain(arguments.split_whitespace()));
-        let is_own_example = words.get(1..).is_some_and(|arguments| arguments.starts_with(&path));
+        let words: Vec<&str> = ["schism"].into_iter().chain(arguments.split_whitespace()).collect();
+
+        let is_own_example = words[1..].starts_with(&path);
         assert!(
             is_own_example,
             "the help of {path:?} should end in an example of that subcommand, not `{help}`"
@@ -39,6 +41,7 @@ fn assert_subcommand_examples_parse<M: CliExtension>(parent: &Command, parent_pa
         if let Err(error) = Cli::<M>::try_parse_from(words) {
             panic!("{help}\n{error}");
         }
+
         assert_subcommand_examples_parse::<M>(command, &path);
     }
 }
@@ -76,7 +79,8 @@ mod tests {
             .unwrap()
             .render_help()
             .to_string();
-        let help = Vec::from_iter(help.split_whitespace()).join(" ");
+        let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
+
         assert!(
             help.contains("otherwise the first value] [possible values: raft, dual-primary,"),
             "{help}"

@@ -80,8 +80,8 @@ pub trait CliExtension: Subcommand {
 }
 
 #[derive(Parser)]
-#[command(name = "schism", bin_name = "schism", about = ABOUT, version, max_term_width = schism_viewer::terminal_style::LINE_WIDTH)]
-#[command(after_help = AFTER_HELP)]
+#[command(name = "schism", bin_name = "schism", about = ABOUT, version)]
+#[command(max_term_width = schism_viewer::terminal_style::LINE_WIDTH, after_help = AFTER_HELP)]
 struct Cli<M: CliExtension> {
     #[command(subcommand)]
     command: Command<M>,
@@ -184,10 +184,8 @@ impl ScenarioArgs {
 /// # Errors
 /// Returns an error if the scenario does not exist, is invalid, or refers to an unknown system.
 pub fn load_input(name_or_path: &str) -> Result<RunInput, CliError> {
-    Ok(schism_core::scenario::load_input(
-        name_or_path,
-        Some(&hand_over::system_names()),
-    )?)
+    let systems = hand_over::system_names();
+    Ok(schism_core::scenario::load_input(name_or_path, Some(&systems))?)
 }
 
 /// Loads the recording in `file`.
@@ -314,6 +312,7 @@ fn recorded_system(name: &str) -> Result<System, CliError> {
             "the recording needs the system file {name}; to run the programs in that file, pass{option}"
         )));
     }
+
     let unknown = |_| CliError::input(format!("the recording uses the unknown system `{name}`"));
     find_system(name).map_err(unknown)
 }
@@ -324,12 +323,10 @@ fn recorded_system(name: &str) -> Result<System, CliError> {
 /// # Errors
 /// Returns an error if the system is an external program that fails to start.
 pub fn ensure_program_starts(system: System) -> Result<System, CliError> {
-    match system.program() {
-        Some(program) => (program.check_starts)()
-            .map(|()| system)
-            .map_err(|error| CliError::Usage(error.to_string())),
-        None => Ok(system),
+    if let Some(program) = system.program() {
+        (program.check_starts)().map_err(|error| CliError::Usage(error.to_string()))?;
     }
+    Ok(system)
 }
 
 /// The maximum of an option in seconds, about 30 years. Such a duration can be converted to nanoseconds.
@@ -349,8 +346,10 @@ pub struct JobsArg {
 impl JobsArg {
     /// Returns the number of parallel jobs.
     pub fn count(self) -> usize {
-        let cores = || std::thread::available_parallelism().map_or(1, usize::from);
-        self.jobs.map_or_else(cores, usize::from)
+        match self.jobs {
+            Some(jobs) => usize::from(jobs),
+            None => std::thread::available_parallelism().map_or(1, usize::from),
+        }
     }
 }
 
@@ -380,29 +379,34 @@ pub fn main<M: CliExtension>() -> ExitCode {
     run_command_line::<M>(Cli::<M>::command())
 }
 
-fn run_command_line<M: CliExtension>(mut parser: clap::Command) -> ExitCode {
-    let matches = parser.try_get_matches_from_mut(std::env::args_os());
-    let matches = matches.map_err(|error| args_or_subcommand::correct_surplus_argument(error, &parser));
-    let parsed =
-        matches.and_then(|matches| Cli::<M>::from_arg_matches(&matches).map_err(|error| error.format(&mut parser)));
-    let cli = match parsed {
+fn parse_command_line<M: CliExtension>(mut parser: clap::Command) -> Result<Cli<M>, clap::Error> {
+    let matches = parser
+        .try_get_matches_from_mut(std::env::args_os())
+        .map_err(|error| args_or_subcommand::correct_surplus_argument(error, &parser))?;
+    Cli::<M>::from_arg_matches(&matches).map_err(|error| error.format(&mut parser))
+}
+
+/// Prints the error, or the help or version that it stands for, and returns the exit status.
+fn report_parse_error(error: &clap::Error) -> CommandStatus {
+    if let Some(SystemError::InvalidFile(message)) = error.source().and_then(<dyn Error>::downcast_ref) {
+        CliError::input(message).print();
+        return CommandStatus::Input;
+    }
+
+    // Printing fails only if the pipe is closed, in which case the error cannot be reported.
+    let _ = error.print();
+    match error.kind() {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => CommandStatus::Expected,
+        _ => CommandStatus::Usage,
+    }
+}
+
+fn run_command_line<M: CliExtension>(parser: clap::Command) -> ExitCode {
+    let cli = match parse_command_line::<M>(parser) {
         Ok(cli) => cli,
-        Err(error) => {
-            if let Some(SystemError::InvalidFile(message)) = error.source().and_then(<dyn Error>::downcast_ref) {
-                CliError::input(message).print();
-                return CommandStatus::Input.into();
-            }
-            // Printing fails only if the pipe is closed, in which case the error cannot be reported.
-            let _ = error.print();
-            let is_help_or_version = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
-            return if is_help_or_version {
-                CommandStatus::Expected
-            } else {
-                CommandStatus::Usage
-            }
-            .into();
-        }
+        Err(error) => return report_parse_error(&error).into(),
     };
+
     // A panic on any thread is an internal error. Its message is already on stderr.
     let result = catch_unwind(AssertUnwindSafe(|| dispatch(cli)));
     let result = result.unwrap_or_else(|_| Err(CliError::Harness("schism panicked; see the message above".into())));
@@ -418,8 +422,8 @@ fn run_command_line<M: CliExtension>(mut parser: clap::Command) -> ExitCode {
 
 fn dispatch<M: CliExtension>(cli: Cli<M>) -> Result<CommandStatus, CliError> {
     terminal::start_logging()?;
-    let mut terminal = Terminal::new(cli.output);
-    let terminal = &mut terminal;
+    let terminal = &mut Terminal::new(cli.output);
+
     let status = match cli.command {
         Command::List(command) => command.run(terminal),
         Command::Run(command) => command.run(terminal),

@@ -7,7 +7,7 @@ use crate::report::{Report, TextBuilder};
 use clap::Args;
 use schism_core::fault::kinds::FaultKind;
 use schism_core::run::{System, SystemKind};
-use schism_core::scenario::{self, ExpectedSafety, RunInput, RunSettings, SiteConfig, SystemExpectation};
+use schism_core::scenario::{self, ExpectedSafety, RunInput, SiteConfig, SystemExpectation};
 use schism_viewer::command_name;
 use schism_viewer::terminal_style::Highlight;
 use serde::Serialize;
@@ -30,15 +30,8 @@ impl ListArgs {
     /// Prints the list.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         if self.faults {
-            FaultKind::catalogue()
-                .iter()
-                .for_each(|kind| terminal.print_report(kind));
-            terminal.print_report(&FaultsFooter {
-                kinds: FaultKind::NAMES.len(),
-            });
-            return Ok(CommandStatus::Expected);
-        }
-        if let Some(name) = &self.scenario {
+            print_faults(terminal);
+        } else if let Some(name) = &self.scenario {
             terminal.print_report(&ScenarioEntry::new(&load_input(name)?, None));
             if terminal.json {
                 terminal.print_report(&ListFooter {
@@ -46,51 +39,59 @@ impl ListArgs {
                     systems: 0,
                 });
             }
-            return Ok(CommandStatus::Expected);
-        }
-        if self.all {
+        } else if self.all {
             hand_over::require_complete_executable();
+            print_overview(System::all(), terminal);
+        } else {
+            print_overview(default_stores(), terminal);
         }
-        let (scenarios, mut systems) = (
-            scenario::built_in_scenarios(),
-            if self.all { System::all() } else { default_stores() },
-        );
-        systems.sort_by_key(|system| system.kind());
-        let column = scenarios
-            .iter()
-            .map(|scenario| column_after(&scenario.settings.name))
-            .max();
-        for scenario in &scenarios {
-            terminal.print_report(&ScenarioEntry {
-                is_first: scenario.settings.name == scenarios[0].settings.name,
-                ..ScenarioEntry::new(&scenario.clone().into(), column)
-            });
-        }
-        for group in systems.chunk_by(|a, b| a.kind() == b.kind()) {
-            let column = group
-                .iter()
-                .map(|system| column_after(system.name()))
-                .chain(column)
-                .max()
-                .unwrap_or_default();
-            for system in group {
-                let (name, title, group, is_first) =
-                    (system.name(), system.title(), system.kind(), *system == group[0]);
-                terminal.print_report(&SystemEntry {
-                    name,
-                    title,
-                    group,
-                    is_first,
-                    column,
-                });
-            }
-        }
-        terminal.print_report(&ListFooter {
-            scenarios: scenarios.len(),
-            systems: systems.len(),
-        });
         Ok(CommandStatus::Expected)
     }
+}
+
+fn print_faults(terminal: &mut Terminal) {
+    for kind in FaultKind::catalogue() {
+        terminal.print_report(&kind);
+    }
+    terminal.print_report(&FaultsFooter {
+        kinds: FaultKind::NAMES.len(),
+    });
+}
+
+/// Prints the built-in scenarios, followed by `systems` grouped by kind.
+fn print_overview(mut systems: Vec<System>, terminal: &mut Terminal) {
+    let scenarios = scenario::built_in_scenarios();
+    let scenario_column = scenarios
+        .iter()
+        .map(|scenario| column_after(&scenario.settings.name))
+        .max();
+    for (index, scenario) in scenarios.iter().enumerate() {
+        terminal.print_report(&ScenarioEntry {
+            is_first: index == 0,
+            ..ScenarioEntry::new(&scenario.clone().into(), scenario_column)
+        });
+    }
+
+    systems.sort_by_key(|system| system.kind());
+    for group in systems.chunk_by(|a, b| a.kind() == b.kind()) {
+        // The titles line up with those of the scenarios, unless a name in the group is too long for that.
+        let group_column = group.iter().map(|system| column_after(system.name())).max();
+        let column = group_column.max(scenario_column).unwrap_or_default();
+        for system in group {
+            terminal.print_report(&SystemEntry {
+                name: system.name(),
+                title: system.title(),
+                group: system.kind(),
+                is_first: *system == group[0],
+                column,
+            });
+        }
+    }
+
+    terminal.print_report(&ListFooter {
+        scenarios: scenarios.len(),
+        systems: systems.len(),
+    });
 }
 
 /// Returns the first column at which a title can follow the indented `name`.
@@ -188,28 +189,20 @@ struct ScenarioEntry<'a> {
 
 impl ScenarioEntry<'_> {
     fn new(input: &RunInput, column: Option<usize>) -> ScenarioEntry<'_> {
-        let RunSettings {
-            name,
-            title,
-            description,
-            sites,
-            timing,
-            expect,
-            ..
-        } = input.settings();
-        let duration_ms = timing.duration_ms;
+        let settings = input.settings();
         let operations = match input {
             RunInput::Scenario(scenario) => scenario.workload.operations,
             RunInput::Recording(recording) => recording.spec.script.len() as u32,
         };
+
         ScenarioEntry {
-            name,
-            title,
-            description,
-            sites,
-            duration_ms,
+            name: &settings.name,
+            title: &settings.title,
+            description: &settings.description,
+            sites: &settings.sites,
+            duration_ms: settings.timing.duration_ms,
             operations,
-            expect,
+            expect: &settings.expect,
             column,
             is_first: false,
         }
@@ -224,42 +217,42 @@ impl Report for ScenarioEntry<'_> {
             text.paragraph(Highlight::Strong, "Scenarios");
         }
         if let Some(column) = self.column {
-            return text.row(column, &format!("  {}", self.name), self.title);
+            text.row(column, &format!("  {}", self.name), self.title);
+            return;
         }
+
+        let sites: Vec<String> = self
+            .sites
+            .iter()
+            .map(|site| format!("{} ({} nodes, {} clients)", site.name, site.nodes, site.clients))
+            .collect();
         text.paragraph(Highlight::Strong, format!("{}: {}", self.name, self.title));
-        let site = |site: &SiteConfig| format!("{} ({} nodes, {} clients)", site.name, site.nodes, site.clients);
-        text.paragraph(
-            None,
-            format!("Sites: {}.", self.sites.iter().map(site).collect::<Vec<_>>().join(", ")),
-        );
+        text.paragraph(None, format!("Sites: {}.", sites.join(", ")));
         text.paragraphs(self.description);
-        for (
-            system,
-            SystemExpectation {
-                safety,
-                strands_majority,
-                because,
-                tolerate,
-                ..
-            },
-        ) in self.expect
-        {
-            let safety = match safety {
-                ExpectedSafety::Holds => "stays safe",
-                ExpectedSafety::SplitBrain => "has a certified split-brain",
-                ExpectedSafety::Violated => "violates safety",
-                ExpectedSafety::MayBreak => "may violate safety",
-            };
-            let unavailability = if *strands_majority {
-                " and leaves a connected majority unavailable"
-            } else {
-                ""
-            };
-            let known = tolerate
-                .as_ref()
-                .map_or(String::new(), |known| format!("Known limitation: {}", known.because));
+
+        for (system, expectation) in self.expect {
             text.line("");
-            text.paragraph(None, format!("{system} {safety}{unavailability}. {because} {known}"));
+            text.paragraph(None, describe_expectation(system, expectation));
         }
     }
+}
+
+fn describe_expectation(system: &str, expectation: &SystemExpectation) -> String {
+    let safety = match expectation.safety {
+        ExpectedSafety::Holds => "stays safe",
+        ExpectedSafety::SplitBrain => "has a certified split-brain",
+        ExpectedSafety::Violated => "violates safety",
+        ExpectedSafety::MayBreak => "may violate safety",
+    };
+    let unavailability = if expectation.strands_majority {
+        " and leaves a connected majority unavailable"
+    } else {
+        ""
+    };
+    let known = match &expectation.tolerate {
+        Some(known) => format!("Known limitation: {}", known.because),
+        None => String::new(),
+    };
+
+    format!("{system} {safety}{unavailability}. {} {known}", expectation.because)
 }

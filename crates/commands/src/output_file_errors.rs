@@ -39,10 +39,8 @@ impl DeferredWriteErrors {
     /// Returns any error that is not a write error.
     pub fn write_html(&mut self, page: &str, path: &Path, terminal: &mut Terminal) -> Result<(), CliError> {
         let written = write_atomic(path, page).map_err(CliError::from);
-        if self
-            .warn_on_error(written, "choose another file with --html")?
-            .is_some()
-        {
+        let written = self.warn_on_error(written, "choose another file with --html")?;
+        if written.is_some() {
             terminal.print_note(&format!("report: {}", path.display()));
         }
         Ok(())

@@ -23,14 +23,17 @@ pub fn ensure_no_overwrite(
     inputs: impl IntoIterator<Item = impl Into<PathBuf>>,
     outputs: &[(&str, &Option<PathBuf>)],
 ) -> Result<(), CliError> {
+    // Each file that is in use, with its description.
     let mut files: Vec<(FileId, String)> = Vec::new();
     for path in inputs.into_iter().map(Into::into).filter(|path| path.is_file()) {
-        files.extend(FileId::new(&path).map(|id| (id, format!("the input file {}", path.display()))));
+        if let Some(id) = FileId::new(&path) {
+            files.push((id, format!("the input file {}", path.display())));
+        }
     }
+
     for (option, path) in outputs {
-        let Some((path, id)) = path.as_ref().and_then(|path| Some((path, FileId::new(path)?))) else {
-            continue;
-        };
+        let Some(path) = path else { continue };
+        let Some(id) = FileId::new(path) else { continue };
         if let Some((_, file)) = files.iter().find(|(other, _)| *other == id) {
             return Err(CliError::Usage(format!(
                 "{option} would overwrite {file}; choose another file"
@@ -44,32 +47,33 @@ pub fn ensure_no_overwrite(
 /// Returns the files that may be read to run `scenario`, which was loaded from `argument`, with `systems`: the scenario
 /// file, the trace of a recording, system files, and the files that the commands of their programs name.
 pub fn scenario_inputs(argument: &str, input: &RunInput, systems: &[System]) -> Vec<PathBuf> {
-    let file = built_in_sources()
-        .iter()
-        .all(|(name, _)| *name != argument)
-        .then(|| PathBuf::from(argument));
-    let trace = input.recording().map(|_| trace_path(Path::new(argument)));
-    let commands = systems
-        .iter()
-        .filter_map(|system| Some(system.name().split_once(':')?.1));
-    let system_files = systems
-        .iter()
-        .map(|system| system.name())
-        .filter(|name| is_system_file(name))
-        .map(|name| split_parameters(name).0);
-    let named = commands
-        .filter_map(split_command)
-        .flatten()
-        .chain(system_files.map(str::to_owned));
-    let programs = systems
-        .iter()
-        .filter_map(|system| system.program())
-        .flat_map(|program| program.inputs.clone());
-    file.into_iter()
-        .chain(trace)
-        .chain(named.map(PathBuf::from))
-        .chain(programs)
-        .collect()
+    let mut inputs = Vec::new();
+    let is_built_in = built_in_sources().iter().any(|(name, _)| *name == argument);
+    if !is_built_in {
+        inputs.push(PathBuf::from(argument));
+    }
+    if input.recording().is_some() {
+        inputs.push(trace_path(Path::new(argument)));
+    }
+
+    // Any word of the command in a name such as `nodes:python3 node.py` may be a file.
+    for system in systems {
+        if let Some((_, command)) = system.name().split_once(':')
+            && let Some(words) = split_command(command)
+        {
+            inputs.extend(words.into_iter().map(PathBuf::from));
+        }
+    }
+
+    for system in systems.iter().filter(|system| is_system_file(system.name())) {
+        let (file, _) = split_parameters(system.name());
+        inputs.push(PathBuf::from(file));
+    }
+
+    for program in systems.iter().filter_map(|system| system.program()) {
+        inputs.extend(program.inputs.clone());
+    }
+    inputs
 }
 
 /// The identity of a regular file that may not exist yet.
@@ -107,8 +111,11 @@ fn resolve(path: &Path, links_followed: &mut u32) -> PathBuf {
             resolved.pop();
             continue;
         }
+
         resolved.push(component);
-        if let Some(target) = resolved.read_link().ok().filter(|_| *links_followed < MAX_LINKS) {
+        if let Ok(target) = resolved.read_link()
+            && *links_followed < MAX_LINKS
+        {
             *links_followed += 1;
             resolved.pop();
             resolved = resolve(&resolved.join(target), links_followed);

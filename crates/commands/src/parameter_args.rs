@@ -22,7 +22,10 @@ impl ParameterArgs {
     pub fn apply_to_names(&self, names: &[&str]) -> Result<Vec<String>, CliError> {
         let mut suffix = String::new();
         for assignment in &self.assignments {
-            if !assignment.contains('=') || split_parameters(&format!(".toml:{assignment}")).1.len() > 1 {
+            // As part of a system's name, the assignment must not be read as several.
+            let sample_name = format!(".toml:{assignment}");
+            let (_, parameters) = split_parameters(&sample_name);
+            if !assignment.contains('=') || parameters.len() > 1 {
                 return Err(CliError::Usage(format!(
                     "--set {assignment}: expected NAME=VALUE, with a value in which no `=` follows a `:`"
                 )));
@@ -34,10 +37,15 @@ impl ParameterArgs {
             }
             suffix += &format!(":{assignment}");
         }
-        Ok(names
-            .iter()
-            .map(|name| format!("{name}{}", if is_system_file(name) { &suffix } else { "" }))
-            .collect())
+
+        let with_parameters = names.iter().map(|name| {
+            if is_system_file(name) {
+                format!("{name}{suffix}")
+            } else {
+                name.to_string()
+            }
+        });
+        Ok(with_parameters.collect())
     }
 
     /// Returns `systems`, with the parameters set in each that is a system file.
@@ -48,8 +56,9 @@ impl ParameterArgs {
         if self.assignments.is_empty() {
             return Ok(systems.to_vec());
         }
-        let names = self.apply_to_names(&systems.iter().map(|system| system.name()).collect::<Vec<_>>())?;
-        names
+
+        let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
+        self.apply_to_names(&names)?
             .iter()
             .map(|name| System::from_trusted_name(name).map_err(CliError::input))
             .collect()

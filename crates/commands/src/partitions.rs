@@ -42,23 +42,24 @@ impl PartitionsArgs {
             random_sequences: false,
             enumerate: Some(bound.clone()),
         };
+
         let input = faults.apply(load_input(&self.scenario)?)?;
         let systems = self.systems.resolve(input.settings())?;
-        ensure_no_overwrite(
-            scenario_inputs(&self.scenario, &input, &systems),
-            &[("--html", &self.html)],
-        )?;
+        let inputs = scenario_inputs(&self.scenario, &input, &systems);
+        ensure_no_overwrite(inputs, &[("--html", &self.html)])?;
         let input = self.sim.apply(input, &systems)?;
         let arguments = portable_scenario_arg(&self.scenario) + &faults.to_options();
         let command = |system: &str, seed| format_run_command(&arguments, system, seed, input.settings().simulator());
 
-        let (mut rows, mut statuses) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut statuses = Vec::new();
         let bar = terminal.progress_bar(bound.count(), &input.settings().name);
         for seed in bar.wrap_iter(0..bound.count()) {
             let groups = bound.schedule(seed)[0]
                 .connectivity
                 .groups(bound.nodes)
                 .expect("the links are partitions");
+
             let mut cells = Vec::new();
             // Each system runs on its own, so that the times are scaled to it as in the command that replays a cell.
             for system in &systems {
@@ -70,19 +71,26 @@ impl PartitionsArgs {
         }
         bar.finish_and_clear();
 
-        let (grid, mut write_errors) = (
-            PartitionGrid {
-                nodes: bound.nodes,
-                rows,
-            },
-            DeferredWriteErrors::default(),
-        );
+        let grid = PartitionGrid {
+            nodes: bound.nodes,
+            rows,
+        };
         terminal.print_report(&grid);
+
+        let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = &self.html {
             write_errors.write_html(&grid.to_html(), path, terminal)?;
         }
-        let mut unexpected = [CommandStatus::Violation, CommandStatus::Inconclusive].into_iter();
-        let status = unexpected.find(|status| statuses.contains(status));
-        Ok(write_errors.final_status(status.unwrap_or(CommandStatus::Expected)))
+        Ok(write_errors.final_status(worst_status(&statuses)))
+    }
+}
+
+fn worst_status(statuses: &[CommandStatus]) -> CommandStatus {
+    if statuses.contains(&CommandStatus::Violation) {
+        CommandStatus::Violation
+    } else if statuses.contains(&CommandStatus::Inconclusive) {
+        CommandStatus::Inconclusive
+    } else {
+        CommandStatus::Expected
     }
 }

@@ -48,11 +48,10 @@ pub(crate) fn save_with_trace(run: &CompletedRun, path: &Path) -> Result<(), Cli
             trace_path.display()
         )));
     }
+
     recording_file::save_run(run, path)?;
-    Ok(write_atomic(
-        &trace_path,
-        recording_file::encode_trace(&run.trace, build_id()),
-    )?)
+    write_atomic(&trace_path, recording_file::encode_trace(&run.trace, build_id()))?;
+    Ok(())
 }
 
 /// Writes a recording and its trace to the regressions directory, which the tests replay.
@@ -81,6 +80,7 @@ pub(crate) fn load_trace_for(file: &Path) -> Result<Option<RecordedTrace>, CliEr
     if !path.exists() {
         return Ok(None);
     }
+
     let help = "remove the file; it is only used to find the first differing event";
     recording_file::load_trace(&path)
         .map(Some)
@@ -90,11 +90,10 @@ pub(crate) fn load_trace_for(file: &Path) -> Result<Option<RecordedTrace>, CliEr
 /// Returns a shell-quoted scenario argument for use on other machines. An absolute path is reduced to its file name.
 pub fn portable_scenario_arg(scenario: &str) -> String {
     let path = Path::new(scenario);
-    let name = path
-        .file_name()
-        .filter(|_| path.is_absolute())
-        .and_then(|name| name.to_str());
-    shell_quote(name.unwrap_or(scenario))
+    match path.file_name().and_then(|name| name.to_str()) {
+        Some(name) if path.is_absolute() => shell_quote(name),
+        _ => shell_quote(scenario),
+    }
 }
 
 /// Returns the shell command that runs one seed. `scenario` must already be shell-quoted.

@@ -7,7 +7,7 @@ use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{format_replay_command, load_trace_for, reject_in_ci};
 use super::replay_batch;
 use super::replay_comparison::{Replay, is_recorded_system};
-use super::run_output::RunOutputArgs;
+use super::run_output::{Reproduction, RunOutputArgs};
 use super::terminal::Terminal;
 use super::{SimArg, SystemArg, load_recording, recorded_system, run_options};
 use crate::report::replay_result::{ReplayEntry, ReplayVerdict, summarize_verdict};
@@ -16,6 +16,7 @@ use schism_core::rng::seed_range::parse_seed;
 use schism_core::run::{RunOptions, System, Verdict, execute, generate};
 use schism_core::scenario::{Recording, RunSpec, is_system_file};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Arguments of `schism replay`.
 #[derive(Args)]
@@ -55,15 +56,15 @@ pub(crate) struct ReplayOverrides {
 impl ReplayOverrides {
     /// Returns the run and the system with which `recording` is replayed.
     fn apply(&self, recording: &Recording) -> Result<(RunSpec, System), CliError> {
-        let system = self
-            .system_arg
-            .selected()?
-            .map_or_else(|| recorded_system(&recording.system), Ok)?;
+        let system = match self.system_arg.selected()? {
+            Some(system) => system,
+            None => recorded_system(&recording.system)?,
+        };
+
         let input = self.sim.apply(recording.clone().into(), &[system])?;
-        Ok((
-            generate(input, system, self.seed.unwrap_or(recording.spec.seed))?,
-            system,
-        ))
+        let seed = self.seed.unwrap_or(recording.spec.seed);
+        let spec = generate(input, system, seed)?;
+        Ok((spec, system))
     }
 }
 
@@ -74,31 +75,35 @@ impl ReplayArgs {
             reject_in_ci("--update", "")?;
         }
         let options = run_options(self.check_steps);
+
         let is_single_file = self.files.len() == 1 && !self.files[0].is_dir();
-        let ReplayOverrides { system_arg, seed, sim } = &self.overrides;
-        let has_default_options = self.show == RunOutputArgs::default() && seed.is_none() && sim.sim.is_none();
-        match (is_single_file, has_default_options && self.breakpoint.at.is_none()) {
-            (true, _) if !self.update && self.breakpoint.at.is_some() => self.stop_at_breakpoint(terminal),
-            (true, _) if !self.update => replay(
-                &self.files[0].display().to_string(),
-                &self.overrides,
-                &options,
-                &self.show,
-                terminal,
-            ),
-            (_, true) => replay_batch::replay_all(&self.files, system_arg.selected()?, &options, self.update, terminal),
-            _ => Err(CliError::Usage(
-                "options for a single replay cannot be used with multiple recordings or with --update".into(),
-            )),
+        if is_single_file && !self.update {
+            let file = self.files[0].display().to_string();
+            return match self.breakpoint.at {
+                Some(at) => self.stop_at_breakpoint(&file, at, terminal),
+                None => replay(&file, &self.overrides, &options, &self.show, terminal),
+            };
         }
+
+        let has_single_replay_options = self.show != RunOutputArgs::default()
+            || self.overrides.seed.is_some()
+            || self.overrides.sim.sim.is_some()
+            || self.breakpoint.at.is_some();
+        if has_single_replay_options {
+            return Err(CliError::Usage(
+                "options for a single replay cannot be used with multiple recordings or with --update".into(),
+            ));
+        }
+
+        let system = self.overrides.system_arg.selected()?;
+        replay_batch::replay_all(&self.files, system, &options, self.update, terminal)
     }
 
-    fn stop_at_breakpoint(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let recording = load_recording(&self.files[0].display().to_string())?;
+    fn stop_at_breakpoint(&self, file: &str, at: Duration, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+        let recording = load_recording(file)?;
         let (spec, system) = self.overrides.apply(&recording)?;
         let node = self.show.selected_node(spec.settings.topology().node_count)?;
-        self.breakpoint
-            .run(self.breakpoint.at.unwrap_or_default(), &spec, system, node, terminal)
+        self.breakpoint.run(at, &spec, system, node, terminal)
     }
 }
 
@@ -123,55 +128,69 @@ pub(crate) fn replay(
     } else {
         load_trace_for(Path::new(file))?
     };
+
     let described = &options.with_message_descriptions(output.writes_html());
     let (entry, replayed) = if is_same_schedule {
-        Replay {
+        let replay = Replay {
             file,
             recording: &recording,
             trace,
             system,
             options: described,
-        }
-        .run()?
+        };
+        replay.run()?
     } else {
         let replayed = execute(&spec, system, described)?;
         (ReplayEntry::new(file, &recording, &replayed.outcome), replayed)
     };
+
+    // If the recorded violation did not recur, `replayed` may be a run with another seed.
+    let spec = spec.with_seed(replayed.outcome.seed);
+    let is_recorded = !is_overridden && spec.seed == recording.spec.seed;
     let mut command = format_replay_command(Path::new(file), system.name());
-    let mut recorded = summarize_verdict(&recording.verdict);
-    if is_overridden {
-        recorded += &format!(
-            " with {}, seed {}, on {}",
-            recording.system,
-            recording.spec.seed,
-            recording.spec.settings.simulator()
-        );
-    }
-    // The run may be one of another schedule.
-    let seed = replayed.outcome.seed;
-    let is_recorded = !is_overridden && seed == recording.spec.seed;
     if !is_recorded {
-        let system = if is_system_file(system.name()) {
-            String::new()
-        } else {
-            format!(" --system {system}")
-        };
-        command += &format!("{system} --seed {seed} --sim {}", spec.settings.simulator());
+        command += &format_overrides(&spec, system);
     }
+    let reproduction = Reproduction { command, is_recorded };
     let determinism = DeterminismCheck {
-        spec: &spec.with_seed(seed),
+        spec: &spec,
         system,
         options,
     };
-    let output_status = output.write_output(&replayed, &determinism, (&command, is_recorded), terminal)?;
+    let output_status = output.write_output(&replayed, &determinism, &reproduction, terminal)?;
+
     let status = match replayed.outcome.verdict {
         Verdict::Pass | Verdict::Inconclusive if entry.is_deterministic == Some(false) => CommandStatus::Harness,
         verdict => verdict.into(),
     };
+    let mut recorded = summarize_verdict(&recording.verdict);
+    if is_overridden {
+        recorded += &describe_recorded_run(&recording);
+    }
     terminal.print_report(&ReplayVerdict {
         entry,
         recorded,
         is_overridden,
     });
     Ok(output_status.status(status))
+}
+
+/// Returns the options, each with a leading space, that make a replay run `spec` on `system`.
+fn format_overrides(spec: &RunSpec, system: System) -> String {
+    // The command that replays a system file already names it.
+    let system = if is_system_file(system.name()) {
+        String::new()
+    } else {
+        format!(" --system {system}")
+    };
+    format!("{system} --seed {} --sim {}", spec.seed, spec.settings.simulator())
+}
+
+fn describe_recorded_run(recording: &Recording) -> String {
+    format!(
+        " with {}, seed {}, on {}",
+        recording.system,
+        recording.spec.seed,
+        recording.spec.settings.simulator()
+    )
 }

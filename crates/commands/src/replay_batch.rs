@@ -13,8 +13,8 @@ use schism_core::scenario::is_system_file;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-/// Replays the given files and directories, with `system` or else the recorded ones. If `update` is set, overwrites each recording whose replay has different
-/// events but the same verdict.
+/// Replays the given files and directories, with `system` or else the recorded ones. If `update` is set, overwrites
+/// each recording whose replay has different events but the same verdict.
 ///
 /// The exit code is 1 if any verdict has changed, otherwise 70 if the harness failed, otherwise 65 if any file cannot be
 /// read, otherwise 0.
@@ -26,16 +26,11 @@ pub(crate) fn replay_all(
     terminal: &mut Terminal,
 ) -> Result<CommandStatus, CliError> {
     if system.is_none() {
-        let recorded = |file: PathBuf| Some(load_recording(file.to_str()?).ok()?.system);
-        hand_over::require_systems(
-            paths
-                .iter()
-                .flat_map(|path| list_recordings(path))
-                .flatten()
-                .filter_map(recorded),
-        );
+        hand_over::require_systems(recorded_system_names(paths));
     }
-    let (mut totals, mut has_harness_error) = (ReplayTotals::default(), false);
+
+    let mut totals = ReplayTotals::default();
+    let mut has_harness_error = false;
     for path in paths {
         for file in list_recordings(path)? {
             // A panic in one replay must not hide the results of the others.
@@ -50,26 +45,39 @@ pub(crate) fn replay_all(
                 Ok((entry, _)) => entry,
                 Err(failure) => {
                     has_harness_error |= failure.status() == CommandStatus::Harness;
-                    let (file, reason) = (file.display().to_string(), Some(failure.into_message()));
                     ReplayEntry {
-                        file,
-                        reason,
+                        file: file.display().to_string(),
+                        reason: Some(failure.into_message()),
                         result: ReplayStatus::Unreadable,
                         ..ReplayEntry::default()
                     }
                 }
             };
+
             totals.add(&entry);
             terminal.print_report(&entry);
         }
     }
     terminal.print_report(&totals);
-    Ok(match (totals.changed, totals.unreadable) {
-        (1.., _) => CommandStatus::Violation,
-        _ if has_harness_error => CommandStatus::Harness,
-        (_, 1..) => CommandStatus::Input,
-        _ => CommandStatus::Expected,
-    })
+
+    if totals.changed > 0 {
+        Ok(CommandStatus::Violation)
+    } else if has_harness_error {
+        Ok(CommandStatus::Harness)
+    } else if totals.unreadable > 0 {
+        Ok(CommandStatus::Input)
+    } else {
+        Ok(CommandStatus::Expected)
+    }
+}
+
+/// Returns the system of each readable recording in `paths`. The files are read lazily.
+fn recorded_system_names(paths: &[PathBuf]) -> impl Iterator<Item = String> {
+    paths
+        .iter()
+        .flat_map(|path| list_recordings(path).unwrap_or_default())
+        .filter_map(|file| load_recording(file.to_str()?).ok())
+        .map(|recording| recording.system)
 }
 
 /// Returns `path` if it is a file, or else the recordings in that directory, sorted by name. An empty directory is an
@@ -78,6 +86,7 @@ fn list_recordings(path: &Path) -> Result<Vec<PathBuf>, CliError> {
     if path.is_file() {
         return Ok(vec![path.to_path_buf()]);
     }
+
     let invalid = |cause: &dyn std::fmt::Display| {
         let path = path.display();
         CliError::input(format!(
@@ -90,6 +99,7 @@ fn list_recordings(path: &Path) -> Result<Vec<PathBuf>, CliError> {
         .collect::<Result<_, std::io::Error>>()?;
     files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
     files.sort();
+
     if files.is_empty() {
         Err(invalid(&"no recordings found"))
     } else {
@@ -104,17 +114,23 @@ fn replay_file(
 ) -> Result<(ReplayEntry, CompletedRun), CliError> {
     let name = file.display().to_string();
     let recording = load_recording(&name)?;
-    let system = system.map_or_else(|| recorded_system(&recording.system), Ok)?;
+    let system = match system {
+        Some(system) => system,
+        None => recorded_system(&recording.system)?,
+    };
+
     // `--update` would otherwise replace the recording with one of another system.
-    if system.name() != recording.system && !(is_system_file(&recording.system) && is_system_file(system.name())) {
+    let are_system_files = is_system_file(&recording.system) && is_system_file(system.name());
+    if system.name() != recording.system && !are_system_files {
         return Err(CliError::input(format!(
             "the recording is of {}, not of {system}",
             recording.system
         )));
     }
+
     // The trace only helps to explain a divergence, so an invalid trace must not prevent the verdict from being
     // reported.
-    let (trace, error) = match load_trace_for(file) {
+    let (trace, trace_error) = match load_trace_for(file) {
         Ok(trace) => (trace, None),
         Err(failure) => (None, Some(failure.into_message())),
     };
@@ -126,18 +142,19 @@ fn replay_file(
         options,
     };
     let (mut entry, replayed) = replay.run()?;
-    let (expected, actual) = (
-        summarize_verdict(&recording.verdict),
-        summarize_verdict(&replayed.outcome.to_recorded_verdict()),
-    );
+    if entry.result == ReplayStatus::Identical {
+        return Ok((entry, replayed));
+    }
+
+    let expected = summarize_verdict(&recording.verdict);
+    let actual = summarize_verdict(&replayed.outcome.to_recorded_verdict());
     entry.reason = match entry.result {
-        ReplayStatus::Identical => return Ok((entry, replayed)),
         ReplayStatus::Diverged => Some(format!(
             "the verdict is as recorded ({expected}), but {}",
             entry.divergence
         )),
         _ => Some(format!("recorded: {expected}; now: {actual}")),
     };
-    entry.first_diverging_event = entry.first_diverging_event.or(error);
+    entry.first_diverging_event = entry.first_diverging_event.or(trace_error);
     Ok((entry, replayed))
 }

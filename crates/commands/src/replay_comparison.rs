@@ -24,12 +24,13 @@ pub(crate) struct Replay<'a> {
 
 /// Returns `true` if `system` is the recorded one. A system file may be in another directory.
 pub(crate) fn is_recorded_system(system: System, recording: &Recording) -> bool {
-    let identify = |name| {
-        let (file, parameters) = split_parameters(name);
-        is_system_file(name).then(|| (Path::new(file).file_name(), Vec::from_iter(parameters)))
-    };
-    system.name() == recording.system
-        || identify(system.name()).is_some_and(|id| Some(id) == identify(&recording.system))
+    if !is_system_file(system.name()) || !is_system_file(&recording.system) {
+        return system.name() == recording.system;
+    }
+
+    let (file, parameters) = split_parameters(system.name());
+    let (recorded_file, recorded_parameters) = split_parameters(&recording.system);
+    Path::new(file).file_name() == Path::new(recorded_file).file_name() && parameters == recorded_parameters
 }
 
 impl Replay<'_> {
@@ -39,35 +40,22 @@ impl Replay<'_> {
         let Replay {
             file,
             recording,
-            trace,
             system,
             options,
+            ..
         } = self;
         let mut replayed = execute(&recording.spec, system, options)?;
         let mut entry = ReplayEntry::new(file, recording, &replayed.outcome);
-        entry.same_build = trace.as_ref().map(|trace| trace.build == build_id());
+        entry.same_build = self.trace.as_ref().map(|trace| trace.build == build_id());
         if entry.result == ReplayStatus::Identical {
             return Ok((entry, replayed));
         }
-        let mut has_system_changed = true;
-        if is_recorded_system(system, recording) {
-            let changes = recording.inputs.compare(&(&replayed.inputs).into());
-            entry.changed_inputs = changes.descriptions;
-            if let Some(RecordedTrace { trace, .. }) = trace
-                && (entry.divergence == Divergence::Events || trace.events != replayed.trace.events)
-            {
-                entry.first_diverging_event = Some(describe_digest_mismatch(&trace, &replayed.trace));
-            }
 
-            let digest = execute(&recording.spec, system, options)?.outcome.digest;
-            entry.is_deterministic = Some(digest == replayed.outcome.digest);
-            has_system_changed = match system.program() {
-                // A node program whose command names no file can be identified only by its behaviour.
-                Some(_) if recording.inputs.programs.is_empty() => !replayed.inputs.has_processes(),
-                Some(_) => changes.has_system_changed,
-                None => entry.same_build != Some(true),
-            };
-        }
+        let has_system_changed = if is_recorded_system(system, recording) {
+            self.explain_divergence(&replayed, &mut entry)?
+        } else {
+            true
+        };
 
         let runner = InProcessRunner {
             system,
@@ -77,12 +65,13 @@ impl Replay<'_> {
         let Some(Investigation { schedules, doubt }) = investigation else {
             return Ok((entry, replayed));
         };
+
         if let Some(seed) = schedules.failing_seed {
-            replayed = InProcessRunner {
+            let runner = InProcessRunner {
                 system,
                 options: *options,
-            }
-            .execute(&recording.spec.with_seed(seed))?;
+            };
+            replayed = runner.execute(&recording.spec.with_seed(seed))?;
         }
         if let Some(reason) = doubt
             && replayed.outcome.verdict == Verdict::Pass
@@ -90,14 +79,33 @@ impl Replay<'_> {
             replayed.add_inconclusive_reason(reason);
         }
 
-        let result = ReplayStatus::new(&recording.verdict, &replayed.outcome);
-        Ok((
-            ReplayEntry {
-                result,
-                other_schedules: Some(schedules),
-                ..entry
-            },
-            replayed,
-        ))
+        entry.result = ReplayStatus::new(&recording.verdict, &replayed.outcome);
+        entry.other_schedules = Some(schedules);
+        Ok((entry, replayed))
+    }
+
+    /// Adds to `entry` the changed inputs, the first differing event, and whether the replay is deterministic. Returns
+    /// `true` if the system has changed since it was recorded.
+    fn explain_divergence(self, replayed: &CompletedRun, entry: &mut ReplayEntry) -> Result<bool, CliError> {
+        let recording = self.recording;
+        let changes = recording.inputs.compare(&(&replayed.inputs).into());
+        entry.changed_inputs = changes.descriptions;
+
+        if let Some(RecordedTrace { trace, .. }) = self.trace
+            && (entry.divergence == Divergence::Events || trace.events != replayed.trace.events)
+        {
+            entry.first_diverging_event = Some(describe_digest_mismatch(&trace, &replayed.trace));
+        }
+
+        let digest = execute(&recording.spec, self.system, self.options)?.outcome.digest;
+        entry.is_deterministic = Some(digest == replayed.outcome.digest);
+
+        let has_system_changed = match self.system.program() {
+            // A node program whose command names no file can be identified only by its behaviour.
+            Some(_) if recording.inputs.programs.is_empty() => !replayed.inputs.has_processes(),
+            Some(_) => changes.has_system_changed,
+            None => entry.same_build != Some(true),
+        };
+        Ok(has_system_changed)
     }
 }

@@ -6,7 +6,7 @@ use super::fault_args::FaultArgs;
 use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{format_run_command, portable_scenario_arg};
 use super::replay::{ReplayOverrides, replay};
-use super::run_output::RunOutputArgs;
+use super::run_output::{Reproduction, RunOutputArgs};
 use super::terminal::Terminal;
 use super::{ScenarioArgs, SeedArg, SimArg, SystemArg};
 use clap::Args;
@@ -32,8 +32,8 @@ pub(crate) struct RunArgs {
 impl RunArgs {
     /// Runs the scenario, prints the result and records it. If the scenario is a recording, replays it instead.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-        let (ScenarioArgs { scenario: argument, .. }, options) =
-            (&self.scenario_args, self.scenario_args.run_options());
+        let argument = &self.scenario_args.scenario;
+        let options = self.scenario_args.run_options();
         let input = self.faults.apply(self.scenario_args.load()?)?;
         if input.recording().is_some() {
             let overrides = ReplayOverrides {
@@ -43,16 +43,16 @@ impl RunArgs {
             };
             return replay(argument, &overrides, &options, &self.output, terminal);
         }
-        let (system, seed) = (self.system_arg.resolve(&input)?, self.seed.seed);
-        self.output
-            .ensure_no_overwrite(scenario_inputs(argument, &input, &[system]))?;
 
-        let spec = generate(self.sim.apply(input, &[system])?, system, seed)?;
-        let result = execute(
-            &spec,
-            system,
-            &options.with_message_descriptions(self.output.writes_html()),
-        )?;
+        let system = self.system_arg.resolve(&input)?;
+        let seed = self.seed.seed;
+        let inputs = scenario_inputs(argument, &input, &[system]);
+        self.output.ensure_no_overwrite(inputs)?;
+
+        let input = self.sim.apply(input, &[system])?;
+        let spec = generate(input, system, seed)?;
+        let described = options.with_message_descriptions(self.output.writes_html());
+        let result = execute(&spec, system, &described)?;
 
         let determinism = DeterminismCheck {
             spec: &spec,
@@ -60,10 +60,13 @@ impl RunArgs {
             options: &options,
         };
         let arguments = portable_scenario_arg(argument) + &self.faults.to_options();
-        let command = format_run_command(&arguments, system.name(), seed, spec.settings.simulator());
+        let reproduction = Reproduction {
+            command: format_run_command(&arguments, system.name(), seed, spec.settings.simulator()),
+            is_recorded: false,
+        };
         let output_status = self
             .output
-            .write_output(&result, &determinism, (&command, false), terminal)?;
+            .write_output(&result, &determinism, &reproduction, terminal)?;
         Ok(output_status.status(result.outcome.verdict.into()))
     }
 }

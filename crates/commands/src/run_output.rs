@@ -48,6 +48,14 @@ pub(crate) struct RunOutputArgs {
     html: Option<PathBuf>,
 }
 
+/// The way in which a run can be repeated.
+pub(crate) struct Reproduction {
+    /// The shell command that reproduces the run.
+    pub command: String,
+    /// Whether a recording of the run already exists.
+    pub is_recorded: bool,
+}
+
 /// The results of writing a run's output that affect the exit code.
 pub(crate) struct OutputStatus {
     is_deterministic: bool,
@@ -92,94 +100,59 @@ impl RunOutputArgs {
 
     /// Returns the node that `--node` names.
     pub(crate) fn selected_node(&self, nodes: usize) -> Result<Option<HostId>, CliError> {
-        let find = |name: &String| {
-            let node = (1..=nodes as u16).map(HostId).find(|node| node.to_string() == *name);
-            node.ok_or_else(|| CliError::Usage(format!("unknown node `{name}`; expected n1 to n{nodes}")))
-        };
-        self.node.as_ref().map(find).transpose()
+        let Some(name) = &self.node else { return Ok(None) };
+        match (1..=nodes as u16).map(HostId).find(|node| node.to_string() == *name) {
+            Some(node) => Ok(Some(node)),
+            None => Err(CliError::Usage(format!(
+                "unknown node `{name}`; expected n1 to n{nodes}"
+            ))),
+        }
     }
 
-    fn print_log(&self, run: &CompletedRun, terminal: &mut Terminal) -> Result<(), CliError> {
-        let node = self.selected_node(run.trace.nodes)?;
+    /// Prints the log. If `node` is given, omits the entries of other hosts.
+    fn print_log(run: &CompletedRun, node: Option<HostId>, terminal: &mut Terminal) {
         let mut entries = event_log(run);
-        entries.retain(|entry| node.is_none() || entry.host.is_none() || entry.host == node);
-        terminal.print_note(&String::from_iter(
-            entries
-                .iter()
-                .map(|entry| log_text::format_entry(entry, terminal.style)),
-        ));
-        Ok(())
+        if let Some(node) = node {
+            entries.retain(|entry| entry.host.is_none_or(|host| host == node));
+        }
+
+        let log: String = entries
+            .iter()
+            .map(|entry| log_text::format_entry(entry, terminal.style))
+            .collect();
+        terminal.print_note(&log);
     }
 
-    /// Prints a run and writes the requested files. `determinism_check` holds the run's parameters, and `command` is
-    /// the shell command that reproduces the run. A failing run is recorded unless `is_recorded` indicates that a
-    /// recording already exists.
+    /// Prints a run and writes the requested files.
     pub(crate) fn write_output(
         &self,
         run: &CompletedRun,
         determinism: &DeterminismCheck,
-        (command, is_recorded): (&str, bool),
+        reproduction: &Reproduction,
         terminal: &mut Terminal,
     ) -> Result<OutputStatus, CliError> {
-        self.selected_node(run.trace.nodes)?;
+        let node = self.selected_node(run.trace.nodes)?;
+        let is_deterministic = if self.check_determinism {
+            determinism.check(run, terminal)?
+        } else {
+            true
+        };
+
+        if self.log {
+            Self::print_log(run, node, terminal);
+        }
+        if !terminal.json {
+            self.print_text(run, reproduction, terminal);
+        }
 
         // A write error is reported in addition to the verdict, never instead of it.
         let mut write_errors = DeferredWriteErrors::default();
-        let is_deterministic = !self.check_determinism || determinism.check(run, terminal)?;
-        if self.log {
-            self.print_log(run, terminal)?;
-        }
-        if !terminal.json {
-            // A failure is replayed to see why it fails, and the metrics would push that off the screen.
-            if is_recorded && run.outcome.verdict == Verdict::Violation && !self.verbose {
-                terminal.print_report(&FailureReport(run));
-            } else {
-                terminal.print_report(&RunReport(run));
-            }
-        }
-        if self.timeline && !terminal.json {
-            terminal.print(&format!(
-                "\n{}",
-                text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)
-            ));
-        }
-        let system = &run.outcome.system;
-        let replay_command = |path: &Path| recording_files::format_replay_command(path, system);
-        let mut is_recorded = is_recorded || self.no_record || run.outcome.verdict != Verdict::Violation;
-        if let Some(path) = &self.out {
-            let written = match self.recording_trace_path() {
-                Some(_) => recording_files::save_with_trace(run, path),
-                None => recording_file::save_run(run, path).map_err(CliError::from),
-            };
-            if write_errors
-                .warn_on_error(written, "choose another file with --out")?
-                .is_some()
-            {
-                terminal.print_note(&format!("recorded: {}", replay_command(path)));
-                is_recorded = true;
-            }
-        }
-        if self.save {
-            let saved = recording_files::save_regression(run, "");
-            if let Some(path) = write_errors.warn_on_error(saved, "use --out FILE instead")? {
-                terminal.print_note(&format!("saved: {}", replay_command(&path)));
-            }
-        }
-        // Fall back to the default directory if the requested file could not be written.
-        if !is_recorded
-            && let Some(path) =
-                write_errors.warn_on_error(recording_files::save_to_default_dir(run), UNWRITABLE_DIR_HINT)?
-        {
-            terminal.print_note(&format!("reproduce: {}", replay_command(&path)));
-            terminal.print_note(&format!(
-                "minimize: {}",
-                recording_files::format_shrink_command(&path, system)
-            ));
-        }
+        self.write_recordings(run, reproduction, &mut write_errors, terminal)?;
         if let Some(path) = &self.html {
-            let page = render_html_report(std::slice::from_ref(run), None, command);
+            let page = render_html_report(std::slice::from_ref(run), None, &reproduction.command);
             write_errors.write_html(&page, path, terminal)?;
         }
+
         // Print the JSON outcome last, so that the files exist by the time a script reads it.
         if terminal.json {
             terminal.print_report(&RunReport(run));
@@ -188,5 +161,63 @@ impl RunOutputArgs {
             is_deterministic,
             write_errors,
         })
+    }
+
+    fn print_text(&self, run: &CompletedRun, reproduction: &Reproduction, terminal: &mut Terminal) {
+        // A failure is replayed to see why it fails, and the metrics would push that off the screen.
+        if reproduction.is_recorded && run.outcome.verdict == Verdict::Violation && !self.verbose {
+            terminal.print_report(&FailureReport(run));
+        } else {
+            terminal.print_report(&RunReport(run));
+        }
+
+        if self.timeline {
+            let timeline = text_timeline::render_timeline(std::slice::from_ref(run), terminal.style);
+            terminal.print(&format!("\n{timeline}"));
+        }
+    }
+
+    /// Writes the recordings for `--out` and `--save`. A violation that has no recording is saved in any case, unless
+    /// `--no-record` is given.
+    fn write_recordings(
+        &self,
+        run: &CompletedRun,
+        reproduction: &Reproduction,
+        write_errors: &mut DeferredWriteErrors,
+        terminal: &mut Terminal,
+    ) -> Result<(), CliError> {
+        let system = &run.outcome.system;
+        let replay_command = |path: &Path| recording_files::format_replay_command(path, system);
+        let mut is_recorded = reproduction.is_recorded;
+
+        if let Some(path) = &self.out {
+            let written = match self.recording_trace_path() {
+                Some(_) => recording_files::save_with_trace(run, path),
+                None => recording_file::save_run(run, path).map_err(CliError::from),
+            };
+            let written = write_errors.warn_on_error(written, "choose another file with --out")?;
+            if written.is_some() {
+                terminal.print_note(&format!("recorded: {}", replay_command(path)));
+                is_recorded = true;
+            }
+        }
+
+        if self.save {
+            let saved = recording_files::save_regression(run, "");
+            if let Some(path) = write_errors.warn_on_error(saved, "use --out FILE instead")? {
+                terminal.print_note(&format!("saved: {}", replay_command(&path)));
+            }
+        }
+
+        // This is also the fallback if the file of `--out` could not be written.
+        if run.outcome.verdict == Verdict::Violation && !is_recorded && !self.no_record {
+            let saved = recording_files::save_to_default_dir(run);
+            if let Some(path) = write_errors.warn_on_error(saved, UNWRITABLE_DIR_HINT)? {
+                let shrink_command = recording_files::format_shrink_command(&path, system);
+                terminal.print_note(&format!("reproduce: {}", replay_command(&path)));
+                terminal.print_note(&format!("minimize: {shrink_command}"));
+            }
+        }
+        Ok(())
     }
 }

@@ -3,25 +3,16 @@
 use super::exit_status::CommandStatus;
 use super::fault_args::FaultArgs;
 use super::recording_files::format_run_command;
+use super::seed_runner::RunComparison;
 use crate::report::{Report, TextBuilder};
 use crate::sweep_results::log::{LogHeader, ParsedLog, SeedEntry};
-use crate::sweep_results::{SweepSummary, SymptomGroup};
-use clap::ValueEnum;
+use crate::sweep_results::{ExpectedVerdict, RunSize, SweepSummary, SymptomGroup};
 use schism_core::host::program_output::wording;
 use schism_core::run::{RunOutcome, Verdict};
 use schism_core::sweep::{SeedClass, SeedReport};
 use schism_viewer::shell_quote;
 use serde::Serialize;
 use std::collections::BTreeSet;
-
-/// The verdict that a sweep expects of every seed.
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum ExpectedVerdict {
-    /// No violation in any seed.
-    Pass,
-    /// A violation in every seed.
-    Violation,
-}
 
 /// A seed without the expected result.
 #[derive(Serialize)]
@@ -78,16 +69,16 @@ pub(crate) struct SeedResults {
 impl SeedResults {
     /// Creates the results of the sweep that `header` describes, starting with the entries of `log`.
     pub(crate) fn new(header: &LogHeader, expect: ExpectedVerdict, log: &ParsedLog) -> SeedResults {
-        let summary = SweepSummary::new(header, expect == ExpectedVerdict::Violation);
-        let (expected, failures, failure_count, shown) = Default::default();
+        let summary = SweepSummary::new(header, expect);
         let mut results = SeedResults {
             header: header.clone(),
             summary,
-            expected,
-            failures,
-            failure_count,
-            shown,
+            expected: Vec::new(),
+            failures: Vec::new(),
+            failure_count: 0,
+            shown: BTreeSet::new(),
         };
+
         // The tally needs a seed before its replacement, which may be the smaller number.
         let (requested, replacements): (Vec<_>, Vec<_>) = log
             .entries
@@ -96,9 +87,10 @@ impl SeedResults {
         for (_, entry) in requested.into_iter().chain(replacements) {
             results.add(entry, || None);
         }
+
         for seed in &log.nondeterministic_seeds {
             let reason = "not deterministic: the logs contain two runs of this seed with different digests";
-            results.add_determinism_check(*seed, Err(reason.into()));
+            results.add_determinism_check(*seed, RunComparison::Different { reason: reason.into() });
         }
         results
     }
@@ -108,17 +100,22 @@ impl SeedResults {
     /// If the run is the smallest so far with one of its symptoms, calls `record`, which may save its recording and
     /// return the command that replays it.
     pub(crate) fn add(&mut self, entry: &SeedEntry, record: impl FnOnce() -> Option<String>) -> Option<&SeedFailure> {
-        let (report, outcome) = match entry {
-            SeedEntry::Outcome(outcome) => (self.summary.add(outcome), Some(&**outcome)),
+        let (report, replay) = match entry {
+            SeedEntry::Outcome(outcome) => {
+                let report = self.summary.add(outcome);
+                let replay = self.add_symptoms(&report, outcome, record);
+                (report, replay)
+            }
             SeedEntry::NoOutcome(aborted) => (self.summary.add_aborted(aborted), None),
         };
-        let recorded = outcome.and_then(|outcome| self.add_symptoms(&report, outcome, record));
         if report.class == SeedClass::Expected {
             self.expected.push(report.seed);
             return None;
         }
-        let replay = recorded.unwrap_or_else(|| self.reproduce_command(report.seed));
-        Some(self.add_failure(report, outcome.map(|outcome| outcome.nodes), replay))
+
+        let nodes = entry.outcome().map(|outcome| outcome.nodes);
+        let replay = replay.unwrap_or_else(|| self.reproduce_command(report.seed));
+        Some(self.add_failure(report, nodes, replay))
     }
 
     /// Counts the symptoms of a run. Returns the command that reproduces it, if it is the smallest with any of them.
@@ -128,74 +125,83 @@ impl SeedResults {
         outcome: &RunOutcome,
         record: impl FnOnce() -> Option<String>,
     ) -> Option<String> {
-        let size = (outcome.acked + outcome.failed + outcome.unknown, report.seed);
+        let size = RunSize {
+            operations: outcome.acked + outcome.failed + outcome.unknown,
+            seed: report.seed,
+        };
         let is_smallest = |symptom| {
             self.summary
                 .symptoms
                 .get(symptom)
                 .is_none_or(|group| size < group.smallest)
         };
-        let replay = report.symptoms.iter().any(is_smallest).then(record);
-        let replay = replay.map(|recorded| recorded.unwrap_or_else(|| self.reproduce_command(report.seed)));
+        let mut replay = None;
+        if report.symptoms.iter().any(is_smallest) {
+            let recorded = record();
+            replay = Some(recorded.unwrap_or_else(|| self.reproduce_command(report.seed)));
+        }
+
         for symptom in &report.symptoms {
-            let known = self
-                .summary
-                .tally
-                .rule
-                .find_known(symptom)
-                .map(|known| known.because.clone());
+            let known = self.summary.tally.rule.find_known(symptom);
             let new = SymptomGroup {
                 seeds: 0,
-                known,
+                known: known.map(|known| known.because.clone()),
                 replay: String::new(),
                 smallest: size,
             };
             let group = self.summary.symptoms.entry(symptom.clone()).or_insert(new);
+
             group.seeds += 1;
-            if let Some(replay) = replay.as_ref().filter(|_| size <= group.smallest) {
-                (group.smallest, group.replay) = (size, replay.clone());
+            if let Some(replay) = &replay
+                && size <= group.smallest
+            {
+                group.smallest = size;
+                group.replay = replay.clone();
             }
         }
         replay
     }
 
     /// Adds the comparison of two runs of a seed, and returns a failure if they differ.
-    pub(crate) fn add_determinism_check(&mut self, seed: u64, result: Result<(), String>) -> Option<&SeedFailure> {
+    pub(crate) fn add_determinism_check(&mut self, seed: u64, comparison: RunComparison) -> Option<&SeedFailure> {
         self.summary.compared += 1;
-        let report = SeedReport::new(seed, SeedClass::HarnessError, result.err()?);
+        let RunComparison::Different { reason } = comparison else {
+            return None;
+        };
+
         self.summary.differing.push(seed);
-        Some(self.add_failure(report, None, self.reproduce_command(seed) + " --check-determinism"))
+        let report = SeedReport::new(seed, SeedClass::HarnessError, reason);
+        let replay = self.reproduce_command(seed) + " --check-determinism";
+        Some(self.add_failure(report, None, replay))
     }
 
     fn add_failure(&mut self, report: SeedReport, nodes: Option<usize>, replay: String) -> &SeedFailure {
-        self.failure_count += u64::from(matches!(report.class, SeedClass::HarnessError | SeedClass::Unexpected));
-        let shown = self.shown.len();
-        self.shown.extend(group_names(&report));
+        if matches!(report.class, SeedClass::HarnessError | SeedClass::Unexpected) {
+            self.failure_count += 1;
+        }
+
+        let names = group_names(&report);
+        let is_new = !names.is_subset(&self.shown);
+        self.shown.extend(names);
+
         self.failures.push(SeedFailure {
             report,
             nodes,
             replay,
-            is_new: self.shown.len() > shown,
+            is_new,
         });
         self.failures.last().expect("a failure was just added")
     }
 
     /// Returns the command that runs one seed of the sweep.
     pub(crate) fn reproduce_command(&self, seed: u64) -> String {
-        let LogHeader {
-            argument,
-            system,
-            sim,
-            random_sequences,
-            enumerate,
-            ..
-        } = &self.header;
-        let options = FaultArgs {
-            random_sequences: *random_sequences,
-            enumerate: enumerate.clone(),
-        }
-        .to_options();
-        format_run_command(&(shell_quote(argument) + &options), system, seed, *sim)
+        let header = &self.header;
+        let faults = FaultArgs {
+            random_sequences: header.random_sequences,
+            enumerate: header.enumerate.clone(),
+        };
+        let arguments = shell_quote(&header.argument) + &faults.to_options();
+        format_run_command(&arguments, &header.system, seed, header.sim)
     }
 
     /// Returns the failures that are not tolerated. Call this after the sweep, because tolerances are fractions of the
@@ -210,8 +216,11 @@ impl SeedResults {
     /// unreliable. A seed without a verdict does not, but prevents a pass. A sweep that
     /// was stopped before its last seed does not pass.
     pub(crate) fn status(&self) -> CommandStatus {
+        if self.summary.harness_errors() > 0 {
+            return CommandStatus::Harness;
+        }
+
         match self.summary.tally.verdict() {
-            _ if self.summary.harness_errors() > 0 => CommandStatus::Harness,
             Verdict::Inconclusive if self.summary.tally.no_verdict > 0 => CommandStatus::Harness,
             Verdict::Pass if self.summary.not_run > 0 => CommandStatus::Inconclusive,
             verdict => verdict.into(),

@@ -26,9 +26,18 @@ pub(crate) struct CompletedSeed {
     pub summary: RunSummary,
     /// The recording of an unexpected violation, as TOML.
     pub violation_file: Option<String>,
-    /// The result of the determinism check, or `None` if the seed was not sampled. An error describes how the two runs
-    /// differed.
-    pub determinism: Option<Result<(), String>>,
+    /// The result of the determinism check, or `None` if the seed was not sampled.
+    pub determinism: Option<RunComparison>,
+}
+
+/// The result of comparing two runs of one seed.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum RunComparison {
+    Identical,
+    Different {
+        /// The reason with which the seed is reported.
+        reason: String,
+    },
 }
 
 /// The limits of a worker process.
@@ -82,8 +91,11 @@ impl DeterminismSample {
             DeterminismSample::Count(..) => return false,
             DeterminismSample::EveryFiftieth => return seed % 50 == 3,
         };
+
+        // `n * count / total` of the first `n` seeds are sampled. A seed is sampled if it increases that number.
         let index = u128::from(seed - seeds.iter().start);
-        let (total, count) = (u128::from(seeds.count()), u128::from(*count));
+        let total = u128::from(seeds.count());
+        let count = u128::from(*count);
         (index + 1) * count / total > index * count / total
     }
 }
@@ -141,17 +153,24 @@ impl SeedRunner {
             },
             formats_violation: self.records_violations,
         };
+        let reply = self.workers.pool.call(&request);
         let WorkerResponse {
             summary,
             violation_file,
-        } = self.workers.to_response(self.workers.pool.call(&request))?;
+        } = self.workers.to_response(reply)?;
 
         let mut determinism = None;
         if is_sampled {
             let spec = self.generator.generate(seed)?;
             let result = determinism::check(&self.workers, &spec, &summary, SHARED_STATE_REMEDY);
-            determinism = Some(result.map_err(|difference| format!("the run is {difference}")));
+            determinism = Some(match result {
+                Ok(()) => RunComparison::Identical,
+                Err(difference) => RunComparison::Different {
+                    reason: format!("the run is {difference}"),
+                },
+            });
         }
+
         Ok(CompletedSeed {
             summary,
             violation_file,
@@ -174,6 +193,7 @@ mod tests {
             let sample = DeterminismSample::new(seeds, count);
             seeds.iter().filter(|seed| sample.contains(*seed)).collect()
         };
+
         assert_eq!(chosen("10..16", None), [15]);
         assert_eq!(chosen("100", None), [33, 66, 99]);
         assert_eq!(chosen("1000", None).len(), 5);
@@ -181,10 +201,10 @@ mod tests {
         assert_eq!(chosen("4", Some(0)), [0; 0]);
     }
 
-    /// Returns a runner with a fake worker. If `leaks` is set, the worker simulates leaked state by reporting the
-    /// number of runs in its process as the digest.
+    /// Returns a runner with a fake worker, a shell script that always gives the same reply except for the digest.
+    /// That is the value of `digest_expression`, in which `n` is the previous digest of the process, or 0.
     #[cfg(unix)]
-    fn fake_runner(leaks: bool) -> SeedRunner {
+    fn fake_runner(digest_expression: &str) -> SeedRunner {
         let scenario = schism_core::scenario::load("split-brain").unwrap();
         let run = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap();
         let mut summary = RunSummary::new(run, Capture::default());
@@ -197,10 +217,12 @@ mod tests {
         let reply = serde_json::to_string(&Ok::<_, RunError>(reply)).unwrap();
         let digest = Digest(0).to_string();
         let (before, after) = reply.split_once(&digest).unwrap();
-        let count = if leaks { "$((n+1))" } else { "1" };
-        let script =
-            format!("n=0; while read seed; do n={count}; printf '%s%032d%s\\n' \"$BEFORE\" $n \"$AFTER\"; done");
-        let (before, after) = (before.to_string(), after.to_string());
+        let before = before.to_string();
+        let after = after.to_string();
+
+        let script = format!(
+            "n=0; while read seed; do n={digest_expression}; printf '%s%032d%s\\n' \"$BEFORE\" $n \"$AFTER\"; done"
+        );
         let spawn = move || {
             let mut command = std::process::Command::new("sh");
             command
@@ -209,6 +231,7 @@ mod tests {
                 .env("AFTER", &after);
             schism_core::sweep::worker_process::WorkerProcess::spawn(command, |_| ())
         };
+
         let sample = DeterminismSample::new(SeedRange::with_count(6), None);
         let limits = WorkerLimits {
             timeout: Duration::from_secs(60),
@@ -229,26 +252,29 @@ mod tests {
     }
 
     #[cfg(unix)]
-    #[test]
-    fn leaked_counter_is_detected() {
-        for leaks in [false, true] {
-            let runner = fake_runner(leaks);
-            let comparison = (0..6).filter_map(|seed| {
-                runner
-                    .run(seed)
-                    .unwrap_or_else(|_| panic!("the seed should run"))
-                    .determinism
-            });
-            let comparison: Vec<_> = comparison.collect();
-            assert_eq!(comparison.len(), 1);
-            assert_eq!(comparison[0].is_err(), leaks);
-            if let Err(message) = &comparison[0] {
-                let alone = "then pass with digest 00000000000000000000000000000001; state persists";
-                assert!(
-                    message.contains(alone) && message.matches("digest 0").count() == 2,
-                    "{message}"
-                );
+    fn compare_sampled_seeds(runner: &SeedRunner) -> Vec<RunComparison> {
+        let mut comparisons = Vec::new();
+        for seed in 0..6 {
+            let completed = runner.run(seed).expect("the seed should run");
+            if let Some(comparison) = completed.determinism {
+                comparisons.push(comparison);
             }
         }
+        comparisons
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn leaked_counter_is_detected() {
+        let stateless = compare_sampled_seeds(&fake_runner("1"));
+        assert_eq!(stateless, [RunComparison::Identical]);
+
+        let counting = compare_sampled_seeds(&fake_runner("$((n+1))"));
+        let [RunComparison::Different { reason }] = &counting[..] else {
+            panic!("one seed should differ: {counting:?}");
+        };
+        let alone = "then pass with digest 00000000000000000000000000000001; state persists";
+        assert!(reason.contains(alone), "{reason}");
+        assert_eq!(reason.matches("digest 0").count(), 2, "{reason}");
     }
 }

@@ -19,7 +19,7 @@ use schism_core::run::{CompletedRun, System, generate};
 use schism_core::runner::InProcessRunner;
 use schism_core::scenario::shrink::Failure;
 use schism_core::scenario::{RunInput, is_system_file};
-use schism_core::shrink::{FailedCheck, ShrinkLimits, ShrinkResult, Shrinker, TrialResult, join_check_names};
+use schism_core::shrink::{ShrinkLimits, ShrinkResult, Shrinker, TrialResult, join_check_names};
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -59,6 +59,12 @@ pub(crate) struct ShrinkArgs {
     save: bool,
 }
 
+/// The repetition of the shrunk run, from which its recording is written.
+struct Rerun {
+    run: CompletedRun,
+    duration_s: f64,
+}
+
 impl ShrinkArgs {
     /// Shrinks the run, writes the recording and prints the result.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
@@ -66,7 +72,9 @@ impl ShrinkArgs {
             // Fail before doing the work.
             recording_files::reject_in_ci("--save", "; use --out FILE")?;
         }
-        let (started, interrupt) = (Instant::now(), InterruptFlag::install()?);
+        let started = Instant::now();
+        let interrupt = InterruptFlag::install()?;
+
         let input = self.scenario_args.load()?;
         let options = self.scenario_args.run_options();
         let (system, seed) = self.system_and_seed(&input)?;
@@ -77,7 +85,8 @@ impl ShrinkArgs {
         let was_violation = input
             .recording()
             .is_some_and(|recording| recording.verdict.is_violation());
-        let spec = generate(self.sim.apply(input, &[system])?, system, seed)?;
+        let input = self.sim.apply(input, &[system])?;
+        let spec = generate(input, system, seed)?;
         let runner = InProcessRunner { system, options };
         let is_cancelled = || interrupt.is_set();
         let mut shrinker = Shrinker::new(&runner, system.name(), &spec)?;
@@ -94,83 +103,77 @@ impl ShrinkArgs {
             return Ok(CommandStatus::Inconclusive);
         };
 
-        let simulated_ms = self
-            .budget
-            .map_or(shrinker.default_budget_ms(DEFAULT_BUDGET_S * 1000), |s| s * 1000);
-        let shrunk = shrinker
-            .minimize(
-                check,
-                &ShrinkLimits {
-                    jobs: self.jobs.count(),
-                    simulated_ms,
-                },
-            )
-            .map_err(|error| {
-                CliError::Harness(format!(
-                    "the run aborts before the faults of its patterns are recorded; without them, {error}"
-                ))
-            })?;
+        let limits = ShrinkLimits {
+            jobs: self.jobs.count(),
+            simulated_ms: match self.budget {
+                Some(budget_s) => budget_s * 1000,
+                None => shrinker.default_budget_ms(DEFAULT_BUDGET_S * 1000),
+            },
+        };
+        let shrunk = shrinker.minimize(check, &limits).map_err(|error| {
+            CliError::Harness(format!(
+                "the run aborts before the faults of its patterns are recorded; without them, {error}"
+            ))
+        })?;
         let is_interrupted = interrupt.is_set();
 
         let mut write_errors = DeferredWriteErrors::default();
-        let path = self.out.clone().unwrap_or_else(|| {
-            recording_files::default_path(&recording_file::recording_file_name(&shrunk.recording, SHRUNK_SUFFIX))
-        });
-        let (path, rerun) = self.write_result(&shrunk, check, &runner, path, &mut write_errors, terminal)?;
+        let (path, rerun) = self.write_result(&shrunk, check, &runner, &mut write_errors, terminal)?;
         let elapsed_s = started.elapsed().as_secs_f64();
         terminal.print_report(&ShrinkReport {
             check,
             shrunk: &shrunk,
             is_interrupted,
             elapsed_s,
-            replay_s: rerun.as_ref().map(|(_, seconds)| *seconds),
-            history: rerun.as_ref().map(|(run, _)| &run.history),
+            replay_s: rerun.as_ref().map(|rerun| rerun.duration_s),
+            history: rerun.as_ref().map(|rerun| &rerun.run.history),
             file: &path,
         });
         Ok(write_errors.final_status(CommandStatus::Expected))
     }
 
-    /// Reruns the shrunk scenario and writes its recording and trace. Returns the path, and the rerun with its duration
-    /// in seconds. A run that panics has no trace or verdict, so only its scenario is written.
+    /// Reruns the shrunk scenario and writes its recording and trace. Returns the path and the rerun. A run that panics
+    /// has no trace or verdict, so only its scenario is written.
     fn write_result(
         &self,
         shrunk: &ShrinkResult,
         check: Failure,
         runner: &InProcessRunner,
-        path: PathBuf,
         write_errors: &mut DeferredWriteErrors,
         terminal: &mut Terminal,
-    ) -> Result<(PathBuf, Option<(CompletedRun, f64)>), CliError> {
+    ) -> Result<(PathBuf, Option<Rerun>), CliError> {
+        let path = self.out.clone().unwrap_or_else(|| {
+            recording_files::default_path(&recording_file::recording_file_name(&shrunk.recording, SHRUNK_SUFFIX))
+        });
+
         if check == Failure::Aborted {
-            let write = |path: &Path| Ok(write_atomic(path, shrunk.recording.to_toml())?);
             if self.save {
                 warn("warning: not saved as a regression, because a run that aborts has no verdict to compare");
             }
-            return Ok((write_with_fallback(path, write, write_errors)?, None));
+            let write = |path: &Path| Ok(write_atomic(path, shrunk.recording.to_toml())?);
+            let path = write_with_fallback(path, write, write_errors)?;
+            return Ok((path, None));
         }
+
         let started = Instant::now();
-        let rerun = runner.execute(&shrunk.recording.spec)?;
-        let replay_s = started.elapsed().as_secs_f64();
-        if rerun.to_recording() != shrunk.recording {
+        let run = runner.execute(&shrunk.recording.spec)?;
+        let duration_s = started.elapsed().as_secs_f64();
+        if run.to_recording() != shrunk.recording {
             return Err(CliError::Harness(
                 "the shrunk run is not deterministic: repeating it gave a different result".into(),
             ));
         }
-        let path = write_with_fallback(
-            path,
-            |path| recording_files::save_with_trace(&rerun, path),
-            write_errors,
-        )?;
+
+        let write = |path: &Path| recording_files::save_with_trace(&run, path);
+        let path = write_with_fallback(path, write, write_errors)?;
         if self.save {
-            let saved = recording_files::save_regression(&rerun, SHRUNK_SUFFIX);
+            let saved = recording_files::save_regression(&run, SHRUNK_SUFFIX);
             if let Some(saved) = write_errors.warn_on_error(saved, "use the file below instead")? {
-                terminal.print_note(&format!(
-                    "saved: {}",
-                    recording_files::format_replay_command(&saved, &rerun.outcome.system)
-                ));
+                let command = recording_files::format_replay_command(&saved, &run.outcome.system);
+                terminal.print_note(&format!("saved: {command}"));
             }
         }
-        Ok((path, Some((rerun, replay_s))))
+        Ok((path, Some(Rerun { run, duration_s })))
     }
 
     /// Returns the system and seed, preferring those of a recording.
@@ -184,6 +187,7 @@ impl ShrinkArgs {
                 ))),
             };
         };
+
         let recorded = recording.system.as_str();
         match self.system_arg.selected()? {
             Some(system) if system.name() == recorded => Ok((system, recording.spec.seed)),
@@ -201,20 +205,21 @@ impl ShrinkArgs {
 
     /// Returns the failure to preserve, or `None` if no check fails.
     fn check_to_preserve(&self, first: &TrialResult) -> Result<Option<Failure>, CliError> {
-        let is_selected = |failed: &&FailedCheck| {
-            self.check
-                .as_ref()
-                .is_none_or(|requested| failed.check.name() == requested)
+        let Some(most_specific) = first.failed.first() else {
+            return Ok(None);
         };
-        let selected = first.failed.iter().find(is_selected).map(|failed| failed.check);
-        match &self.check {
-            Some(requested) if selected.is_none() && !first.failed.is_empty() => {
+        let Some(requested) = &self.check else {
+            return Ok(Some(most_specific.check));
+        };
+
+        match first.failed.iter().find(|failed| failed.check.name() == requested) {
+            Some(failed) => Ok(Some(failed.check)),
+            None => {
                 let failing_checks = join_check_names(&first.failed);
                 Err(CliError::Usage(format!(
                     "`{requested}` does not fail in this run; failing checks: {failing_checks}"
                 )))
             }
-            _ => Ok(selected),
         }
     }
 }
@@ -230,6 +235,7 @@ fn write_with_fallback(
     let dir = std::env::temp_dir().join(format!("schism-{}", std::process::id()));
     let fallback = dir.join(path.file_name().unwrap_or_default());
     let hint = format!("writing to {} instead", fallback.display());
+
     match write_errors.warn_on_error(write(&path), &hint)? {
         Some(()) => Ok(path),
         None => write(&fallback).map(|()| fallback),

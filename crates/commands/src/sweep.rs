@@ -8,13 +8,14 @@ use super::fault_args::FaultArgs;
 use super::output_file_errors::{DeferredWriteErrors, UNWRITABLE_DIR_HINT};
 use super::overwrite_guard::scenario_inputs;
 use super::recording_files::{self, build_id};
-use super::seed_results::{ExpectedVerdict, SeedResults};
-use super::seed_runner::{CompletedSeed, DeterminismSample, SeedRunner, WorkerLimits, Workers};
+use super::seed_results::SeedResults;
+use super::seed_runner::{CompletedSeed, DeterminismSample, RunComparison, SeedRunner, WorkerLimits, Workers};
 use super::stop_signals::InterruptFlag;
 use super::sweep_limits::SweepLimits;
 use super::sweep_log_writer::LogWriter;
 use super::terminal::Terminal;
 use super::{JobsArg, MAX_SECONDS, ScenarioArgs, SimArg, SystemArg};
+use crate::sweep_results::ExpectedVerdict;
 use crate::sweep_results::log::{AbortedSeed, LogHeader, ParsedLog, SeedEntry};
 use clap::Args;
 use indicatif::ProgressBar;
@@ -118,8 +119,7 @@ impl SweepArgs {
 
         let interrupt = InterruptFlag::install()?;
         let header = self.header(&input, &generator, system, seeds);
-        let (log, previous) = self.open_log(&header, &generator, system)?.unzip();
-        let previous = previous.unwrap_or_default();
+        let (log, previous) = self.open_log(&header, &generator, system)?;
         if let Some(profile) = generator.profile() {
             terminal.print_report(profile);
         }
@@ -141,38 +141,22 @@ impl SweepArgs {
             results: SeedResults::new(&header, self.expect, &previous),
         };
         state.mark_resumed();
+
         // Keep only the seed numbers, because the outcomes of a long sweep use too much memory.
         let finished: BTreeSet<u64> = previous.entries.into_keys().collect();
         let replacements = state.results.summary.tally.pending.clone();
         let remaining = replacements
             .into_iter()
             .chain(seeds.iter().filter(move |seed| !finished.contains(seed)));
-        let (started, mut error) = (Instant::now(), None);
-        let poll_control = || {
-            if interrupt.is_set() {
-                SweepControl::Stop
-            } else {
-                self.limits.sweep_control(started, 0)
-            }
+
+        let started = Instant::now();
+        state.run_seeds(remaining, runner, &interrupt, started)?;
+
+        let stop_reason = if interrupt.is_set() {
+            Some("a signal".into())
+        } else {
+            self.limits.stop_reason(started, state.results.failure_count)
         };
-        sweep(
-            remaining,
-            self.jobs.count(),
-            move |seed| runner.run(seed),
-            &poll_control,
-            |seed, result| {
-                let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
-                let control = state.add_result(seed, result).map_err(|failure| error = Some(failure));
-                match control.unwrap_or(SweepControl::Stop) {
-                    SweepControl::Continue => self.limits.sweep_control(started, state.results.failure_count),
-                    control => control,
-                }
-            },
-        );
-        state.bar.finish_and_clear();
-        error.map_or(Ok(()), Err)?;
-        let signal = interrupt.is_set().then(|| "a signal".into());
-        let stop_reason = signal.or(self.limits.stop_reason(started, state.results.failure_count));
         state.finish(started, seeds, stop_reason)
     }
 
@@ -180,15 +164,14 @@ impl SweepArgs {
     fn prepare(&self) -> Result<(RunInput, System), CliError> {
         let mut input = self.faults.apply(self.scenario_args.load()?)?;
         let system = self.system_arg.resolve(&input)?;
-        self.reports.ensure_no_overwrite(
-            &scenario_inputs(&self.scenario_args.scenario, &input, &[system]),
-            &self.out,
-        )?;
+        let inputs = scenario_inputs(&self.scenario_args.scenario, &input, &[system]);
+        self.reports.ensure_no_overwrite(&inputs, &self.out)?;
 
         if self.prefers_fast {
             input.settings_mut().prefer_fast();
         }
-        Ok((self.sim.apply(input, &[system])?, system))
+        let input = self.sim.apply(input, &[system])?;
+        Ok((input, system))
     }
 
     /// Opens the log, if one was requested, and returns it with the entries of an earlier sweep.
@@ -197,13 +180,18 @@ impl SweepArgs {
         header: &LogHeader,
         generator: &Generator,
         system: System,
-    ) -> Result<Option<(LogWriter, ParsedLog)>, CliError> {
-        let Some(path) = &self.out else { return Ok(None) };
-        if self.resume {
-            let options = self.scenario_args.run_options();
-            return LogWriter::resume(path, header, |log| find_change(log, generator, system, &options)).map(Some);
+    ) -> Result<(Option<LogWriter>, ParsedLog), CliError> {
+        let Some(path) = &self.out else {
+            return Ok((None, ParsedLog::default()));
+        };
+        if !self.resume {
+            let log = LogWriter::create(path, header)?;
+            return Ok((Some(log), ParsedLog::default()));
         }
-        Ok(Some((LogWriter::create(path, header)?, ParsedLog::default())))
+
+        let options = self.scenario_args.run_options();
+        let (log, previous) = LogWriter::resume(path, header, |log| find_change(log, generator, system, &options))?;
+        Ok((Some(log), previous))
     }
 
     fn determinism_sample(&self, seeds: SeedRange) -> Result<DeterminismSample, CliError> {
@@ -246,6 +234,42 @@ impl SweepState<'_> {
         self.bar.reset_eta();
     }
 
+    /// Runs `seeds` in parallel and adds their results, until they end or a limit, a signal or an error stops the sweep.
+    fn run_seeds(
+        &mut self,
+        seeds: impl Iterator<Item = u64> + Send + 'static,
+        runner: SeedRunner,
+        interrupt: &InterruptFlag,
+        started: Instant,
+    ) -> Result<(), CliError> {
+        let args = self.sweep;
+        let poll_control = || {
+            if interrupt.is_set() {
+                SweepControl::Stop
+            } else {
+                // Only the time limit can be reached between two results.
+                args.limits.sweep_control(started, 0)
+            }
+        };
+
+        let mut sweep_result = Ok(());
+        let run_seed = move |seed| runner.run(seed);
+        sweep(seeds, args.jobs.count(), run_seed, &poll_control, |seed, result| {
+            let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
+            match self.add_result(seed, result) {
+                Ok(SweepControl::Continue) => args.limits.sweep_control(started, self.results.failure_count),
+                Ok(control) => control,
+                Err(error) => {
+                    sweep_result = Err(error);
+                    SweepControl::Stop
+                }
+            }
+        });
+
+        self.bar.finish_and_clear();
+        sweep_result
+    }
+
     fn show_progress(&self) {
         let SeedResults {
             summary, failure_count, ..
@@ -255,11 +279,16 @@ impl SweepState<'_> {
             (summary.tally.known, "known failure"),
             (summary.symptoms.len() as u64, "symptom"),
         ];
-        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
-        let failures = String::from_iter(counts.map(|(count, noun)| format!(", {}", pluralize(count, noun))));
+
+        let mut message = format!("{} {}", summary.scenario, summary.system);
+        for (count, noun) in counts {
+            if count > 0 {
+                message += &format!(", {}", pluralize(count, noun));
+            }
+        }
+
         self.bar.set_position(summary.tally.requested_seeds());
-        self.bar
-            .set_message(format!("{} {}{failures}", summary.scenario, summary.system));
+        self.bar.set_message(message);
     }
 
     /// Prints the summary and, if the sweep stopped early, the command that resumes it.
@@ -277,19 +306,31 @@ impl SweepState<'_> {
             mut results,
             ..
         } = self;
-        let (summary, is_unbounded) = (&mut results.summary, sweep.limits.is_unbounded());
+
+        let summary = &mut results.summary;
+        let is_unbounded = sweep.limits.is_unbounded();
         let missing = if is_unbounded {
             0
         } else {
             seeds.count().saturating_sub(summary.tally.requested_seeds())
         };
         summary.finish(started.elapsed(), missing);
+
         // If every seed ran, do not report the sweep as stopped early, even if the last seed reached a limit.
-        summary.stopped = stop_reason.filter(|_| is_unbounded || summary.not_run > 0);
-        let is_log_complete = log.is_none_or(LogWriter::finish);
-        summary.resume = (summary.stopped.is_some() && sweep.out.is_some()).then(resume_command);
+        if is_unbounded || summary.not_run > 0 {
+            summary.stopped = stop_reason;
+        }
+        if summary.stopped.is_some() && sweep.out.is_some() {
+            summary.resume = Some(resume_command());
+        }
+
+        let is_log_complete = match log {
+            Some(log) => log.finish(),
+            None => true,
+        };
         terminal.print_report(summary);
         sweep.reports.write(&results, &mut write_errors, terminal)?;
+
         let status = write_errors.final_status(results.status());
         Ok(if is_log_complete || status == CommandStatus::Violation {
             status
@@ -303,16 +344,7 @@ impl SweepState<'_> {
         if let Err(error) = &result
             && self.results.summary.tally.should_give_up(error)
         {
-            let command = self.results.reproduce_command(seed);
-            let summary = match self.results.summary.tally.seeds {
-                0 => String::new(),
-                earlier => format!("giving up after {} seeds without a verdict; ", earlier + 1),
-            };
-            return Err(RunError::new(
-                error.class,
-                format!("{summary}seed {seed}: {error}\nreproduce: {command}"),
-            )
-            .into());
+            return Err(self.give_up_error(seed, error).into());
         }
 
         let result = result.map_err(|error| AbortedSeed {
@@ -323,68 +355,101 @@ impl SweepState<'_> {
         if let Some(log) = &mut self.log {
             log.append(seed, &result);
         }
-        let (entry, recording, determinism) = match result {
-            Ok(CompletedSeed {
-                summary,
-                violation_file,
-                determinism,
-            }) => (
-                SeedEntry::Outcome(Box::new(summary.outcome)),
-                violation_file,
-                determinism,
-            ),
-            Err(aborted) => (SeedEntry::NoOutcome(aborted), None, None),
+
+        let control = match result {
+            Ok(completed) => {
+                if let Some(comparison) = completed.determinism {
+                    self.add_determinism_check(seed, comparison);
+                }
+                let entry = SeedEntry::Outcome(Box::new(completed.summary.outcome));
+                self.add_entry(seed, &entry, completed.violation_file)?
+            }
+            Err(aborted) => self.add_entry(seed, &SeedEntry::NoOutcome(aborted), None)?,
         };
-        if let Some(failure) = determinism.and_then(|result| self.results.add_determinism_check(seed, result)) {
+        self.show_progress();
+
+        // Stop if stdout cannot be written and there is no log file, because further results would be lost.
+        if self.terminal.has_write_error() && self.log.is_none() {
+            return Ok(SweepControl::Stop);
+        }
+        Ok(control)
+    }
+
+    /// Returns the error with which the sweep ends, because `seed` has failed with `error`.
+    fn give_up_error(&self, seed: u64, error: &RunError) -> RunError {
+        let command = self.results.reproduce_command(seed);
+        let summary = match self.results.summary.tally.seeds {
+            0 => String::new(),
+            earlier => format!("giving up after {} seeds without a verdict; ", earlier + 1),
+        };
+        RunError::new(
+            error.class,
+            format!("{summary}seed {seed}: {error}\nreproduce: {command}"),
+        )
+    }
+
+    fn add_determinism_check(&mut self, seed: u64, comparison: RunComparison) {
+        let failure = self.results.add_determinism_check(seed, comparison);
+        if let Some(failure) = failure {
             self.bar.suspend(|| self.terminal.print_report(failure));
         }
-        let (system, mut control, mut error) = (self.results.summary.system.clone(), SweepControl::Continue, None);
+    }
+
+    /// Counts a seed, and prints it if it has failed. Saves its `recording` if the results ask for that, which they do
+    /// for the smallest run with a symptom.
+    fn add_entry(&mut self, seed: u64, entry: &SeedEntry, recording: Option<String>) -> Result<SweepControl, CliError> {
+        let system = self.results.summary.system.clone();
         let scenario = self.results.summary.scenario.clone();
+        let mut write_error = None;
         let record = || {
-            let text = recording.filter(|_| !self.has_recording_failed)?;
+            if self.has_recording_failed {
+                return None;
+            }
+
+            let text = recording?;
             let name = recording_file::file_name_from_parts((&scenario, &system, seed), "", &text);
             let path = recording_files::default_path(&name);
-            error = write_atomic(&path, text).err();
-            error
-                .is_none()
-                .then(|| recording_files::format_replay_command(&path, &system))
-        };
-        if let Some(failure) = self.results.add(&entry, record) {
-            if let Some(error) = error {
-                self.bar.suspend(|| {
-                    self.write_errors
-                        .warn_on_error::<()>(Err(error.into()), UNWRITABLE_DIR_HINT)
-                })?;
-                self.has_recording_failed = true;
+            match write_atomic(&path, text) {
+                Ok(()) => Some(recording_files::format_replay_command(&path, &system)),
+                Err(error) => {
+                    write_error = Some(error);
+                    None
+                }
             }
-            self.bar.suspend(|| self.terminal.print_report(failure));
-            control = failure.report.replaced_by.map_or(control, SweepControl::Replace);
+        };
+        let Some(failure) = self.results.add(entry, record) else {
+            return Ok(SweepControl::Continue);
+        };
+
+        if let Some(error) = write_error {
+            self.bar.suspend(|| {
+                self.write_errors
+                    .warn_on_error::<()>(Err(error.into()), UNWRITABLE_DIR_HINT)
+            })?;
+            self.has_recording_failed = true;
         }
-        self.show_progress();
-        // Stop if stdout cannot be written and there is no log file, because further results would be lost.
-        Ok(if self.terminal.has_write_error() && self.log.is_none() {
-            SweepControl::Stop
-        } else {
-            control
-        })
+        self.bar.suspend(|| self.terminal.print_report(failure));
+
+        match failure.report.replaced_by {
+            Some(replacement) => Ok(SweepControl::Replace(replacement)),
+            None => Ok(SweepControl::Continue),
+        }
     }
 }
 
 /// Describes a change of the system's programs since `log` was written, if there is one.
 fn find_change(log: &ParsedLog, generator: &Generator, system: System, options: &RunOptions) -> Option<String> {
+    // A system without a program is part of the build, which the header of the log identifies.
     system.program()?;
-    if let Some((path, _)) = log
-        .inputs
-        .all_files()
-        .find(|(path, hash)| hash_file(Path::new(path)) != Some(**hash))
-    {
-        return Some(format!("{path} has changed"));
+
+    for (path, hash) in log.inputs.all_files() {
+        if hash_file(Path::new(path)) != Some(*hash) {
+            return Some(format!("{path} has changed"));
+        }
     }
+
     // The command may now start another file, or the program may have read files that are not known.
-    let logged = log.entries.values().find_map(|entry| match entry {
-        SeedEntry::Outcome(outcome) => Some(outcome),
-        SeedEntry::NoOutcome(_) => None,
-    })?;
+    let logged = log.entries.values().find_map(SeedEntry::outcome)?;
     let spec = generator.generate(logged.seed).ok();
     let rerun = spec
         .and_then(|spec| execute(&spec, system, options).ok())
@@ -392,12 +457,12 @@ fn find_change(log: &ParsedLog, generator: &Generator, system: System, options: 
     let Some(rerun) = rerun else {
         return Some(format!("seed {} no longer gives the same run", logged.seed));
     };
+
     let changes = log.inputs.compare(&(&rerun.inputs).into());
-    changes
-        .descriptions
-        .into_iter()
-        .next()
-        .filter(|_| changes.has_system_changed)
+    if !changes.has_system_changed {
+        return None;
+    }
+    changes.descriptions.into_iter().next()
 }
 
 /// Returns this process's command line with `--resume` added.

@@ -3,7 +3,7 @@
 use super::exit_status::CliError;
 use crate::sweep_results::log::ShardInfo;
 use clap::Args;
-use schism_core::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard, parse_seed};
+use schism_core::rng::seed_range::{SEEDS_ENV_VAR, SeedRange, SeedShard, ShardError, parse_seed};
 use schism_core::sweep::SweepControl;
 use schism_viewer::terminal_style::pluralize;
 use std::time::{Duration, Instant};
@@ -45,7 +45,9 @@ pub(crate) struct SweepLimits {
 impl SweepLimits {
     /// Sets the time limit of `fuzz`, unless the seeds or another time limit are given.
     pub(crate) fn set_fuzz_default(&mut self) {
-        self.time_limit = self.time_limit.or(self.seeds.is_none().then_some(FUZZ_TIME_LIMIT));
+        if self.time_limit.is_none() && self.seeds.is_none() {
+            self.time_limit = Some(FUZZ_TIME_LIMIT);
+        }
     }
 
     /// Selects `count` seeds, unless others are given.
@@ -60,12 +62,12 @@ impl SweepLimits {
 
     /// Returns the seeds of all shards.
     fn all_seeds(&self) -> SeedRange {
+        if !self.is_unbounded() {
+            return self.seeds_or(DEFAULT_SEEDS);
+        }
+
         let shards = self.shard.map_or(1, |shard| shard.of);
-        self.seeds_or(if self.is_unbounded() {
-            UNBOUNDED_SEEDS.saturating_mul(shards)
-        } else {
-            DEFAULT_SEEDS
-        })
+        self.seeds_or(UNBOUNDED_SEEDS.saturating_mul(shards))
     }
 
     /// Returns the given seeds, or else `default_count` of them.
@@ -101,21 +103,22 @@ impl SweepLimits {
     }
 
     fn failure_limit(&self) -> Option<u64> {
-        self.max_failures.or(self.until_failure.then_some(1))
+        if self.until_failure { Some(1) } else { self.max_failures }
     }
 
     /// Returns a description of the limit that has been reached, if any.
     pub(crate) fn stop_reason(&self, started: Instant, failures: u64) -> Option<String> {
-        let expired = self.time_limit.filter(|time| started.elapsed() >= *time);
-        let reached = self.failure_limit().filter(|limit| failures >= *limit);
-        expired
-            .map(|time| {
-                format!(
-                    "--time-limit {}",
-                    humantime::format_duration(time).to_string().replace(' ', "")
-                )
-            })
-            .or(reached.map(|_| pluralize(failures, "failure")))
+        if let Some(limit) = self.time_limit
+            && started.elapsed() >= limit
+        {
+            let limit = humantime::format_duration(limit).to_string().replace(' ', "");
+            return Some(format!("--time-limit {limit}"));
+        }
+
+        if self.failure_limit().is_some_and(|limit| failures >= limit) {
+            return Some(pluralize(failures, "failure"));
+        }
+        None
     }
 
     /// Returns whether the sweep should continue or finish.
@@ -133,41 +136,54 @@ impl SweepLimits {
     }
 }
 
-/// Parses a shard whose index may come from a job scheduler's environment variable.
-fn parse_shard(text: &str) -> Result<SeedShard, String> {
-    let variable = |name: &str| std::env::var(name).ok();
-    resolve_job_index(text, &variable)?
-        .parse()
-        .map_err(|error: schism_core::rng::seed_range::ShardError| error.to_string())
+/// An invalid value of `--shard`.
+#[derive(Debug, thiserror::Error)]
+enum ShardArgError {
+    #[error(transparent)]
+    Invalid(#[from] ShardError),
+    #[error("{name}={value} is not a job index")]
+    InvalidJobIndex { name: &'static str, value: String },
+    #[error(
+        "cannot determine the shard index: neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; \
+         specify it, as in 3/8"
+    )]
+    NoJobIndex,
+    #[error(
+        "the shard index is ambiguous: both JOB_COMPLETION_INDEX and SLURM_ARRAY_TASK_ID are set; specify \
+         it, as in 3/8"
+    )]
+    AmbiguousJobIndex,
 }
 
-fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+/// Parses a shard whose index may come from a job scheduler's environment variable.
+fn parse_shard(text: &str) -> Result<SeedShard, ShardArgError> {
+    let variable = |name: &str| std::env::var(name).ok();
+    let text = resolve_job_index(text, &variable)?;
+    Ok(text.parse()?)
+}
+
+/// Replaces `job` in a shard such as `job/8` with the scheduler's index of this job, counted from 1.
+fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, ShardArgError> {
     let Some(shard_count) = text.strip_prefix("job/") else {
         return Ok(text.into());
     };
-    let number = |name: &str| -> Result<Option<u64>, String> {
+
+    let number = |name: &'static str| {
         let Some(value) = variable(name) else { return Ok(None) };
-        value
-            .parse()
-            .map(Some)
-            .map_err(|_| format!("{name}={value} is not a job index"))
+        match value.parse::<u64>() {
+            Ok(number) => Ok(Some(number)),
+            Err(_) => Err(ShardArgError::InvalidJobIndex { name, value }),
+        }
     };
+
     // Kubernetes counts from 0, and Slurm from the array's first index.
     let kubernetes = number("JOB_COMPLETION_INDEX")?.map(|index| index.saturating_add(1));
     let first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(1);
     let slurm = number("SLURM_ARRAY_TASK_ID")?.map(|index| index.saturating_add(1).saturating_sub(first));
     match (kubernetes, slurm) {
         (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{shard_count}")),
-        (None, None) => Err(
-            "cannot determine the shard index: neither JOB_COMPLETION_INDEX nor SLURM_ARRAY_TASK_ID is set; \
-             specify it, as in 3/8"
-                .into(),
-        ),
-        (Some(_), Some(_)) => Err(
-            "the shard index is ambiguous: both JOB_COMPLETION_INDEX and SLURM_ARRAY_TASK_ID are set; specify \
-             it, as in 3/8"
-                .into(),
-        ),
+        (None, None) => Err(ShardArgError::NoJobIndex),
+        (Some(_), Some(_)) => Err(ShardArgError::AmbiguousJobIndex),
     }
 }
 
@@ -185,19 +201,18 @@ mod tests {
                     .map(|(_, value)| value.to_string())
             })
         };
-        assert_eq!(with(&[("JOB_COMPLETION_INDEX", "0")]), Ok("1/8".into()));
-        assert_eq!(with(&[("SLURM_ARRAY_TASK_ID", "8")]), Ok("8/8".into()));
+
+        assert_eq!(with(&[("JOB_COMPLETION_INDEX", "0")]).unwrap(), "1/8");
+        assert_eq!(with(&[("SLURM_ARRAY_TASK_ID", "8")]).unwrap(), "8/8");
         assert_eq!(
-            with(&[("SLURM_ARRAY_TASK_ID", "0"), ("SLURM_ARRAY_TASK_MIN", "0")]),
-            Ok("1/8".into())
+            with(&[("SLURM_ARRAY_TASK_ID", "0"), ("SLURM_ARRAY_TASK_MIN", "0")]).unwrap(),
+            "1/8"
         );
-        assert!(with(&[]).unwrap_err().contains("JOB_COMPLETION_INDEX"));
+        assert_eq!(resolve_job_index("3/8", &|_| None).unwrap(), "3/8");
+
+        assert!(with(&[]).unwrap_err().to_string().contains("JOB_COMPLETION_INDEX"));
         assert!(with(&[("JOB_COMPLETION_INDEX", "0"), ("SLURM_ARRAY_TASK_ID", "8")]).is_err());
-        assert!(
-            with(&[("JOB_COMPLETION_INDEX", "x")])
-                .unwrap_err()
-                .contains("JOB_COMPLETION_INDEX=x")
-        );
-        assert_eq!(resolve_job_index("3/8", &|_| None), Ok("3/8".into()));
+        let error = with(&[("JOB_COMPLETION_INDEX", "x")]).unwrap_err();
+        assert!(error.to_string().contains("JOB_COMPLETION_INDEX=x"));
     }
 }

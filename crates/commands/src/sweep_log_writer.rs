@@ -37,9 +37,11 @@ impl LogWriter {
         if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
             std::fs::create_dir_all(dir).map_err(to_write_error)?;
         }
+
         let open = || append_options().create(true).open(path);
         let mut file = open().map_err(to_write_error)?;
         lock(&file, path)?;
+
         let metadata = file.metadata().map_err(to_write_error)?;
         if metadata.is_file() && metadata.len() > 0 {
             let backup = backup_path(path);
@@ -52,6 +54,7 @@ impl LogWriter {
             file = open().map_err(to_write_error)?;
             lock(&file, path)?;
         }
+
         let mut log = LogWriter::from_file(path, file, None);
         // Write the header now, so that a full disk is reported before the work starts.
         log.write(&json_lines::to_json_line("log", header))
@@ -70,6 +73,7 @@ impl LogWriter {
         if !path.exists() {
             return Ok((LogWriter::create(path, header)?, ParsedLog::default()));
         }
+
         let to_write_error = |error: io::Error| CliError::from(add_path_to_error(path, &error));
         let file = append_options().read(true).open(path).map_err(to_write_error)?;
         lock(&file, path)?;
@@ -80,6 +84,7 @@ impl LogWriter {
                 path.display()
             )));
         }
+
         let invalid = |problem: &dyn Display| {
             let help = "omit --resume to keep this file as a backup and start again";
             CliError::input(format!("{}: {problem}; {help}", path.display()))
@@ -90,6 +95,7 @@ impl LogWriter {
                 .read(BufReader::new(&file))
                 .map_err(|error| invalid(&error))?;
         }
+
         if let Some(first) = parsed_log.headers.first().filter(|first| !first.is_same_sweep(header)) {
             return Err(mismatch_error(path, first, header));
         }
@@ -98,6 +104,7 @@ impl LogWriter {
                 "the logged results are of another version of the system: {change}"
             )));
         }
+
         end_last_line(&file, parsed_log.is_truncated).map_err(to_write_error)?;
         let last_seed = parsed_log.entries.keys().next_back().copied();
         let mut log = LogWriter {
@@ -112,13 +119,12 @@ impl LogWriter {
     }
 
     fn from_file(path: &Path, file: File, last_seed: Option<u64>) -> LogWriter {
-        let path = path.to_path_buf();
-        // Existing entries may be out of order.
         LogWriter {
-            path,
+            path: path.to_path_buf(),
             file,
             is_torn: false,
             last_seed,
+            // Existing entries may be out of order.
             is_in_order: last_seed.is_none(),
             has_failed: false,
             inputs: RecordedInputs::default(),
@@ -131,7 +137,11 @@ impl LogWriter {
         if new == RecordedInputs::default() {
             return Ok(());
         }
-        self.is_in_order &= self.last_seed.is_none();
+
+        // Inputs are sorted before all seeds.
+        if self.last_seed.is_some() {
+            self.is_in_order = false;
+        }
         self.write(&json_lines::to_json_line("inputs", new))
     }
 
@@ -143,11 +153,17 @@ impl LogWriter {
                 .and_then(|()| self.write(&json_lines::outcome_to_json_line(&summary.outcome))),
             Err(aborted) => self.write(&json_lines::to_json_line("no_outcome", aborted)),
         };
-        self.is_in_order &= self.last_seed.is_none_or(|last| last < seed);
+
+        if self.last_seed.is_some_and(|last| last >= seed) {
+            self.is_in_order = false;
+        }
         self.last_seed = Some(seed);
+
+        // Only the first error is reported.
         if let Err(error) = written
-            && !std::mem::replace(&mut self.has_failed, true)
+            && !self.has_failed
         {
+            self.has_failed = true;
             let error = add_path_to_error(&self.path, &error);
             warn(&format!(
                 "warning: {error}; the sweep continues, but seed {seed} is missing from the log"
@@ -157,9 +173,13 @@ impl LogWriter {
 
     /// Sorts the log by seed. Returns `true` if every line was written.
     pub(crate) fn finish(self) -> bool {
-        if self.is_in_order || self.has_failed || !self.file.metadata().is_ok_and(is_sortable) {
-            return !self.has_failed;
+        if self.has_failed {
+            return false;
         }
+        if self.is_in_order || !self.file.metadata().is_ok_and(is_sortable) {
+            return true;
+        }
+
         // On Windows, the lock would also keep this process from reading the file.
         #[cfg(windows)]
         drop(self.file);
@@ -182,16 +202,22 @@ impl LogWriter {
 
 /// Makes the file end with a line break. A last line without one is removed if it `is_truncated`.
 fn end_last_line(mut file: &File, is_truncated: bool) -> io::Result<()> {
-    let (length, mut tail) = (file.metadata()?.len(), Vec::new());
+    let length = file.metadata()?.len();
+    let mut tail = Vec::new();
     file.seek(SeekFrom::Start(length.saturating_sub(MAX_LINE_BYTES)))?;
     file.read_to_end(&mut tail)?;
-    match tail.iter().rev().take_while(|byte| **byte != b'\n').count() as u64 {
-        0 => Ok(()),
-        last_line if is_truncated => file
-            .set_len(length - last_line)
-            .and(file.seek(SeekFrom::End(0)).map(drop)),
-        _ => file.write_all(b"\n"),
+
+    let unterminated_bytes = tail.iter().rev().take_while(|byte| **byte != b'\n').count() as u64;
+    if unterminated_bytes == 0 {
+        return Ok(());
     }
+    if !is_truncated {
+        return file.write_all(b"\n");
+    }
+
+    file.set_len(length - unterminated_bytes)?;
+    file.seek(SeekFrom::End(0))?;
+    Ok(())
 }
 
 /// Returns an error that lists the differences between the logged sweep and the requested sweep.
@@ -206,6 +232,7 @@ fn mismatch_error(path: &Path, logged: &LogHeader, requested: &LogHeader) -> Cli
         .into_iter()
         .filter_map(|(name, differs)| differs.then_some(name))
         .collect();
+
     CliError::input(format!(
         "{}: this log belongs to a sweep with a different {}\nhelp: choose another file, or omit --resume to \
          keep this file as a backup",
@@ -256,13 +283,15 @@ fn sort(path: &Path) -> io::Result<()> {
     struct SeedField {
         seed: Option<u64>,
     }
+
     let text = std::fs::read_to_string(path)?;
     let seed = |line: &str| {
         serde_json::from_str::<SeedField>(line)
             .ok()
             .and_then(|field| field.seed)
     };
-    let mut lines: Vec<(Option<u64>, &str)> = text.split_inclusive('\n').map(|line| (seed(line), line)).collect();
-    lines.sort_by_key(|(seed, _)| *seed);
-    write_atomic(path, lines.into_iter().map(|(_, line)| line).collect::<String>())
+
+    let mut lines: Vec<&str> = text.split_inclusive('\n').collect();
+    lines.sort_by_cached_key(|line| seed(line));
+    write_atomic(path, lines.concat())
 }

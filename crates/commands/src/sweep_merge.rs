@@ -4,11 +4,12 @@ use super::ci_reports::CiReportArgs;
 use super::exit_status::{CliError, CommandStatus};
 use super::help::example;
 use super::output_file_errors::DeferredWriteErrors;
-use super::seed_results::{ExpectedVerdict, SeedResults};
+use super::seed_results::SeedResults;
 use super::terminal::Terminal;
 use super::warn::warn;
 use crate::report::{Report, RunReport};
-use crate::sweep_results::log::SeedEntry;
+use crate::sweep_results::ExpectedVerdict;
+use crate::sweep_results::log::{ParsedLog, SeedEntry};
 use crate::sweep_results::merge::LogMerger;
 use clap::{Args, Subcommand};
 use schism_core::report::atomic_file::write_atomic;
@@ -46,12 +47,14 @@ impl MergeArgs {
     /// Merges the logs and prints their summary.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         self.reports.ensure_no_overwrite(&self.files, &self.out)?;
+
         let mut merge = LogMerger::default();
         let mut unreadable_lines = 0;
         for path in &self.files {
             unreadable_lines += read_log(path, &mut merge)?;
         }
         merge.log.headers = merge.headers();
+
         let missing = merge.missing_shards();
         // In an unbounded sweep, the number of seeds in a missing shard is unknown.
         let is_unbounded = merge.log.headers.iter().all(|header| header.is_unbounded);
@@ -63,62 +66,41 @@ impl MergeArgs {
                 .map(|(_, seeds)| seeds.end - seeds.start)
                 .fold(0, u64::saturating_add)
         };
+
         // In an unbounded sweep, an unreadable line may be the only evidence that a seed is missing. Report at least as
         // many missing seeds as there are unreadable lines.
-        let status = self.report(
-            &merge,
-            merge
-                .log
-                .missing_seed_count()
-                .saturating_add(seeds_in_missing_shards)
-                .max(unreadable_lines),
-            terminal,
-        )?;
+        let missing_seeds = merge.log.missing_seed_count().saturating_add(seeds_in_missing_shards);
+        let status = self.report(&merge.log, missing_seeds.max(unreadable_lines), terminal)?;
         for (shard, seeds) in missing {
             warn(&format!("missing: shard {shard}, seeds {seeds:?}"));
         }
+
         if let Some(path) = &self.out {
-            let headers = merge
-                .log
-                .headers
-                .iter()
-                .map(|header| json_lines::to_json_line("log", header) + "\n");
-            let inputs = merge
-                .log
-                .inputs
-                .all_files()
-                .next()
-                .map(|_| json_lines::to_json_line("inputs", &merge.log.inputs));
-            let lines = inputs
-                .into_iter()
-                .chain(merge.lines().map(|line| line.to_string()))
-                .map(|line| line + "\n");
-            write_atomic(path, headers.chain(lines).collect::<String>())?;
+            write_atomic(path, format_merged_log(&merge))?;
         }
         Ok(status)
     }
 
     /// Prints the seeds with unexpected results, then the summary.
-    fn report(
-        &self,
-        LogMerger { log, .. }: &LogMerger,
-        missing: u64,
-        terminal: &mut Terminal,
-    ) -> Result<CommandStatus, CliError> {
+    fn report(&self, log: &ParsedLog, missing: u64, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let Some(header) = log.headers.first() else {
             return Err(CliError::input("no log"));
         };
         let mut results = SeedResults::new(header, self.expect, log);
         results.failures.sort_by_key(|failure| failure.report.seed);
+
         let mut failures = results.failures.iter().peekable();
         for (seed, entry) in &log.entries {
-            if let (SeedEntry::Outcome(outcome), true) = (entry, terminal.json) {
+            if terminal.json
+                && let SeedEntry::Outcome(outcome) = entry
+            {
                 terminal.line(&json_lines::to_json_line(RunReport::KIND, &**outcome));
             }
             while let Some(failure) = failures.next_if(|failure| failure.report.seed == *seed) {
                 terminal.print_report(failure);
             }
         }
+
         results.summary.finish(Duration::ZERO, missing);
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&results.summary);
@@ -127,17 +109,40 @@ impl MergeArgs {
     }
 }
 
+fn format_merged_log(merge: &LogMerger) -> String {
+    let mut text = String::new();
+    let mut add_line = |line: &str| {
+        text.push_str(line);
+        text.push('\n');
+    };
+
+    for header in &merge.log.headers {
+        add_line(&json_lines::to_json_line("log", header));
+    }
+    let has_inputs = merge.log.inputs.all_files().next().is_some();
+    if has_inputs {
+        add_line(&json_lines::to_json_line("inputs", &merge.log.inputs));
+    }
+    for line in merge.lines() {
+        add_line(line);
+    }
+    text
+}
+
 /// Reads one log into `merge` and warns about damaged lines. Returns the number of unreadable lines.
 fn read_log(path: &Path, merge: &mut LogMerger) -> Result<u64, CliError> {
     let name = path.display();
     let invalid = |error: &dyn std::fmt::Display| CliError::input(format!("{name}: {error}"));
     let file = File::open(path).map_err(|error| invalid(&error))?;
     merge.read(BufReader::new(file)).map_err(|error| invalid(&error))?;
-    if std::mem::take(&mut merge.log.is_truncated) {
+
+    let is_truncated = std::mem::take(&mut merge.log.is_truncated);
+    if is_truncated {
         warn(&format!(
             "{name}: ignoring the truncated last line; the sweep may have been killed while writing"
         ));
     }
+
     let unreadable_lines = std::mem::take(&mut merge.log.unparsable_lines);
     if unreadable_lines > 0 {
         warn(&format!(

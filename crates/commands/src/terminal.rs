@@ -36,6 +36,7 @@ impl Terminal {
             colour,
             unicode: !output.ascii && is_utf8(&variable),
         };
+
         Terminal {
             style,
             json: output.format == OutputFormat::Json,
@@ -113,17 +114,17 @@ impl Terminal {
         };
         let bar =
             ProgressBar::with_draw_target(length, target).with_message(escape_control_chars(message).into_owned());
+
         let template = match (length, self.style.unicode) {
             (None, _) => "{msg}: {pos} in {elapsed}, {per_sec}",
             (Some(_), true) => "{msg} {wide_bar} {pos}/{len}, {per_sec}, {eta} left",
             (Some(_), false) => "{msg} [{wide_bar}] {pos}/{len}, {per_sec}, {eta} left",
         };
-        let style = ProgressStyle::with_template(template).expect("the template should be valid");
-        bar.with_style(if self.style.unicode {
-            style
-        } else {
-            style.progress_chars("=> ")
-        })
+        let mut style = ProgressStyle::with_template(template).expect("the template should be valid");
+        if !self.style.unicode {
+            style = style.progress_chars("=> ");
+        }
+        bar.with_style(style)
     }
 }
 
@@ -148,6 +149,7 @@ pub(crate) fn start_logging() -> Result<(), CliError> {
     let filter: Targets = filter
         .parse()
         .map_err(|error| CliError::Usage(format!("invalid log filter {LOG_ENV_VAR}={filter}: {error}")))?;
+
     // A full or closed stderr must not end the run.
     let lines = tracing_subscriber::fmt::layer()
         .log_internal_errors(false)
@@ -166,14 +168,12 @@ mod tests {
     #[test]
     fn first_set_locale_variable_wins() {
         let with = |pairs: &[(&str, &str)]| {
-            let pairs: Vec<(String, String)> = pairs.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
-            is_utf8(&move |name: &str| {
-                pairs
-                    .iter()
-                    .find(|(key, _)| key == name)
-                    .map(|(_, value)| value.clone())
+            is_utf8(&|name: &str| {
+                let (_, value) = pairs.iter().find(|(key, _)| *key == name)?;
+                Some(value.to_string())
             })
         };
+
         assert!(with(&[("LANG", "de_DE.UTF-8")]));
         assert!(with(&[("LC_ALL", "C.utf8"), ("LANG", "C")]));
         assert!(!with(&[("LC_ALL", "C"), ("LANG", "de_DE.UTF-8")]));

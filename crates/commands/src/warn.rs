@@ -16,20 +16,29 @@ pub fn warn_about_latency(settings: &RunSettings, system: System) {
     let Some(timeout) = system.instantiate(settings).cluster.properties().max_round_trip else {
         return;
     };
+
     let topology = settings.topology();
     let links = topology
         .node_ids()
         .flat_map(|b| topology.node_ids().filter(move |a| *a < b).map(move |a| (a, b)));
     let round_trips = links.map(|(a, b)| (2 * settings.one_way_latency_ns(&topology, a, b) / 1_000_000, a, b));
+    let Some((round_trip_ms, a, b)) = round_trips.max() else {
+        return;
+    };
+
     let timeout_ms = timeout.as_millis() as u64;
-    if let Some((round_trip_ms, a, b)) = round_trips.max().filter(|(ms, ..)| *ms >= timeout_ms) {
-        let message = format!(
-            "warning: {system} cannot replicate between {a} and {b}: a round trip takes {round_trip_ms} ms, and it \
-             abandons a request after {timeout_ms} ms, a limit that it derives from its timeouts; raise \
-             `heartbeat_ms` in [timing] from {} to {}, and keep the election timeouts above it",
-            settings.timing.heartbeat_ms,
-            2 * round_trip_ms
-        );
-        wrap_text(&message, LINE_WIDTH, 2).lines().for_each(warn);
+    if round_trip_ms < timeout_ms {
+        return;
+    }
+
+    let message = format!(
+        "warning: {system} cannot replicate between {a} and {b}: a round trip takes {round_trip_ms} ms, and it \
+         abandons a request after {timeout_ms} ms, a limit that it derives from its timeouts; raise \
+         `heartbeat_ms` in [timing] from {} to {}, and keep the election timeouts above it",
+        settings.timing.heartbeat_ms,
+        2 * round_trip_ms
+    );
+    for line in wrap_text(&message, LINE_WIDTH, 2).lines() {
+        warn(line);
     }
 }

@@ -42,7 +42,7 @@ impl WorkerSetup {
     pub(crate) fn new(system: System, options: &RunOptions, memory_mb: Option<u64>) -> WorkerSetup {
         // Do not limit memory if the system runs an external program. The program would inherit the limit, and some
         // runtimes map far more memory than they use.
-        let memory_mb = memory_mb.filter(|_| system.program().is_none());
+        let memory_mb = if system.program().is_some() { None } else { memory_mb };
         WorkerSetup {
             system: system.name().into(),
             check_steps: options.budget.steps,
@@ -83,11 +83,12 @@ impl WorkerRequest {
 pub(crate) fn command() -> Command {
     // Use the running executable, even if a rebuild has since replaced its file.
     let program = if cfg!(target_os = "linux") {
-        Ok("/proc/self/exe".into())
+        "/proc/self/exe".into()
     } else {
-        std::env::current_exe()
+        std::env::current_exe().unwrap_or_else(|_| "schism".into())
     };
-    let mut command = Command::new(program.unwrap_or_else(|_| "schism".into()));
+
+    let mut command = Command::new(program);
     command
         .arg("worker")
         .env_remove(schism_core::rng::seed_range::SEEDS_ENV_VAR)
@@ -108,7 +109,9 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
 
     worker_process::send_heartbeats();
     for request in worker_process::read_requests::<WorkerRequest>() {
-        worker_process::send_reply(&request.map_err(CliError::input)?.execute(&runner))?;
+        let request = request.map_err(CliError::input)?;
+        let reply = request.execute(&runner);
+        worker_process::send_reply(&reply)?;
     }
     Ok(CommandStatus::Expected)
 }
@@ -121,20 +124,19 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
 #[cfg(target_os = "linux")]
 pub fn limit_memory(memory_mb: Option<u64>) -> Result<(), CliError> {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
     let Some(bytes) = memory_mb.map(|megabytes| megabytes.saturating_mul(1 << 20)) else {
         return Ok(());
     };
+
     let maximum = getrlimit(Resource::As).maximum;
     let bytes = maximum.map_or(bytes, |maximum| maximum.min(bytes));
-    let limit_error = |error| CliError::Harness(format!("cannot limit memory to {bytes} bytes: {error}"));
-    setrlimit(
-        Resource::As,
-        Rlimit {
-            current: Some(bytes),
-            maximum,
-        },
-    )
-    .map_err(limit_error)
+    let limit = Rlimit {
+        current: Some(bytes),
+        maximum,
+    };
+    setrlimit(Resource::As, limit)
+        .map_err(|error| CliError::Harness(format!("cannot limit memory to {bytes} bytes: {error}")))
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -25,41 +25,35 @@ fn cargo_command() -> io::Result<Command> {
     // The directory of a profile is TARGET_DIR/PROFILE, or TARGET_DIR/TRIPLE/PROFILE after `--target`.
     let running = std::env::current_exe()?;
     let profile_dir = running.ancestors().find(|dir| dir.join(".cargo-lock").exists());
-    let Some((mut target_dir, profile)) = profile_dir.and_then(|dir| dir.parent().zip(dir.file_name())) else {
+    let target_dir = profile_dir.and_then(Path::parent);
+    let profile = profile_dir.and_then(Path::file_name);
+    let (Some(mut target_dir), Some(profile)) = (target_dir, profile) else {
         let remedy = "install schism with `cargo install --locked --path crates/cli`";
         return Err(io::Error::other(format!(
             "{} is not in cargo's target directory; {remedy}",
             running.display()
         )));
     };
+    let profile = if profile == "debug" { "dev".as_ref() } else { profile };
+
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.args([
-        "build",
-        "--package",
-        "schism-cli",
-        "--message-format",
-        "json-render-diagnostics",
-    ]);
-    cargo
-        .arg("--profile")
-        .arg(if profile == "debug" { "dev".as_ref() } else { profile });
-    if let Some(parent) = target_dir
-        .parent()
-        .filter(|_| target_dir.ends_with(env!("SCHISM_TARGET")))
+    cargo.args(["build", "--package", "schism-cli"]);
+    cargo.args(["--message-format", "json-render-diagnostics"]);
+    cargo.arg("--profile").arg(profile);
+    if target_dir.ends_with(env!("SCHISM_TARGET"))
+        && let Some(parent) = target_dir.parent()
     {
         cargo.args(["--target", env!("SCHISM_TARGET")]);
         target_dir = parent;
     }
+    cargo.arg("--target-dir").arg(target_dir);
+
     // Cargo finds the workspace and its configuration through the working directory.
-    cargo
-        .arg("--target-dir")
-        .arg(target_dir)
-        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    cargo.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+
     for (variable, _) in std::env::vars_os() {
-        if PACKAGE_VARIABLES
-            .iter()
-            .any(|prefix| variable.to_string_lossy().starts_with(prefix))
-        {
+        let name = variable.to_string_lossy();
+        if PACKAGE_VARIABLES.iter().any(|prefix| name.starts_with(prefix)) {
             cargo.env_remove(variable);
         }
     }
@@ -76,27 +70,36 @@ fn run_cargo(mut cargo: Command) -> io::Result<PathBuf> {
         .spawn()?;
     // The command holds the pipe open.
     drop(cargo);
-    let (mut executable, mut is_compiling, mut unshown) = (None, false, String::new());
+
+    let mut executable = None;
+    let mut is_compiling = false;
+    // Cargo's progress is withheld until it compiles something, so that an up-to-date build prints nothing.
+    let mut unshown = String::new();
     for line in BufReader::new(output).lines() {
         let line = line?;
         if let Ok(message) = serde_json::from_str::<serde_json::Map<_, _>>(&line) {
-            executable = message
-                .get("executable")
-                .and_then(|path| path.as_str())
-                .map(PathBuf::from)
-                .or(executable);
+            if let Some(path) = message.get("executable").and_then(|path| path.as_str()) {
+                executable = Some(PathBuf::from(path));
+            }
             continue;
         }
+
         unshown += &format!("{line}\n");
         if !is_compiling && line.contains("Compiling") {
             is_compiling = true;
             warn("note: this command needs more of schism, which is compiled on first use");
         }
         if is_compiling {
-            let _ = io::stderr().write_all(std::mem::take(&mut unshown).as_bytes());
+            let _ = io::stderr().write_all(unshown.as_bytes());
+            unshown.clear();
         }
     }
+
     let status = child.wait()?;
-    let failure = || io::Error::other(format!("cargo failed ({status})\n{unshown}").trim_end());
-    executable.filter(|_| status.success()).ok_or_else(failure)
+    match executable {
+        Some(executable) if status.success() => Ok(executable),
+        _ => Err(io::Error::other(
+            format!("cargo failed ({status})\n{unshown}").trim_end(),
+        )),
+    }
 }

@@ -22,12 +22,16 @@ pub(super) const MIN_DURATION_S: f64 = 0.05;
 /// Renders the table, followed by the definition of availability. Systems that do not fit side by side continue in
 /// further tables.
 pub(super) fn render_table(runs: &[CompletedRun], verbose: bool, style: TerminalStyle) -> Vec<String> {
-    let columns = runs.len().div_ceil(runs.len().div_ceil(MAX_COLUMNS));
+    // Spread the systems evenly over the tables.
+    let tables = runs.len().div_ceil(MAX_COLUMNS);
+    let columns = runs.len().div_ceil(tables);
+
     let mut lines = Vec::new();
     for runs in runs.chunks(columns) {
         if !lines.is_empty() {
             lines.push(String::new());
         }
+
         let mut table = Table {
             runs,
             column_width: (LINE_WIDTH - LABEL_WIDTH) / columns,
@@ -41,46 +45,66 @@ pub(super) fn render_table(runs: &[CompletedRun], verbose: bool, style: Terminal
             table.add_details();
         }
     }
-    lines.push(style.paint(
-        Highlight::Dim,
-        &wrap_text(&availability::definition(&runs[0]), LINE_WIDTH, 2),
-    ));
+
+    let definition = wrap_text(&availability::definition(&runs[0]), LINE_WIDTH, 2);
+    lines.push(style.paint(Highlight::Dim, &definition));
     lines
 }
 
 /// The text and highlight of a table cell. A line break in the text takes effect only if the text is too wide.
-struct Cell(String, Option<Highlight>);
+struct Cell {
+    text: String,
+    highlight: Option<Highlight>,
+}
 
 impl Cell {
     fn plain(text: impl ToString) -> Cell {
-        Cell(text.to_string(), None)
+        Cell {
+            text: text.to_string(),
+            highlight: None,
+        }
     }
 
-    /// Creates a cell that is highlighted as bad if `is_bad` is set, and as good otherwise.
-    fn rated(text: impl ToString, is_bad: bool) -> Cell {
-        Cell(
-            text.to_string(),
-            Some(if is_bad { Highlight::Bad } else { Highlight::Good }),
-        )
+    fn highlighted(text: impl ToString, highlight: Highlight) -> Cell {
+        Cell {
+            text: text.to_string(),
+            highlight: Some(highlight),
+        }
+    }
+
+    /// Creates a cell for a count that should be zero.
+    fn anomaly_count(count: u64) -> Cell {
+        let highlight = if count > 0 { Highlight::Bad } else { Highlight::Good };
+        Cell::highlighted(count, highlight)
+    }
+
+    fn fit_to_column(&self, width: usize) -> TextCell {
+        TextCell {
+            lines: self.wrap(width - GAP),
+            highlight: self.highlight,
+        }
     }
 
     /// Returns the text as lines of at most `width` characters, each with the indentation of the text.
     fn wrap(&self, width: usize) -> Vec<String> {
-        if self.0.chars().count() <= width {
-            return vec![self.0.replace('\n', " ")];
+        if self.text.chars().count() <= width {
+            return vec![self.text.replace('\n', " ")];
         }
-        let (indent, text) = self
-            .0
-            .strip_prefix("  ")
-            .map_or(("", self.0.as_str()), |text| ("  ", text));
+
+        let indent = if self.text.starts_with("  ") { "  " } else { "" };
+        let text = &self.text[indent.len()..];
         let width = width - indent.len();
-        // The name of an external program can contain a path that is wider than the column.
-        let split = |line: &String| Vec::from_iter(Vec::from_iter(line.chars()).chunks(width).map(String::from_iter));
-        wrap_name(text, width)
-            .iter()
-            .flat_map(split)
-            .map(|line| format!("{indent}{line}"))
-            .collect()
+
+        let mut lines = Vec::new();
+        for line in wrap_name(text, width) {
+            // The name of an external program can contain a path that is wider than the column.
+            let characters: Vec<char> = line.chars().collect();
+            for piece in characters.chunks(width) {
+                let piece: String = piece.iter().collect();
+                lines.push(format!("{indent}{piece}"));
+            }
+        }
+        lines
     }
 }
 
@@ -94,12 +118,11 @@ struct Table<'a> {
 
 impl Table<'_> {
     fn add_row(&mut self, label: &str, cell: impl Fn(&CompletedRun) -> Cell) {
-        let cells = self.runs.iter().map(|run| (cell(run), self.column_width));
-        let cells = [(Cell::plain(label), LABEL_WIDTH)].into_iter().chain(cells);
-        let row = cells.map(|(cell, width)| TextCell {
-            lines: cell.wrap(width - GAP),
-            highlight: cell.1,
-        });
+        let mut row = vec![Cell::plain(label).fit_to_column(LABEL_WIDTH)];
+        for run in self.runs {
+            row.push(cell(run).fit_to_column(self.column_width));
+        }
+
         let columns = [LABEL_WIDTH, self.column_width].map(Column::Fixed);
         self.lines.extend(format_rows(&columns, [row], self.style));
     }
@@ -117,7 +140,7 @@ impl Table<'_> {
     }
 
     fn add_summary(&mut self) {
-        self.add_row("", |run| Cell(run.outcome.system.clone(), Some(Highlight::Strong)));
+        self.add_row("", |run| Cell::highlighted(&run.outcome.system, Highlight::Strong));
         self.add_row("verdict", verdict_cell);
         if self.runs.iter().any(|run| run.outcome.ended_early) {
             self.add_row("ended early, having failed", |run| match run.outcome.ended_early_ms() {
@@ -125,10 +148,11 @@ impl Table<'_> {
                 None => Cell::plain("no"),
             });
         }
+
         self.add_row("linearizable", |run| property_cell(run, CheckName::Linearizability));
         self.add_store_row("two leaders serving writes", two_writers_cell);
         self.add_store_row("acknowledged writes lost", |run| {
-            Cell::rated(run.outcome.lost_acked_writes, run.outcome.lost_acked_writes > 0)
+            Cell::anomaly_count(run.outcome.lost_acked_writes)
         });
         self.add_availability(main_period(&self.runs[0]));
     }
@@ -137,6 +161,7 @@ impl Table<'_> {
         let first = &self.runs[0];
         self.lines
             .push(format!("availability {}", describe_period(first, period)));
+
         for (index, entry) in availability::sites(first, period).enumerate() {
             self.add_row(&format!("  {}", describe_site(first, &entry.site)), |run| {
                 let served = availability::sites(run, period).nth(index).map(|entry| entry.served);
@@ -154,6 +179,7 @@ impl Table<'_> {
         if main_period(first) != "run" {
             self.add_availability("run");
         }
+
         self.add_row("  requests served late", |run| {
             Cell::plain(run.outcome.operation_counts("run").late)
         });
@@ -167,6 +193,7 @@ impl Table<'_> {
         if !outages.is_empty() {
             self.lines.push("longest write stall".into());
         }
+
         for (index, outage) in outages.iter().enumerate() {
             let stall = |run: &CompletedRun, ms: fn(&WriteOutage) -> u64| {
                 // A triggered fault may fire under only some of the systems.
@@ -177,6 +204,7 @@ impl Table<'_> {
                     .filter(|found| found.fault == outage.fault);
                 Cell::plain(same.map_or("-".into(), |outage| format_seconds(ms(outage) * 1_000_000)))
             };
+
             let label = format!("  during {} at {}", outage.fault, format_short_seconds(outage.from_ms));
             self.add_row(&label, |run| stall(run, |outage| outage.during_ms));
             self.add_row("    after it ended", |run| stall(run, |outage| outage.after_ms));
@@ -185,34 +213,23 @@ impl Table<'_> {
 
     fn add_details(&mut self) {
         self.add_store_row("conflicting writes", |run| {
-            Cell::rated(run.outcome.conflicting_acks, run.outcome.conflicting_acks > 0)
+            Cell::anomaly_count(run.outcome.conflicting_acks)
         });
         self.add_row("replicas equal at the end", |run| {
             property_cell(run, CheckName::Convergence)
         });
+
         self.add_row("leader changes", |run| Cell::plain(run.outcome.leader_changes));
-        self.add_row("two nodes claiming to lead", |run| {
-            let overlap_s = run.outcome.leader_overlap_s;
-            Cell::plain(if overlap_s > 0.0 {
-                describe_occurrence(overlap_s)
-            } else {
-                "no".into()
-            })
-        });
-        self.add_row("  requests served by them", |run| {
-            let acks = acks_during_overlaps(&overlaps(&run.trace), &run.history, &run.trace);
-            let acks = Vec::from_iter(
-                acks.iter()
-                    .map(|(node, acks)| format!("{acks} by {}", run.trace.name(*node))),
-            );
-            Cell::plain(if acks.is_empty() { "-".into() } else { acks.join(",\n") })
-        });
+        self.add_row("two nodes claiming to lead", leader_overlap_cell);
+        self.add_row("  requests served by them", overlap_acks_cell);
+
         let trace = &self.runs[0].trace;
         for node in trace.node_ids().map(|node| trace.name(node)) {
             self.add_row(&format!("requests served by {node}"), |run| {
                 Cell::plain(run.outcome.acks_by_node.get(node).copied().unwrap_or(0))
             });
         }
+
         self.add_row("messages sent", |run| Cell::plain(run.outcome.counters.messages_sent));
         self.add_row("  dropped", |run| Cell::plain(run.outcome.counters.messages_dropped));
         self.add_row("  reordered", |run| {
@@ -221,50 +238,78 @@ impl Table<'_> {
         self.add_row("  duplicated", |run| {
             Cell::plain(run.outcome.counters.messages_duplicated)
         });
+
         self.add_row("digest", |run| {
-            Cell(
-                run.outcome.digest.to_string().chars().take(12).collect(),
-                Some(Highlight::Dim),
-            )
+            let prefix: String = run.outcome.digest.to_string().chars().take(12).collect();
+            Cell::highlighted(prefix, Highlight::Dim)
         });
     }
+}
+
+fn leader_overlap_cell(run: &CompletedRun) -> Cell {
+    let overlap_s = run.outcome.leader_overlap_s;
+    if overlap_s > 0.0 {
+        Cell::plain(describe_occurrence(overlap_s))
+    } else {
+        Cell::plain("no")
+    }
+}
+
+/// Returns the number of requests that each node served while two nodes claimed to lead.
+fn overlap_acks_cell(run: &CompletedRun) -> Cell {
+    let acks = acks_during_overlaps(&overlaps(&run.trace), &run.history, &run.trace);
+    if acks.is_empty() {
+        return Cell::plain("-");
+    }
+
+    let counts: Vec<String> = acks
+        .iter()
+        .map(|(node, acks)| format!("{acks} by {}", run.trace.name(*node)))
+        .collect();
+    Cell::plain(counts.join(",\n"))
 }
 
 /// Returns the verdict cell, which names each kind of violated property.
 fn verdict_cell(run: &CompletedRun) -> Cell {
     let outcome = &run.outcome;
     if outcome.verdict == Verdict::Inconclusive {
-        return Cell("inconclusive".into(), Some(Highlight::Warn));
+        return Cell::highlighted("inconclusive", Highlight::Warn);
     }
-    let safety = if outcome.violates(CheckName::SplitBrain) {
-        "split-brain"
-    } else {
-        "safety violation"
-    };
-    let violated = [
-        outcome.safety_violations().next().map(|_| safety),
-        outcome.liveness_violations().next().map(|_| "liveness violation"),
-        outcome.violates(CheckName::ConnectedMajority).then_some("unavailable"),
-    ];
-    let violated: Vec<&str> = violated.into_iter().flatten().collect();
+
+    let mut violated = Vec::new();
+    if outcome.safety_violations().next().is_some() {
+        let is_split_brain = outcome.violates(CheckName::SplitBrain);
+        violated.push(if is_split_brain {
+            "split-brain"
+        } else {
+            "safety violation"
+        });
+    }
+    if outcome.liveness_violations().next().is_some() {
+        violated.push("liveness violation");
+    }
+    if outcome.violates(CheckName::ConnectedMajority) {
+        violated.push("unavailable");
+    }
+
     let name = if violated.is_empty() {
         "pass".into()
     } else {
         violated.join(" and ")
     };
-    let expected = unmet_expectations(&run.spec.settings, outcome).is_empty();
-    Cell::rated(
-        format!("{name},\n{}as expected", if expected { "" } else { "not " }),
-        !expected,
-    )
+    if unmet_expectations(&run.spec.settings, outcome).is_empty() {
+        Cell::highlighted(format!("{name},\nas expected"), Highlight::Good)
+    } else {
+        Cell::highlighted(format!("{name},\nnot as expected"), Highlight::Bad)
+    }
 }
 
 /// Returns whether a property held, or else its status.
 fn property_cell(run: &CompletedRun, check: CheckName) -> Cell {
     match run.outcome.properties.0.get(&check) {
-        Some(PropertyStatus::Held { .. }) => Cell::rated("yes", false),
-        Some(PropertyStatus::Violated { .. }) => Cell::rated("no", true),
-        Some(PropertyStatus::NotChecked { .. }) => Cell("not checked".into(), Some(Highlight::Warn)),
+        Some(PropertyStatus::Held { .. }) => Cell::highlighted("yes", Highlight::Good),
+        Some(PropertyStatus::Violated { .. }) => Cell::highlighted("no", Highlight::Bad),
+        Some(PropertyStatus::NotChecked { .. }) => Cell::highlighted("not checked", Highlight::Warn),
         Some(PropertyStatus::NotObservable { .. }) => Cell::plain("not observable"),
         Some(PropertyStatus::NoEvidence { .. }) => Cell::plain("no evidence"),
         Some(PropertyStatus::NotApplicable { .. }) | None => Cell::plain("not applicable"),
@@ -273,8 +318,8 @@ fn property_cell(run: &CompletedRun, check: CheckName) -> Cell {
 
 fn two_writers_cell(run: &CompletedRun) -> Cell {
     match describe_two_writers(run) {
-        Some(occurrence) => Cell::rated(occurrence, true),
-        None => Cell::rated("no", false),
+        Some(occurrence) => Cell::highlighted(occurrence, Highlight::Bad),
+        None => Cell::highlighted("no", Highlight::Good),
     }
 }
 
@@ -304,6 +349,7 @@ mod tests {
     fn verdict_distinguishes_safety_liveness_and_availability() {
         let mut run = test_fixtures::failing_run();
         let violation = run.outcome.violations[0].clone();
+
         for (checks, expected) in [
             (&[CheckName::LostWrite][..], "safety violation,"),
             (&[CheckName::CatchUp], "liveness violation,"),
@@ -321,7 +367,9 @@ mod tests {
                     ..violation.clone()
                 })
                 .collect();
-            assert!(verdict_cell(&run).0.starts_with(expected), "{}", verdict_cell(&run).0);
+
+            let text = verdict_cell(&run).text;
+            assert!(text.starts_with(expected), "{text}");
         }
     }
 
@@ -329,7 +377,7 @@ mod tests {
     fn split_brain_without_duration_shows_two_writers() {
         let mut run = test_fixtures::failing_run();
         run.outcome.two_writers_s = 0.0;
-        assert_eq!(two_writers_cell(&run).0, "briefly");
+        assert_eq!(two_writers_cell(&run).text, "briefly");
     }
 
     #[test]
@@ -345,6 +393,7 @@ mod tests {
         let mut run = test_fixtures::failing_run();
         run.outcome.system = "nodes:python3 examples/nodes/python/a_program_with_a_long_name.py".into();
         let runs = vec![run; 7];
+
         for count in 1..=runs.len() {
             let text = render_table(&runs[..count], true, TerminalStyle::PLAIN).join("\n");
             assert!(text.lines().all(|line| line.len() <= LINE_WIDTH), "{text}");

@@ -13,10 +13,16 @@ pub(crate) fn format_entry(entry: &LogEntry, style: TerminalStyle) -> String {
         LogKind::Attempt => (' ', Some(Highlight::Dim)),
         LogKind::Evidence | LogKind::Violation => ('>', Some(Highlight::Bad)),
     };
-    let format_line = |text: &str| {
+
+    let mut lines = String::new();
+    for text in entry.text.split('\n') {
         let text = escape_control_chars(&text.replace('\t', "    ")).into_owned();
         let line = format!("{:>9} {:<9} {mark} {text}", format_seconds(entry.t_ns), entry.source);
-        highlight.map(|highlight| style.paint(highlight, &line)).unwrap_or(line) + "\n"
-    };
-    entry.text.split('\n').map(format_line).collect()
+        match highlight {
+            Some(highlight) => lines += &style.paint(highlight, &line),
+            None => lines += &line,
+        }
+        lines.push('\n');
+    }
+    lines
 }

@@ -53,30 +53,36 @@ impl PartitionRow {
 impl PartitionCell {
     /// Summarizes a run that has at most one fault, a partition, and one client at each site.
     pub(crate) fn new(run: &CompletedRun, replay: String) -> PartitionCell {
-        let (outcome, phase) = (&run.outcome, &run.plan.spec.patterns);
-        let sites = Vec::from_iter(run.spec.settings.sites.iter().map(|site| Target(site.name.clone())));
-        let mut writes = Vec::from_iter(
-            run.history
-                .operations
-                .iter()
-                .filter(|operation| operation.is_acknowledged_write()),
-        );
-        writes.retain(|write| write.start_ns > phase.start_ms * 1_000_000 && write.end_ns < phase.until_ms * 1_000_000);
-        let is_served = |site: &Target| writes.iter().any(|write| sites[write.client as usize] == *site);
-        let groups = match run.plan.faults().first().map(|fault| &fault.kind) {
-            Some(FaultKind::Partition(partition)) => &partition.groups[..],
-            _ => std::slice::from_ref(&sites),
-        };
+        let outcome = &run.outcome;
         let problem = match outcome.violations.first() {
             _ if outcome.violates(CheckName::SplitBrain) => SPLIT_BRAIN,
             Some(violation) => violation.check.name(),
             None if outcome.verdict == Verdict::Pass => "",
             None => outcome.verdict.name(),
         };
+
+        let phase = &run.plan.spec.patterns;
+        let served_clients: Vec<usize> = run
+            .history
+            .operations
+            .iter()
+            .filter(|operation| operation.is_acknowledged_write())
+            .filter(|write| write.start_ns > phase.start_ms * 1_000_000 && write.end_ns < phase.until_ms * 1_000_000)
+            .map(|write| write.client as usize)
+            .collect();
+        let sites = &run.spec.settings.sites;
+        let sites: Vec<Target> = sites.iter().map(|site| Target(site.name.clone())).collect();
+        let is_served = |site: &Target| served_clients.iter().any(|client| sites[*client] == *site);
+
+        let groups = match run.plan.faults().first().map(|fault| &fault.kind) {
+            Some(FaultKind::Partition(partition)) => &partition.groups[..],
+            _ => std::slice::from_ref(&sites),
+        };
         let serves = groups
             .iter()
             .map(|group| group.iter().map(is_served).collect())
             .collect();
+
         PartitionCell {
             system: outcome.system.clone(),
             serves,
@@ -86,11 +92,16 @@ impl PartitionCell {
     }
 
     fn to_text(&self) -> TextCell {
-        let marks = |group: &Vec<bool>| String::from_iter(group.iter().map(|serves| if *serves { '#' } else { '.' }));
-        let (marks, nodes) = (
-            Vec::from_iter(self.serves.iter().map(marks)).join("|"),
-            self.serves.concat().len(),
-        );
+        let mark = |serves: &bool| if *serves { '#' } else { '.' };
+        let groups: Vec<String> = self
+            .serves
+            .iter()
+            .map(|group| group.iter().map(mark).collect())
+            .collect();
+        let marks = groups.join("|");
+
+        // Leave room for a separator after each node, so that the problems of all rows line up.
+        let nodes = self.serves.concat().len();
         let line = format!("{marks:width$}{}", self.problem, width = 2 * nodes);
         TextCell {
             lines: vec![line],
@@ -99,19 +110,22 @@ impl PartitionCell {
     }
 
     fn to_html(&self, groups: &[Vec<String>]) -> String {
-        let node = |(name, serves): (&String, &bool)| match serves {
-            true => format!("<b title=\"{name} serves\">{name}</b>"),
-            false => format!("<s title=\"{name} waits\">{name}</s>"),
-        };
-        let group = |(names, serves): (&Vec<_>, _)| {
-            format!("<span>{}</span>", String::from_iter(names.iter().zip(serves).map(node)))
-        };
-        let (groups, replay) = (
-            String::from_iter(groups.iter().zip(&self.serves).map(group)),
-            escape_html(&self.replay),
-        );
+        let mut picture = String::new();
+        for (names, serves) in groups.iter().zip(&self.serves) {
+            picture += "<span>";
+            for (name, serves) in names.iter().zip(serves) {
+                if *serves {
+                    picture += &format!("<b title=\"{name} serves\">{name}</b>");
+                } else {
+                    picture += &format!("<s title=\"{name} waits\">{name}</s>");
+                }
+            }
+            picture += "</span>";
+        }
+
+        let replay = escape_html(&self.replay);
         format!(
-            "<td><details><summary>{groups}<em>{}</em></summary><code>{replay}</code></details></td>",
+            "<td><details><summary>{picture}<em>{}</em></summary><code>{replay}</code></details></td>",
             self.problem
         )
     }
@@ -139,19 +153,33 @@ impl PartitionGrid {
 
     /// Renders a page in which a click on a cell shows its command.
     pub(crate) fn to_html(&self) -> String {
-        let heading =
-            |(system, count)| format!("<th>{} <small>split-brain in {count}</small></th>", escape_html(system));
-        let row = |row: &PartitionRow| {
-            format!(
-                "<tr>{}</tr>\n",
-                String::from_iter(row.cells.iter().map(|cell| cell.to_html(&row.groups)))
-            )
-        };
-        let (headings, rows) = (
-            String::from_iter(self.totals().map(heading)),
-            String::from_iter(self.rows.iter().map(row)),
-        );
-        render_partitions(&self.title(), &format!("<tr>{headings}</tr>\n{rows}"))
+        let headings: String = self
+            .totals()
+            .map(|(system, count)| format!("<th>{} <small>split-brain in {count}</small></th>", escape_html(system)))
+            .collect();
+
+        let mut table = format!("<tr>{headings}</tr>\n");
+        for row in &self.rows {
+            let cells: String = row.cells.iter().map(|cell| cell.to_html(&row.groups)).collect();
+            table += &format!("<tr>{cells}</tr>\n");
+        }
+        render_partitions(&self.title(), &table)
+    }
+
+    fn text_table(&self) -> Vec<Vec<TextCell>> {
+        let headings = ["seed", "partition"]
+            .into_iter()
+            .chain(self.totals().map(|(system, _)| system));
+        let heading_row = headings.map(|heading| TextCell::from(heading.to_owned())).collect();
+
+        let mut table = vec![heading_row];
+        for PartitionRow { seed, groups, cells } in &self.rows {
+            let groups: Vec<String> = groups.iter().map(|group| group.join(" ")).collect();
+            let mut row = vec![TextCell::from(seed.to_string()), TextCell::from(groups.join(" | "))];
+            row.extend(cells.iter().map(PartitionCell::to_text));
+            table.push(row);
+        }
+        table
     }
 }
 
@@ -163,33 +191,21 @@ impl Report for PartitionGrid {
             None,
             format!("{}. n1 is the leader, and each node has one client.", self.title()),
         );
-        let headings = ["seed", "partition"]
-            .into_iter()
-            .chain(self.totals().map(|(system, _)| system));
-        let mut table = vec![Vec::from_iter(
-            headings.map(|heading| TextCell::from(heading.to_owned())),
-        )];
-        for PartitionRow { seed, groups, cells } in &self.rows {
-            let labels = [
-                seed.to_string(),
-                Vec::from_iter(groups.iter().map(|group| group.join(" "))).join(" | "),
-            ];
-            table.push(
-                labels
-                    .map(TextCell::from)
-                    .into_iter()
-                    .chain(cells.iter().map(PartitionCell::to_text))
-                    .collect(),
-            );
+        for line in format_rows(&[Column::Right, Column::Left], self.text_table(), text.style) {
+            text.line(line);
         }
-        format_rows(&[Column::Right, Column::Left], table, text.style)
-            .into_iter()
-            .for_each(|line| text.line(line));
         text.line("# the client's writes are acknowledged   . the client waits");
-        let totals = Vec::from_iter(self.totals().map(|(system, count)| format!("{count} under {system}")));
+
+        let totals: Vec<String> = self
+            .totals()
+            .map(|(system, count)| format!("{count} under {system}"))
+            .collect();
         text.paragraph(None, format!("partitions with split-brain: {}", totals.join(", ")));
-        let cells = || self.rows.iter().flat_map(|row| &row.cells);
-        let example = cells()
+
+        let example = self
+            .rows
+            .iter()
+            .flat_map(|row| &row.cells)
             .find(|cell| !cell.problem.is_empty())
             .unwrap_or(&self.rows[0].cells[0]);
         text.line("replay any cell with its system and seed, as in:");

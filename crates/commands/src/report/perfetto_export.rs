@@ -23,16 +23,9 @@ const MESSAGE_SLICE_US: f64 = 200.0;
 /// Returns the trace and history of a run as Chrome trace JSON.
 pub fn to_perfetto(run: &CompletedRun) -> String {
     let trace = &run.trace;
-    let mut slices = Vec::new();
-    for (pid, name) in trace.names.iter().enumerate() {
-        slices.push(json!({ "ph": "M", "name": "process_name", "pid": pid, "args": { "name": name } }));
-        slices.push(json!({ "ph": "M", "name": "process_sort_index", "pid": pid, "args": { "sort_index": pid } }));
-        for (tid, thread) in [(ROLE_TID, "role"), (MESSAGES_TID, "messages"), (EVENTS_TID, "events")] {
-            slices
-                .push(json!({ "ph": "M", "name": "thread_name", "pid": pid, "tid": tid, "args": { "name": thread } }));
-        }
-    }
+    let mut slices = host_metadata(&trace.names);
     slices.extend(role_slices(run));
+
     let delivered: BTreeSet<MessageId> = trace
         .events
         .iter()
@@ -45,13 +38,24 @@ pub fn to_perfetto(run: &CompletedRun) -> String {
     for trace_event in &trace.events {
         slices.extend(event_slices(run, trace_event, &delivered, &mut handled));
     }
-    slices.extend(
-        run.history
-            .operations
-            .iter()
-            .filter_map(|operation| operation_slice(run, operation)),
-    );
+
+    let operations = run.history.operations.iter();
+    slices.extend(operations.filter_map(|operation| operation_slice(run, operation)));
+
     json!({ "displayTimeUnit": "ms", "traceEvents": slices }).to_string() + "\n"
+}
+
+/// Returns the events that name and order the process of each host, and name its threads.
+fn host_metadata(names: &[String]) -> Vec<Value> {
+    let mut events = Vec::new();
+    for (pid, name) in names.iter().enumerate() {
+        events.push(json!({ "ph": "M", "name": "process_name", "pid": pid, "args": { "name": name } }));
+        events.push(json!({ "ph": "M", "name": "process_sort_index", "pid": pid, "args": { "sort_index": pid } }));
+        for (tid, name) in [(ROLE_TID, "role"), (MESSAGES_TID, "messages"), (EVENTS_TID, "events")] {
+            events.push(json!({ "ph": "M", "name": "thread_name", "pid": pid, "tid": tid, "args": { "name": name } }));
+        }
+    }
+    events
 }
 
 fn ns_to_us(t_ns: u64) -> f64 {
@@ -62,53 +66,68 @@ fn slice(name: String, host: HostId, tid: u32, from_ns: u64, dur_us: f64) -> Val
     json!({ "ph": "X", "name": name, "pid": host.0, "tid": tid, "ts": ns_to_us(from_ns), "dur": dur_us })
 }
 
+/// A role that a node has held in one shard since `from_ns`.
+struct HeldRole {
+    host: HostId,
+    scope: KeyScope,
+    role: Role,
+    term: u64,
+    from_ns: u64,
+}
+
+impl HeldRole {
+    fn slice_until(&self, until_ns: u64) -> Value {
+        let role = match self.role {
+            Role::Leader => "leader",
+            Role::Candidate => "candidate",
+            Role::Follower => "follower",
+        };
+        let suffix = match self.scope {
+            KeyScope::All => String::new(),
+            KeyScope::Shard(shard) => format!(" of shard {shard}"),
+        };
+        let name = format!("{role}{suffix}, term {}", self.term);
+
+        // Slices in one thread must nest, so each shard gets its own thread.
+        let tid = match self.scope {
+            KeyScope::All => ROLE_TID,
+            KeyScope::Shard(shard) => FIRST_CLIENT_TID + u32::from(shard),
+        };
+        slice(name, self.host, tid, self.from_ns, ns_to_us(until_ns - self.from_ns))
+    }
+}
+
 /// Returns one slice for each role that a node held in each shard.
 fn role_slices(run: &CompletedRun) -> Vec<Value> {
-    let end_ns = run.trace.events.last().map_or(0, |event| event.t_ns);
-    let mut open: BTreeMap<(HostId, KeyScope), (u64, String)> = BTreeMap::new();
+    let mut current: BTreeMap<(HostId, KeyScope), HeldRole> = BTreeMap::new();
     let mut slices = Vec::new();
-    let close =
-        |slices: &mut Vec<Value>, (host, scope): (HostId, KeyScope), (from_ns, name): (u64, String), t_ns: u64| {
-            // Slices in one thread must nest, so each shard gets its own thread.
-            let tid = match scope {
-                KeyScope::All => ROLE_TID,
-                KeyScope::Shard(shard) => FIRST_CLIENT_TID + u32::from(shard),
-            };
-            slices.push(slice(name, host, tid, from_ns, ns_to_us(t_ns - from_ns)));
-        };
     for event in &run.trace.events {
         match event.kind {
             EventKind::Role { role, scope, term } => {
-                if let Some(held) = open.remove(&(event.host, scope)) {
-                    close(&mut slices, (event.host, scope), held, event.t_ns);
+                let held = HeldRole {
+                    host: event.host,
+                    scope,
+                    role,
+                    term,
+                    from_ns: event.t_ns,
+                };
+                let previous = current.insert((event.host, scope), held);
+                if let Some(previous) = previous {
+                    slices.push(previous.slice_until(event.t_ns));
                 }
-                let name = match role {
-                    Role::Leader => "leader",
-                    Role::Candidate => "candidate",
-                    Role::Follower => "follower",
-                };
-                let suffix = match scope {
-                    KeyScope::All => String::new(),
-                    KeyScope::Shard(shard) => format!(" of shard {shard}"),
-                };
-                open.insert(
-                    (event.host, scope),
-                    (event.t_ns, format!("{name}{suffix}, term {term}")),
-                );
             }
             EventKind::Crash => {
-                let ended: Vec<_> = open.keys().filter(|(host, _)| *host == event.host).copied().collect();
-                for key in ended {
-                    let held = open.remove(&key).expect("the key should be present");
-                    close(&mut slices, key, held, event.t_ns);
+                for held in current.values().filter(|held| held.host == event.host) {
+                    slices.push(held.slice_until(event.t_ns));
                 }
+                current.retain(|_, held| held.host != event.host);
             }
             _ => {}
         }
     }
-    for (key, held) in open {
-        close(&mut slices, key, held, end_ns);
-    }
+
+    let end_ns = run.trace.events.last().map_or(0, |event| event.t_ns);
+    slices.extend(current.values().map(|held| held.slice_until(end_ns)));
     slices
 }
 
@@ -127,38 +146,48 @@ fn event_slices(
         })
     };
     let message_slice = |name: String| slice(name, trace_event.host, MESSAGES_TID, trace_event.t_ns, MESSAGE_SLICE_US);
+
     match trace_event.kind {
         EventKind::Send { to, message, class, .. } => {
-            let sent = message_slice(format!("{class} {message} to {}", run.trace.name(to)));
-            std::iter::once(sent)
-                .chain(delivered.contains(&message).then(|| flow("s", message)))
-                .collect()
+            let mut slices = vec![message_slice(format!("{class} {message} to {}", run.trace.name(to)))];
+            if delivered.contains(&message) {
+                slices.push(flow("s", message));
+            }
+            slices
         }
         EventKind::Deliver { from, message, class } => {
-            let received = message_slice(format!("{class} {message} from {}", run.trace.name(from)));
-            std::iter::once(received)
-                .chain(handled.insert(message).then(|| flow("f", message)))
-                .collect()
+            let sender = run.trace.name(from);
+            let mut slices = vec![message_slice(format!("{class} {message} from {sender}"))];
+            let is_first_delivery = handled.insert(message);
+            if is_first_delivery {
+                slices.push(flow("f", message));
+            }
+            slices
         }
         EventKind::Role { .. }
         | EventKind::Invoke { .. }
         | EventKind::Ok { .. }
         | EventKind::Fail { .. }
         | EventKind::Info { .. } => Vec::new(),
-        _ => {
-            let text = format_event(&run.trace, trace_event);
-            // Strip the time and host, which the marker's position already shows.
-            let name = text.splitn(4, ' ').nth(3).unwrap_or(&text).to_owned();
-            vec![
-                json!({ "ph": "i", "s": "t", "name": name, "pid": trace_event.host.0, "tid": EVENTS_TID, "ts": ns_to_us(trace_event.t_ns) }),
-            ]
-        }
+        _ => vec![instant_marker(run, trace_event)],
     }
+}
+
+fn instant_marker(run: &CompletedRun, trace_event: &Event) -> Value {
+    let text = format_event(&run.trace, trace_event);
+    // Strip the time and host, which the marker's position already shows.
+    let name = text.splitn(4, ' ').nth(3).unwrap_or(&text).to_owned();
+
+    json!({
+        "ph": "i", "s": "t", "name": name,
+        "pid": trace_event.host.0, "tid": EVENTS_TID, "ts": ns_to_us(trace_event.t_ns),
+    })
 }
 
 fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
     let site = *run.spec.settings.client_sites().get(operation.client as usize)?;
     let host = run.plan.spec.topology.sites.get(site)?.client_host?;
+
     let request = run.requests.get(&operation.id);
     let end = match operation.status {
         OperationStatus::Ok { outcome, by } => {
@@ -173,31 +202,25 @@ fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
         OperationStatus::Fail => "failed".into(),
         OperationStatus::Info => "unknown".into(),
     };
-    let name = format!(
-        "#{} {}: {end}",
-        operation.id,
-        request.cloned().unwrap_or_else(|| operation.op.to_string())
-    );
+    let request = request.cloned().unwrap_or_else(|| operation.op.to_string());
+    let name = format!("#{} {request}: {end}", operation.id);
+
+    let tid = FIRST_CLIENT_TID + operation.client;
     let dur_us = ns_to_us(operation.end_ns - operation.start_ns);
-    Some(slice(
-        name,
-        host,
-        FIRST_CLIENT_TID + operation.client,
-        operation.start_ns,
-        dur_us,
-    ))
+    Some(slice(name, host, tid, operation.start_ns, dur_us))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn every_operation_is_a_slice_and_every_flow_has_both_ends() {
+    /// Returns a run with only one message, which is delivered twice.
+    fn run_with_duplicated_message() -> CompletedRun {
         let mut run = crate::test_fixtures::failing_run();
         run.trace
             .events
             .retain(|event| !matches!(event.kind, EventKind::Send { .. } | EventKind::Deliver { .. }));
+
         let message = MessageId {
             host: HostId(1),
             number: 1,
@@ -215,6 +238,7 @@ mod tests {
             message,
             class,
         };
+
         for (t_ns, host, kind) in [(5, 1, sent), (6, 2, delivered), (7, 2, delivered)] {
             run.trace.events.push(Event {
                 t_ns,
@@ -224,35 +248,37 @@ mod tests {
             });
         }
         run.trace.sort();
+        run
+    }
+
+    #[test]
+    fn every_operation_is_a_slice_and_every_flow_has_both_ends() {
+        let run = run_with_duplicated_message();
+
         let read: Value = serde_json::from_str(&to_perfetto(&run)).unwrap();
-        let with_phase = |phase: &str| {
-            let slices = read["traceEvents"].as_array().unwrap();
-            slices
-                .iter()
-                .filter(|slice| slice["ph"] == phase)
-                .cloned()
-                .collect::<Vec<_>>()
-        };
-        let operations = with_phase("X")
+        let slices = read["traceEvents"].as_array().unwrap();
+        let with_phase = |phase: &str| -> Vec<&Value> { slices.iter().filter(|slice| slice["ph"] == phase).collect() };
+        let names: Vec<&str> = with_phase("X")
             .iter()
-            .filter(|slice| slice["name"].as_str().unwrap().starts_with('#'))
-            .count();
+            .map(|slice| slice["name"].as_str().unwrap())
+            .collect();
+
+        let operations = names.iter().filter(|name| name.starts_with('#')).count();
         assert_eq!(operations, run.history.operations.len());
-        assert_eq!(
-            (with_phase("s").len(), with_phase("f").len()),
-            (1, 1),
-            "a duplicated message should be one flow"
-        );
-        assert_eq!(with_phase("s")[0]["id"], with_phase("f")[0]["id"]);
-        let leaders = with_phase("X")
-            .iter()
-            .filter(|slice| slice["name"].as_str().unwrap().starts_with("leader"))
-            .count();
+
+        let flow_starts = with_phase("s");
+        let flow_ends = with_phase("f");
+        assert_eq!(flow_starts.len(), 1);
+        assert_eq!(flow_ends.len(), 1, "a duplicated message should be one flow");
+        assert_eq!(flow_starts[0]["id"], flow_ends[0]["id"]);
+
+        let leaders = names.iter().filter(|name| name.starts_with("leader")).count();
         let promotions = run
             .trace
             .events
             .iter()
             .filter(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }));
-        assert!(leaders >= 2 && leaders == promotions.count(), "{leaders}");
+        assert!(leaders >= 2, "{leaders}");
+        assert_eq!(leaders, promotions.count());
     }
 }

@@ -34,10 +34,13 @@ impl ReplayStatus {
     /// Classifies a replay. Additional failed checks do not count as a different violation, because a newer version may
     /// run more checks.
     pub(crate) fn new(recorded: &RecordedVerdict, replayed: &RunOutcome) -> ReplayStatus {
+        if *recorded == replayed.to_recorded_verdict() {
+            return ReplayStatus::Identical;
+        }
+
         let failed = replayed.failed_checks();
         let is_reproduced = !recorded.checks.is_empty() && recorded.checks.iter().all(|check| failed.contains(check));
         match replayed.verdict {
-            _ if *recorded == replayed.to_recorded_verdict() => ReplayStatus::Identical,
             Verdict::Violation if is_reproduced => ReplayStatus::Diverged,
             Verdict::Violation => ReplayStatus::DifferentViolation,
             verdict if recorded.verdict == verdict => ReplayStatus::Diverged,
@@ -107,27 +110,41 @@ impl ReplayEntry {
 
     /// Returns what is known about the cause of a divergence, and the results of other schedules.
     fn notes(&self) -> Vec<String> {
-        let mut notes = Vec::from_iter(self.changed_inputs.iter().take(MAX_SHOWN_INPUTS).cloned());
-        if let Some(hidden @ 1..) = self.changed_inputs.len().checked_sub(MAX_SHOWN_INPUTS) {
+        let mut notes: Vec<String> = self.changed_inputs.iter().take(MAX_SHOWN_INPUTS).cloned().collect();
+        let hidden = self.changed_inputs.len().saturating_sub(MAX_SHOWN_INPUTS);
+        if hidden > 0 {
             notes.push(format!("{hidden} more inputs differ; `--format json` lists all"));
         }
-        let conclusion = match (self.is_deterministic, self.same_build) {
-            (Some(false), _) => Some("the run is not deterministic: two replays differ"),
-            _ if self.result == ReplayStatus::Diverged && self.divergence == Divergence::UnknownDigest => {
-                Some("the recording has no digest of this version; `replay --update` adds one")
-            }
-            (Some(true), Some(false)) if notes.is_empty() => Some("another build of schism made the recording"),
-            (Some(true), _) if notes.is_empty() => Some("no recorded input differs, and two replays agree"),
-            _ => None,
-        };
-        notes.extend(
-            conclusion
-                .map(str::to_owned)
-                .into_iter()
-                .chain(self.first_diverging_event.clone()),
-        );
-        notes.extend(self.other_schedules.map(|schedules| schedules.to_string()));
+
+        if let Some(conclusion) = self.conclusion() {
+            notes.push(conclusion.to_owned());
+        }
+        if let Some(event) = &self.first_diverging_event {
+            notes.push(event.clone());
+        }
+        if let Some(schedules) = self.other_schedules {
+            notes.push(schedules.to_string());
+        }
         notes
+    }
+
+    /// Returns what can be said about a divergence in addition to the changed inputs.
+    fn conclusion(&self) -> Option<&'static str> {
+        if self.is_deterministic == Some(false) {
+            return Some("the run is not deterministic: two replays differ");
+        }
+        if self.result == ReplayStatus::Diverged && self.divergence == Divergence::UnknownDigest {
+            return Some("the recording has no digest of this version; `replay --update` adds one");
+        }
+
+        let was_replayed_twice = self.is_deterministic.is_some();
+        if !was_replayed_twice || !self.changed_inputs.is_empty() {
+            None
+        } else if self.same_build == Some(false) {
+            Some("another build of schism made the recording")
+        } else {
+            Some("no recorded input differs, and two replays agree")
+        }
     }
 }
 
@@ -142,11 +159,9 @@ impl Report for ReplayEntry {
             _ => (Highlight::Bad, "changed"),
         };
         let updated = if self.updated { " (updated)" } else { "" };
-        text.line(format!(
-            "{} {}{updated}",
-            text.style.paint(highlight, &format!("{label:<10}")),
-            self.file
-        ));
+        let label = text.style.paint(highlight, &format!("{label:<10}"));
+        text.line(format!("{label} {}{updated}", self.file));
+
         for note in self.reason.iter().chain(&self.notes()) {
             text.row(11, "", note);
         }
@@ -184,7 +199,10 @@ impl Report for ReplayVerdict {
             ReplayStatus::Inconclusive => format!("now inconclusive (recorded: {recorded})"),
             ReplayStatus::Unreadable => format!("cannot be run (recorded: {recorded})"),
         });
-        entry.notes().iter().for_each(|note| text.line(note));
+
+        for note in entry.notes() {
+            text.line(note);
+        }
         if entry.divergence == Divergence::Events && !self.is_overridden && entry.first_diverging_event.is_none() {
             text.line("the first differing event is unknown because the recording has no trace file");
         }
@@ -206,7 +224,10 @@ impl ReplayTotals {
     /// Counts one file.
     pub(crate) fn add(&mut self, entry: &ReplayEntry) {
         self.files += 1;
-        self.updated += u64::from(entry.updated);
+        if entry.updated {
+            self.updated += 1;
+        }
+
         match entry.result {
             ReplayStatus::Identical => self.identical += 1,
             ReplayStatus::Diverged => self.diverged += 1,
@@ -228,6 +249,7 @@ impl Report for ReplayTotals {
             unreadable,
             updated,
         } = *self;
+
         let updated = if updated > 0 {
             format!(", {updated} updated")
         } else {

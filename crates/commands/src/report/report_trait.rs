@@ -58,10 +58,10 @@ impl TextBuilder {
         let prefix = self.style.replace_unsupported_chars(prefix);
         let wrapped = wrap_with_prefix(&prefix, &self.style.replace_unsupported_chars(body.as_ref()), indent);
         match highlight.into() {
-            Some(highlight) => self.line(format!(
-                "{prefix}{}",
-                self.style.paint(highlight, &wrapped[prefix.len()..])
-            )),
+            Some(highlight) => {
+                let body = self.style.paint(highlight, &wrapped[prefix.len()..]);
+                self.line(format!("{prefix}{body}"));
+            }
             None => self.line(wrapped),
         }
     }
@@ -80,7 +80,9 @@ impl TextBuilder {
     pub fn certificate(&mut self, indent: &str, explanation: &str) {
         let (sentence, output) = split_certificate(explanation);
         self.prefixed_paragraph(Highlight::Bad, indent, sentence, indent.len() + 2);
-        output.for_each(|line| self.line(format!("{indent}{line}")));
+        for line in output {
+            self.line(format!("{indent}{line}"));
+        }
     }
 
     /// Appends a two-column row whose value starts at `column`.
@@ -107,8 +109,6 @@ pub(super) fn simulator_suffix(simulator: Option<SimulatorKind>) -> String {
 pub(super) fn split_certificate(explanation: &str) -> (&str, impl Iterator<Item = String>) {
     let mut lines = explanation.lines();
     let sentence = lines.next().unwrap_or_default();
-    (
-        sentence,
-        lines.map(|line| format!("  | {}", escape_control_chars(&line.replace('\t', "    ")))),
-    )
+    let output = lines.map(|line| format!("  | {}", escape_control_chars(&line.replace('\t', "    "))));
+    (sentence, output)
 }

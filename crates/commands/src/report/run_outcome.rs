@@ -108,75 +108,92 @@ fn write_metric(text: &mut TextBuilder, name: &str, value: impl AsRef<str>) {
 
 fn write_metrics(run: &CompletedRun, text: &mut TextBuilder) {
     let outcome = &run.outcome;
-    let mut metric = |name: &str, value: String| write_metric(text, name, value);
-
     if let Some(version) = &outcome.system_version {
-        metric("version", version.clone());
+        write_metric(text, "version", version);
     }
-    for rows in format_properties(&outcome.properties).chunk_by(|(left, _), (right, _)| left == right) {
-        metric(&rows[0].0, rows[0].1.clone());
-        for (_, properties) in &rows[1..] {
-            metric("", properties.clone());
-        }
+    write_properties(outcome, text);
+    write_availability(run, text);
+    write_requests(run, text);
+
+    let mut events = run.trace.events.iter();
+    let has_roles = events.any(|event| matches!(event.kind, EventKind::Role { .. }));
+    if has_roles {
+        write_metric(text, "leaders", describe_leaders(run));
     }
+    write_metric(text, "messages", format_message_counters(&outcome.counters));
+    write_metric(text, "faults", format_fault_counters(&outcome.counters));
+    for exit in run.exits.iter().take(MAX_CERTIFICATES_SHOWN) {
+        write_metric(text, "exit", summarize_exit(exit));
+    }
+
+    write_coverage(outcome, text);
+}
+
+/// Appends the properties by status, and the faults that a passing run has not tested.
+fn write_properties(outcome: &RunOutcome, text: &mut TextBuilder) {
+    let mut previous_status = None;
+    for (status, properties) in &format_properties(&outcome.properties) {
+        let label = if previous_status == Some(status) { "" } else { status };
+        write_metric(text, label, properties);
+        previous_status = Some(status);
+    }
+
     if outcome.verdict == Verdict::Pass {
         for (kind, reason) in &outcome.untested_faults {
-            metric("not tested", format!("{kind}: {}", escape_control_chars(reason)));
+            write_metric(text, "not tested", format!("{kind}: {}", escape_control_chars(reason)));
         }
     }
+}
 
+fn write_availability(run: &CompletedRun, text: &mut TextBuilder) {
     let period = main_period(run);
-    metric("availability", describe_period(run, period));
+    write_metric(text, "availability", describe_period(run, period));
     for entry in availability::sites(run, period) {
-        metric(
-            "",
-            format!("{}: {}", describe_site(run, &entry.site), format_served(entry.served)),
-        );
+        let site = describe_site(run, &entry.site);
+        write_metric(text, "", format!("{site}: {}", format_served(entry.served)));
     }
-    metric("", availability::definition(run));
+    write_metric(text, "", availability::definition(run));
+}
 
-    metric("requests", describe_requests(run));
+fn write_requests(run: &CompletedRun, text: &mut TextBuilder) {
+    let outcome = &run.outcome;
+    write_metric(text, "requests", describe_requests(run));
+
     let nodes: Vec<String> = outcome
         .acks_by_node
         .iter()
         .map(|(node, acks)| format!("{acks} by {node}"))
         .collect();
-    metric("served", nodes.join(", "));
+    write_metric(text, "served", nodes.join(", "));
+
     if outcome.properties.0.contains_key(&CheckName::LostWrite) {
-        let RunOutcome {
-            lost_acked_writes: lost,
-            conflicting_acks: conflicting,
-            ..
-        } = outcome;
-        metric(
-            "writes",
-            format!("{lost} acknowledged but lost, {conflicting} conflicting"),
+        let writes = format!(
+            "{} acknowledged but lost, {} conflicting",
+            outcome.lost_acked_writes, outcome.conflicting_acks
         );
+        write_metric(text, "writes", writes);
     }
     for outage in longest_outages(&outcome.outages) {
-        metric("write stall", describe_outage(outage));
+        write_metric(text, "write stall", describe_outage(outage));
     }
+}
 
-    if run
-        .trace
-        .events
-        .iter()
-        .any(|event| matches!(event.kind, EventKind::Role { .. }))
-    {
-        metric("leaders", describe_leaders(run));
-    }
-    metric("messages", format_message_counters(&outcome.counters));
-    metric("faults", format_fault_counters(&outcome.counters));
-    for exit in run.exits.iter().take(MAX_CERTIFICATES_SHOWN) {
-        metric("exit", summarize_exit(exit));
-    }
-
-    for (name, is_met) in [("covered", true), ("not covered", false)] {
-        let messages = outcome.sometimes.iter().filter(|(_, count)| (**count > 0) == is_met);
-        let messages: Vec<_> = messages.map(|(message, _)| escape_control_chars(message)).collect();
-        if !messages.is_empty() {
-            metric(name, messages.join("; "));
+fn write_coverage(outcome: &RunOutcome, text: &mut TextBuilder) {
+    let mut covered = Vec::new();
+    let mut uncovered = Vec::new();
+    for (message, count) in &outcome.sometimes {
+        if *count > 0 {
+            covered.push(escape_control_chars(message));
+        } else {
+            uncovered.push(escape_control_chars(message));
         }
+    }
+
+    if !covered.is_empty() {
+        write_metric(text, "covered", covered.join("; "));
+    }
+    if !uncovered.is_empty() {
+        write_metric(text, "not covered", uncovered.join("; "));
     }
 }
 
@@ -194,6 +211,7 @@ fn write_simulator_limits(outcome: &RunOutcome, text: &mut TextBuilder) {
         );
         write_metric(text, "simulator", limit);
     }
+
     if outcome.hardware_randomness {
         let limit = "cannot hide `rdrand` from a program on this processor; the seed does not control it";
         write_metric(text, "simulator", limit);
@@ -213,17 +231,10 @@ fn longest_outages(outages: &[WriteOutage]) -> Vec<&WriteOutage> {
 
 /// Describes how long writes were unavailable during and after a fault.
 fn describe_outage(outage: &WriteOutage) -> String {
-    let WriteOutage {
-        fault,
-        from_ms,
-        during_ms,
-        after_ms,
-    } = outage;
-    let [during, after] = [during_ms, after_ms].map(|ms| format_seconds(ms * 1_000_000));
-    format!(
-        "{during} during {fault} at {}, {after} after it ended",
-        format_short_seconds(*from_ms)
-    )
+    let from = format_short_seconds(outage.from_ms);
+    let during = format_seconds(outage.during_ms * 1_000_000);
+    let after = format_seconds(outage.after_ms * 1_000_000);
+    format!("{during} during {} at {from}, {after} after it ended", outage.fault)
 }
 
 fn describe_requests(run: &CompletedRun) -> String {
@@ -297,10 +308,9 @@ mod tests {
     fn violation_is_reported_with_evidence() {
         let run = crate::test_fixtures::failing_run();
         let text = RunReport(&run).to_text(TerminalStyle::PLAIN);
-        assert!(
-            text.contains(&run.outcome.digest.to_string()) && text.lines().all(|line| line.len() <= 80),
-            "{text}"
-        );
+
+        assert!(text.contains(&run.outcome.digest.to_string()), "{text}");
+        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
         snapbox::assert_data_eq!(text, snapbox::file!["snapshots/outcome.txt"]);
     }
 }

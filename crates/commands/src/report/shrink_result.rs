@@ -34,18 +34,65 @@ pub(crate) struct ShrinkReport<'a> {
     pub file: &'a Path,
 }
 
+/// A measure of the size of a run, before and after shrinking.
+struct Count {
+    name: &'static str,
+    before: usize,
+    after: usize,
+}
+
 impl ShrinkReport<'_> {
-    /// Returns each count's name and its value before and after shrinking.
-    fn counts(&self) -> [(&'static str, usize, usize); 6] {
+    fn counts(&self) -> [Count; 6] {
         let ShrinkResult { before, after, .. } = self.shrunk;
+        let count = |name, before, after| Count { name, before, after };
         [
-            ("faults", before.faults, after.faults),
-            ("message_faults", before.message_faults, after.message_faults),
-            ("operations", before.operations, after.operations),
-            ("nodes", before.nodes, after.nodes),
-            ("clients", before.clients, after.clients),
-            ("keys", before.keys, after.keys),
+            count("faults", before.faults, after.faults),
+            count("message_faults", before.message_faults, after.message_faults),
+            count("operations", before.operations, after.operations),
+            count("nodes", before.nodes, after.nodes),
+            count("clients", before.clients, after.clients),
+            count("keys", before.keys, after.keys),
         ]
+    }
+
+    fn write_sizes(&self, text: &mut TextBuilder) {
+        text.line(format!("  {:<14}{:>8}{:>10}", "", "before", "after"));
+        for Count { name, before, after } in self.counts() {
+            text.line(format!("  {:<14}{before:>8}{after:>10}", name.replace('_', " ")));
+        }
+
+        let before_s = self.shrunk.before.duration_ms as f64 / 1000.0;
+        let after_s = self.shrunk.after.duration_ms as f64 / 1000.0;
+        text.line(format!("  {:<12}{before_s:>10.3}{after_s:>10.3}", "seconds"));
+    }
+
+    /// Appends the sites, faults and operations that remain.
+    fn write_remaining_run(&self, text: &mut TextBuilder) {
+        let recording = &self.shrunk.recording;
+        let spec = &recording.spec;
+
+        let sites = spec.settings.sites.iter().map(|site| {
+            let nodes = pluralize(site.nodes.into(), "node");
+            let clients = pluralize(site.clients.into(), "client");
+            format!("{}, {nodes} and {clients}", site.name)
+        });
+        text.prefixed_paragraph(None, "sites: ", sites.collect::<Vec<_>>().join("; "), 2);
+        write_list(text, "faults", spec.faults.iter().map(ToString::to_string).collect());
+
+        let topology = spec.settings.topology();
+        let message_faults = spec
+            .message_faults
+            .iter()
+            .flatten()
+            .map(|fault| format::format_message_fault(fault, &topology))
+            .collect();
+        write_list(text, "message faults", message_faults);
+
+        write_list(text, "operations", describe_script(recording, self.history));
+        if spec.script.is_empty() {
+            let note = "none; the clients send only the probes that are part of every run";
+            text.prefixed_paragraph(None, "operations: ", note, 2);
+        }
     }
 }
 
@@ -60,13 +107,15 @@ impl Serialize for ShrinkReport<'_> {
             trials,
             finished,
         } = self.shrunk;
+
         let mut line = json!({
-            "scenario": recording.spec.settings.name, "system": recording.system, "seed": recording.spec.seed, "check": self.check,
+            "scenario": recording.spec.settings.name, "system": recording.system,
+            "seed": recording.spec.seed, "check": self.check,
             "duration_before_ms": before.duration_ms, "duration_after_ms": after.duration_ms,
             "trials": trials, "finished": finished, "elapsed_s": self.elapsed_s, "replay_s": self.replay_s,
             "certificate": explanation, "necessity": necessity, "file": self.file.display().to_string(),
         });
-        for (name, before, after) in self.counts() {
+        for Count { name, before, after } in self.counts() {
             line[format!("{name}_before")] = before.into();
             line[format!("{name}_after")] = after.into();
         }
@@ -85,60 +134,37 @@ impl Report for ShrinkReport<'_> {
             Highlight::Strong,
             format!("{} under {system}, seed {seed}: {check} still fails", settings.name),
         );
-        text.line(format!("  {:<14}{:>8}{:>10}", "", "before", "after"));
-        for (name, before, after) in self.counts() {
-            text.line(format!("  {:<14}{before:>8}{after:>10}", name.replace('_', " ")));
+
+        self.write_sizes(text);
+        if !shrunk.finished {
+            if self.is_interrupted {
+                text.line("interrupted before the run was minimal; shrink the file below to continue");
+            } else {
+                text.line("the budget ran out before the run was minimal; raise --budget");
+            }
         }
-        let [before, after] = [shrunk.before, shrunk.after].map(|size| size.duration_ms as f64 / 1000.0);
-        text.line(format!("  {:<12}{before:>10.3}{after:>10.3}", "seconds"));
-        match (shrunk.finished, self.is_interrupted) {
-            (true, _) => {}
-            (false, true) => text.line("interrupted before the run was minimal; shrink the file below to continue"),
-            (false, false) => text.line("the budget ran out before the run was minimal; raise --budget"),
-        }
-        let sites = settings.sites.iter().map(|site| {
-            format!(
-                "{}, {} and {}",
-                site.name,
-                pluralize(site.nodes.into(), "node"),
-                pluralize(site.clients.into(), "client")
-            )
-        });
-        text.prefixed_paragraph(None, "sites: ", sites.collect::<Vec<_>>().join("; "), 2);
-        write_list(text, "faults", spec.faults.iter().map(ToString::to_string).collect());
-        let (topology, message_faults) = (settings.topology(), spec.message_faults.iter().flatten());
-        write_list(
-            text,
-            "message faults",
-            message_faults
-                .map(|fault| format::format_message_fault(fault, &topology))
-                .collect(),
-        );
-        write_list(text, "operations", describe_script(&shrunk.recording, self.history));
-        if spec.script.is_empty() {
-            let note = "none; the clients send only the probes that are part of every run";
-            text.prefixed_paragraph(None, "operations: ", note, 2);
-        }
+        self.write_remaining_run(text);
+
         if let Some(explanation) = &shrunk.explanation {
             text.certificate("", &format!("{check}: {explanation}"));
         }
-        if !shrunk.necessity.is_empty() {
-            text.line("result of removing each fault:");
-        }
-        for FaultNecessity {
-            description,
-            verdict_without,
-            needed,
-        } in &shrunk.necessity
-        {
-            let (highlight, note) = if *needed {
-                (Highlight::Good, "")
-            } else {
-                (Highlight::Warn, " (not needed)")
-            };
-            text.list_item(highlight, format!("{description}: {verdict_without}{note}"));
-        }
+        write_necessity(text, &shrunk.necessity);
         text.line(format!("reproduce: {}", format_replay_command(self.file, system)));
+    }
+}
+
+fn write_necessity(text: &mut TextBuilder, faults: &[FaultNecessity]) {
+    if !faults.is_empty() {
+        text.line("result of removing each fault:");
+    }
+
+    for fault in faults {
+        let result = format!("{}: {}", fault.description, fault.verdict_without);
+        if fault.needed {
+            text.list_item(Highlight::Good, result);
+        } else {
+            text.list_item(Highlight::Warn, format!("{result} (not needed)"));
+        }
     }
 }
 
@@ -146,10 +172,9 @@ fn write_list(text: &mut TextBuilder, name: &str, items: Vec<String>) {
     if !items.is_empty() {
         text.line(format!("{name}:"));
     }
-    items
-        .iter()
-        .take(MAX_LISTED_ITEMS)
-        .for_each(|item| text.list_item(None, item));
+    for item in items.iter().take(MAX_LISTED_ITEMS) {
+        text.list_item(None, item);
+    }
     if items.len() > MAX_LISTED_ITEMS {
         text.list_item(None, format!("and {} more", items.len() - MAX_LISTED_ITEMS));
     }
@@ -161,23 +186,27 @@ fn describe_script(recording: &Recording, history: Option<&History>) -> Vec<Stri
     let target = System::from_trusted_name(&recording.system)
         .ok()
         .map(|system| system.instantiate(settings));
-    let request = |op: &ScriptedOp| Some(target.as_ref()?.cluster.describe_operation(op.id, op.op, None)?.request);
-    // A system that lacks an operation, such as delete, receives one of another kind.
-    let as_sent = |op: &ScriptedOp| {
-        let sent = history.and_then(|history| history.operations.iter().find(|sent| sent.id == op.id));
-        let replacement = sent
-            .map(|sent| sent.op)
-            .filter(|sent| discriminant(sent) != discriminant(&op.op));
-        ScriptedOp {
-            op: replacement.unwrap_or(op.op),
-            ..*op
-        }
+
+    let describe = |scripted: &ScriptedOp| {
+        let op = as_sent(scripted, history);
+        let request = target
+            .as_ref()
+            .and_then(|target| target.cluster.describe_operation(op.id, op.op, None))
+            .map(|description| description.request);
+        describe_operation(&op, request, settings)
     };
-    script
-        .iter()
-        .map(as_sent)
-        .map(|op| describe_operation(&op, request(&op), settings))
-        .collect()
+    script.iter().map(describe).collect()
+}
+
+/// Returns the operation that the client sent. A system that lacks an operation, such as delete, receives one of
+/// another kind.
+fn as_sent(scripted: &ScriptedOp, history: Option<&History>) -> ScriptedOp {
+    let sent = history.and_then(|history| history.operations.iter().find(|sent| sent.id == scripted.id));
+    let op = match sent {
+        Some(sent) if discriminant(&sent.op) != discriminant(&scripted.op) => sent.op,
+        _ => scripted.op,
+    };
+    ScriptedOp { op, ..*scripted }
 }
 
 fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSettings) -> String {
@@ -185,11 +214,13 @@ fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSe
         .client_sites()
         .get(op.client as usize)
         .map_or("?", |site| &settings.sites[*site].name);
-    let (s, ms) = (op.at_us / 1_000_000, op.at_us / 1000 % 1000);
     let description = request.unwrap_or_else(|| match op.op {
         Op::Cas { key, new, .. } if !op.fixed_expectation => format!("cas {key} from the last value seen to {new}"),
         op => op.to_string(),
     });
+
+    let s = op.at_us / 1_000_000;
+    let ms = op.at_us / 1000 % 1000;
     format!(
         "#{} of client {} ({site}): {description}, at {s}.{ms:03} s",
         op.id, op.client
@@ -218,6 +249,8 @@ mod tests {
         )];
 
         let recording = Recording::without_result(spec, "raft");
-        assert!(describe_script(&recording, Some(&History { operations }))[write].contains(": get "));
+        let descriptions = describe_script(&recording, Some(&History { operations }));
+
+        assert!(descriptions[write].contains(": get "));
     }
 }

@@ -6,89 +6,110 @@ use crate::sweep_results::{EnumerationProgress, SweepSummary, SymptomGroup};
 use schism_core::history::text_escaping::escape_control_chars;
 use schism_core::run::Verdict;
 use schism_core::scenario::SystemProfile;
-use schism_core::sweep::{SeedClass, describe_uncovered};
+use schism_core::sweep::{SeedClass, SeedTally, describe_uncovered};
 use schism_viewer::terminal_style::{Highlight, pluralize};
 
 /// The column at which the values of the summary start.
 const VALUE_COLUMN: usize = 15;
 
+/// A line of the summary that reports one kind of result.
+pub(crate) struct VerdictLine {
+    pub text: String,
+    highlight: Highlight,
+}
+
+impl VerdictLine {
+    fn new(text: String, highlight: Highlight) -> VerdictLine {
+        VerdictLine { text, highlight }
+    }
+
+    /// Creates a line with the number of seeds that have an unwanted result.
+    fn count(label: &str, seeds: u64) -> VerdictLine {
+        let highlight = if seeds == 0 { Highlight::Good } else { Highlight::Bad };
+        VerdictLine::new(format!("{label}: {seeds}"), highlight)
+    }
+}
+
 /// Returns one line per kind of result. Safety, liveness and availability are reported separately.
-pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<(String, Highlight)> {
+pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<VerdictLine> {
     let tally = &summary.tally;
-    let max_unavailable = if summary.unavailable > 0 {
-        tally.max_unavailable()
-    } else {
-        0
-    };
-    let limit = if max_unavailable > 0 {
-        format!(" (the scenario tolerates {max_unavailable})")
-    } else {
-        String::new()
-    };
-    let line = |label: &str, seeds: u64, is_tolerated: bool, suffix: &str| {
-        let highlight = match seeds {
-            0 => Highlight::Good,
-            _ if is_tolerated => Highlight::Warn,
-            _ => Highlight::Bad,
-        };
-        (format!("{label}: {seeds}{suffix}"), highlight)
-    };
-    let is_known = summary.unavailable <= max_unavailable;
     let mut lines = vec![
-        line("safety violations", summary.safety_violations, false, ""),
-        line("liveness violations", summary.liveness_failures, false, ""),
-        line(
-            "unavailable despite a connected majority",
-            summary.unavailable,
-            is_known,
-            &limit,
-        ),
-        line(
-            "inconclusive",
-            tally.inconclusive,
-            tally.tolerates(SeedClass::Inconclusive),
-            &tally.explain_inconclusive(),
-        ),
+        VerdictLine::count("safety violations", summary.safety_violations),
+        VerdictLine::count("liveness violations", summary.liveness_failures),
+        unavailable_line(summary),
+        inconclusive_line(&summary.tally),
     ];
-    let is_limitation_seen = max_unavailable > 0 || tally.inconclusive.min(tally.declared_inconclusive()) > 0;
-    if let Some(tolerance) = tally.rule.tolerate.as_ref().filter(|_| is_limitation_seen) {
-        lines.push((
-            format!("known limitation: {}", escape_control_chars(&tolerance.because)),
-            Highlight::Warn,
-        ));
+
+    let has_declared_unavailable = summary.unavailable > 0 && tally.max_unavailable() > 0;
+    let has_declared_inconclusive = tally.inconclusive > 0 && tally.declared_inconclusive() > 0;
+    if let Some(tolerance) = &tally.rule.tolerate
+        && (has_declared_unavailable || has_declared_inconclusive)
+    {
+        let text = format!("known limitation: {}", escape_control_chars(&tolerance.because));
+        lines.push(VerdictLine::new(text, Highlight::Warn));
     }
+
     if tally.no_verdict > 0 {
-        lines.push(line("seeds without a verdict", tally.no_verdict, false, ""));
+        lines.push(VerdictLine::count("seeds without a verdict", tally.no_verdict));
     }
-    lines.extend((tally.known > 0).then(|| line("seeds with only known failures", tally.known, true, "")));
-    let missing = tally
-        .describe_missing_evidence()
-        .filter(|_| tally.verdict() == Verdict::Inconclusive);
-    lines.extend(missing.map(|reason| (format!("inconclusive: {reason}"), Highlight::Bad)));
-    let mut errors = Vec::new();
-    if summary.panics + summary.hangs > 0 {
-        errors.push(format!(
-            "{}, {}",
-            pluralize(summary.panics, "panic"),
-            pluralize(summary.hangs, "hang")
-        ));
+    if tally.known > 0 {
+        let text = format!("seeds with only known failures: {}", tally.known);
+        lines.push(VerdictLine::new(text, Highlight::Warn));
     }
-    if summary.worker_crashes > 0 {
-        errors.push(format!(
-            "{} crashed a worker",
-            pluralize(summary.worker_crashes, "seed")
-        ));
+    if let Some(reason) = tally.describe_missing_evidence()
+        && tally.verdict() == Verdict::Inconclusive
+    {
+        lines.push(VerdictLine::new(format!("inconclusive: {reason}"), Highlight::Bad));
     }
-    if !summary.differing.is_empty() {
-        errors.push(format!(
-            "{} not deterministic",
-            pluralize(summary.differing.len() as u64, "seed")
-        ));
-    }
+
+    let errors = describe_harness_errors(summary);
     if !errors.is_empty() {
-        lines.push((format!("harness errors: {}", errors.join(", ")), Highlight::Bad));
+        let text = format!("harness errors: {}", errors.join(", "));
+        lines.push(VerdictLine::new(text, Highlight::Bad));
     }
     lines
+}
+
+fn unavailable_line(summary: &SweepSummary) -> VerdictLine {
+    let mut line = VerdictLine::count("unavailable despite a connected majority", summary.unavailable);
+    if summary.unavailable == 0 {
+        return line;
+    }
+
+    let tolerated = summary.tally.max_unavailable();
+    if tolerated > 0 {
+        line.text += &format!(" (the scenario tolerates {tolerated})");
+    }
+    if summary.unavailable <= tolerated {
+        line.highlight = Highlight::Warn;
+    }
+    line
+}
+
+fn inconclusive_line(tally: &SeedTally) -> VerdictLine {
+    let mut line = VerdictLine::count("inconclusive", tally.inconclusive);
+    line.text += &tally.explain_inconclusive();
+    if tally.inconclusive > 0 && tally.tolerates(SeedClass::Inconclusive) {
+        line.highlight = Highlight::Warn;
+    }
+    line
+}
+
+fn describe_harness_errors(summary: &SweepSummary) -> Vec<String> {
+    let mut errors = Vec::new();
+    if summary.panics + summary.hangs > 0 {
+        errors.push(pluralize(summary.panics, "panic"));
+        errors.push(pluralize(summary.hangs, "hang"));
+    }
+    if summary.worker_crashes > 0 {
+        let seeds = pluralize(summary.worker_crashes, "seed");
+        errors.push(format!("{seeds} crashed a worker"));
+    }
+    if !summary.differing.is_empty() {
+        let seeds = pluralize(summary.differing.len() as u64, "seed");
+        errors.push(format!("{seeds} not deterministic"));
+    }
+    errors
 }
 
 impl Report for SystemProfile {
@@ -96,7 +117,9 @@ impl Report for SystemProfile {
 
     fn write_text(&self, text: &mut TextBuilder) {
         text.paragraph(None, format!("measured: {self}"));
-        self.notes().iter().for_each(|note| text.list_item(None, note));
+        for note in self.notes() {
+            text.list_item(None, note);
+        }
     }
 }
 
@@ -104,127 +127,146 @@ impl Report for SweepSummary {
     const KIND: &str = "sweep";
 
     fn write_text(&self, text: &mut TextBuilder) {
-        let seeds = |number| pluralize(number, "seed");
+        let seeds = pluralize(self.tally.seeds, "seed");
+        let simulator = simulator_suffix(self.sim);
         text.paragraph(
             None,
-            format!(
-                "{} under {}, {}{}",
-                self.scenario,
-                self.system,
-                seeds(self.tally.seeds),
-                simulator_suffix(self.sim)
-            ),
+            format!("{} under {}, {seeds}{simulator}", self.scenario, self.system),
         );
-        self.enumeration
-            .iter()
-            .for_each(|progress| write_enumeration(text, progress));
-        verdict_lines(self)
-            .iter()
-            .for_each(|(line, highlight)| text.list_item(*highlight, line));
+        if let Some(progress) = &self.enumeration {
+            write_enumeration(text, progress);
+        }
+
+        for line in verdict_lines(self) {
+            text.list_item(line.highlight, line.text);
+        }
         write_symptoms(text, self);
         write_untested(text, self);
 
-        let mut metric = |name: &str, value: String| {
-            if !value.is_empty() {
-                text.row(VALUE_COLUMN, &format!("  {name}"), value);
-            }
-        };
-        let SweepSummary {
-            operations,
-            acked,
-            failed,
-            unknown,
-            conflicting_acks,
-            lost_acked_writes,
-            ..
-        } = self;
-        let anomalies = format!("{conflicting_acks} conflicting, {lost_acked_writes} lost");
-        metric(
-            "operations",
-            format!("{operations}: {acked} acknowledged, {failed} failed, {unknown} unknown, {anomalies}"),
-        );
-        metric("messages", format_message_counters(&self.counters));
-
-        // A system that reports no roles has no changes to count.
-        let mut faults = format_fault_counters(&self.counters);
-        if self.leader_changes > 0 {
-            faults += &format!("; {}", pluralize(self.leader_changes, "leader change"));
-        }
-        metric("faults", faults);
-
-        let (covered, uncovered): (Vec<_>, Vec<_>) = self.coverage.iter().partition(|(_, seeds)| **seeds > 0);
-        let covered = covered.iter().map(|(point, seeds)| format!("{} {seeds}", point.name()));
-        metric("covered", format_list("(number of seeds) ", covered));
-        metric(
-            "not covered",
-            format_list("", uncovered.iter().map(|(point, _)| point.name().into())),
-        );
-        let unmet = self.sometimes.iter().filter(|(_, count)| **count == 0);
-        unmet.for_each(|(message, _)| metric("never true", escape_control_chars(message).into_owned()));
-        let (tested, untested): (Vec<_>, Vec<_>) = self.commands.iter().partition(|(_, count)| **count > 0);
-        let tested = tested
-            .iter()
-            .map(|(name, count)| format!("{} {count}", escape_control_chars(name)));
-        metric("commands", format_list("(successes) ", tested));
-        let untested = untested.iter().map(|(name, _)| escape_control_chars(name).into_owned());
-        metric("not tested", format_list("(commands that never succeeded) ", untested));
-        let pairs = Vec::from_iter(self.fault_pairs_not_covered.iter().map(|[a, b]| format!("{a} + {b}")));
-        metric("fault pairs", describe_uncovered(&pairs));
-        metric("settings", describe_uncovered(&self.settings_not_covered));
-        if self.resumed > 0 {
-            metric("resumed", format!("{} read from the log", seeds(self.resumed)));
-        }
-        let skipped = (self.not_run > 0).then(|| format!("{} did not run", seeds(self.not_run)));
-        metric(
-            "stopped",
-            self.stopped
-                .iter()
-                .map(|reason| format!("by {reason}"))
-                .chain(skipped)
-                .collect::<Vec<_>>()
-                .join("; "),
-        );
-        if self.compared > 0 && self.differing.is_empty() {
-            let compared = seeds(self.compared);
-            metric(
-                "determinism",
-                format!("{compared} gave the same digest when replayed in another process"),
-            );
-        }
-        // A merged log has no wall-clock time.
-        if self.wall_s > 0.0 {
-            let SweepSummary {
-                wall_s,
-                seeds_per_minute,
-                jobs,
-                profile,
-                ..
-            } = self;
-            let time = format!("{:.0} simulated s in {wall_s:.1} s", self.simulated_since_resume_s());
-            metric(
-                "speed",
-                format!("{time}, {seeds_per_minute:.0} seeds per minute ({jobs} jobs, {profile})"),
-            );
-        }
+        write_totals(text, self);
+        write_coverage(text, self);
+        write_execution(text, self);
         if let Some(command) = &self.resume {
             text.line(format!("resume: {command}"));
         }
     }
 }
 
+/// Appends a row, unless `value` is empty.
+fn write_metric(text: &mut TextBuilder, name: &str, value: impl AsRef<str>) {
+    if !value.as_ref().is_empty() {
+        text.row(VALUE_COLUMN, &format!("  {name}"), value);
+    }
+}
+
+fn write_totals(text: &mut TextBuilder, summary: &SweepSummary) {
+    let operations = format!(
+        "{}: {} acknowledged, {} failed, {} unknown, {} conflicting, {} lost",
+        summary.operations,
+        summary.acked,
+        summary.failed,
+        summary.unknown,
+        summary.conflicting_acks,
+        summary.lost_acked_writes
+    );
+    write_metric(text, "operations", operations);
+    write_metric(text, "messages", format_message_counters(&summary.counters));
+
+    // A system that reports no roles has no changes to count.
+    let mut faults = format_fault_counters(&summary.counters);
+    if summary.leader_changes > 0 {
+        faults += &format!("; {}", pluralize(summary.leader_changes, "leader change"));
+    }
+    write_metric(text, "faults", faults);
+}
+
+/// Lists which coverage points, assertions, operator commands, pairs of faults and settings the seeds have reached.
+fn write_coverage(text: &mut TextBuilder, summary: &SweepSummary) {
+    let (covered, uncovered): (Vec<_>, Vec<_>) = summary.coverage.iter().partition(|(_, seeds)| **seeds > 0);
+    let covered = covered.iter().map(|(point, seeds)| format!("{} {seeds}", point.name()));
+    let uncovered = uncovered.iter().map(|(point, _)| point.name().into());
+    write_metric(text, "covered", format_list("(number of seeds) ", covered));
+    write_metric(text, "not covered", format_list("", uncovered));
+
+    for (message, count) in &summary.sometimes {
+        if *count == 0 {
+            write_metric(text, "never true", escape_control_chars(message));
+        }
+    }
+
+    let (tested, untested): (Vec<_>, Vec<_>) = summary.commands.iter().partition(|(_, count)| **count > 0);
+    let tested = tested
+        .iter()
+        .map(|(name, count)| format!("{} {count}", escape_control_chars(name)));
+    let untested = untested.iter().map(|(name, _)| escape_control_chars(name).into_owned());
+    write_metric(text, "commands", format_list("(successes) ", tested));
+    write_metric(
+        text,
+        "not tested",
+        format_list("(commands that never succeeded) ", untested),
+    );
+
+    let pairs: Vec<String> = summary
+        .fault_pairs_not_covered
+        .iter()
+        .map(|[a, b]| format!("{a} + {b}"))
+        .collect();
+    write_metric(text, "fault pairs", describe_uncovered(&pairs));
+    write_metric(text, "settings", describe_uncovered(&summary.settings_not_covered));
+}
+
+/// Reports whether the sweep was resumed or stopped, its determinism check and its speed.
+fn write_execution(text: &mut TextBuilder, summary: &SweepSummary) {
+    let seeds = |number| pluralize(number, "seed");
+    if summary.resumed > 0 {
+        write_metric(text, "resumed", format!("{} read from the log", seeds(summary.resumed)));
+    }
+
+    let mut stopped = Vec::new();
+    if let Some(reason) = &summary.stopped {
+        stopped.push(format!("by {reason}"));
+    }
+    if summary.not_run > 0 {
+        stopped.push(format!("{} did not run", seeds(summary.not_run)));
+    }
+    write_metric(text, "stopped", stopped.join("; "));
+
+    if summary.compared > 0 && summary.differing.is_empty() {
+        let compared = seeds(summary.compared);
+        let result = format!("{compared} gave the same digest when replayed in another process");
+        write_metric(text, "determinism", result);
+    }
+
+    // A merged log has no wall-clock time.
+    if summary.wall_s > 0.0 {
+        let speed = format!(
+            "{:.0} simulated s in {:.1} s, {:.0} seeds per minute ({} jobs, {})",
+            summary.simulated_since_resume_s(),
+            summary.wall_s,
+            summary.seeds_per_minute,
+            summary.jobs,
+            summary.profile
+        );
+        write_metric(text, "speed", speed);
+    }
+}
+
 /// Lists the symptoms, each with its number of seeds, and after them the command that reproduces the smallest of these.
 fn write_symptoms(text: &mut TextBuilder, summary: &SweepSummary) {
-    let mut symptoms = Vec::from_iter(&summary.symptoms);
+    let mut symptoms: Vec<_> = summary.symptoms.iter().collect();
     symptoms.sort_by_key(|(_, group)| group.smallest);
+
     for with_same_run in symptoms.chunk_by(|(_, left), (_, right)| left.smallest == right.smallest) {
         for (symptom, SymptomGroup { seeds, known, .. }) in with_same_run {
-            let (label, reason) = known
-                .as_ref()
-                .map_or(("  failed", String::new()), |why| ("  known", format!(": {why}")));
-            let value = format!("{symptom} ({}){reason}", pluralize(*seeds, "seed"));
-            text.row(VALUE_COLUMN, label, escape_control_chars(&value));
+            let value = format!("{symptom} ({})", pluralize(*seeds, "seed"));
+            match known {
+                Some(reason) => write_metric(text, "known", escape_control_chars(&format!("{value}: {reason}"))),
+                None => write_metric(text, "failed", escape_control_chars(&value)),
+            }
         }
-        text.line(format!("    {}", with_same_run[0].1.replay));
+
+        let (_, group) = with_same_run[0];
+        text.line(format!("    {}", group.replay));
     }
 }
 
@@ -234,13 +276,8 @@ fn write_untested(text: &mut TextBuilder, summary: &SweepSummary) {
         .properties
         .iter()
         .filter_map(|(check, counts)| Some((check.name(), counts.get("not_checked")?)));
-    let not_checked = format_list(
-        "",
-        counts.map(|(check, seeds)| format!("{check} in {}", pluralize(*seeds, "seed"))),
-    );
-    if !not_checked.is_empty() {
-        text.row(VALUE_COLUMN, "  not checked", not_checked);
-    }
+    let not_checked = counts.map(|(check, seeds)| format!("{check} in {}", pluralize(*seeds, "seed")));
+    write_metric(text, "not checked", format_list("", not_checked));
 
     // The lists qualify a pass, and would only distract from a failure.
     if summary.tally.verdict() == Verdict::Violation || summary.tally.rule.expects_violation {
@@ -254,15 +291,13 @@ fn write_untested(text: &mut TextBuilder, summary: &SweepSummary) {
     }
 }
 
-fn write_enumeration(
-    text: &mut TextBuilder,
-    EnumerationProgress {
+fn write_enumeration(text: &mut TextBuilder, progress: &EnumerationProgress) {
+    let EnumerationProgress {
         bound,
         schedules,
         covered,
         ..
-    }: &EnumerationProgress,
-) {
+    } = progress;
     let share = if covered == schedules {
         "all".to_owned()
     } else {
@@ -275,6 +310,7 @@ fn write_enumeration(
             bound.describe()
         ),
     );
+
     let omitted = "the timing within a phase, the clients' requests and other kinds of fault";
     text.list_item(
         None,

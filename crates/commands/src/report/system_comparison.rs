@@ -5,7 +5,6 @@ use super::report_trait::{Report, TextBuilder, simulator_suffix, split_certifica
 use super::run_outcome::RunReport;
 use super::text_timeline::render_timeline;
 use schism_core::compare::resolved_role_targets;
-use schism_core::fault::schedule::Fault;
 use schism_core::report::violation_text::{MAX_CERTIFICATES_SHOWN, describe_system_difference, format_certificates};
 use schism_core::run::{CompletedRun, OperationDifference, RunOutcome, SystemComparison};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_text};
@@ -43,6 +42,7 @@ impl Serialize for ComparisonReport<'_> {
             .iter()
             .map(|run| (&run.outcome.system, resolved_role_targets(run)))
             .collect();
+
         let line = json!({
             "scenario": scenario, "seed": seed, "schedule_digest": schedule_digest, "script_digest": script_digest,
             "as_expected": as_expected, "unexpected": unexpected, "inconclusive": inconclusive, "targets": targets,
@@ -57,32 +57,24 @@ impl Report for ComparisonReport<'_> {
     const KIND: &'static str = "comparison";
 
     fn write_text(&self, text: &mut TextBuilder) {
-        let (runs, style) = (&self.comparison.runs, text.style);
-        let RunOutcome {
-            scenario, seed, sim, ..
-        } = &runs[0].outcome;
-        let sim = sim.filter(|_| runs.iter().all(|run| run.outcome.sim == *sim));
-        text.paragraph(
-            Highlight::Strong,
-            format!(
-                "{scenario}, seed {seed}{}: {}",
-                simulator_suffix(sim),
-                runs[0].spec.settings.title
-            ),
-        );
-        let sections = [
+        let runs = &self.comparison.runs;
+        let style = text.style;
+        text.paragraph(Highlight::Strong, title(runs));
+
+        let mut sections = vec![
             render_table(runs, self.verbose, style),
             evidence_lines(self.comparison, self.verbose, style),
-            if self.verbose {
-                describe_faults(runs)
-            } else {
-                Vec::new()
-            },
         ];
+        if self.verbose {
+            sections.push(describe_faults(runs));
+        }
         for section in sections.iter().filter(|section| !section.is_empty()) {
             text.line(style.replace_unsupported_chars(&section.join("\n")) + "\n");
         }
-        render_timeline(runs, style).lines().for_each(|line| text.line(line));
+
+        for line in render_timeline(runs, style).lines() {
+            text.line(line);
+        }
     }
 
     /// Renders every outcome, followed by the comparison itself.
@@ -90,6 +82,20 @@ impl Report for ComparisonReport<'_> {
         let outcomes = self.comparison.runs.iter().map(|run| RunReport(run).to_json() + "\n");
         outcomes.collect::<String>() + &schism_core::report::json_lines::to_json_line(Self::KIND, self)
     }
+}
+
+/// Returns the title, which names the simulator only if all runs used the same one.
+fn title(runs: &[CompletedRun]) -> String {
+    let RunOutcome {
+        scenario, seed, sim, ..
+    } = &runs[0].outcome;
+    let has_one_simulator = runs.iter().all(|run| run.outcome.sim == *sim);
+    let simulator = if has_one_simulator {
+        simulator_suffix(*sim)
+    } else {
+        String::new()
+    };
+    format!("{scenario}, seed {seed}{simulator}: {}", runs[0].spec.settings.title)
 }
 
 /// Returns a note that explains harmless overlaps of two leaders, if any run has one.
@@ -102,38 +108,48 @@ fn stale_leader_note(runs: &[CompletedRun]) -> Option<String> {
             && outcome.linearizable == Some(true)
             && outcome.safety_violations().next().is_none()
     };
+
     let systems: Vec<&str> = runs
         .iter()
         .filter(has_stale_leader)
         .map(|run| run.outcome.system.as_str())
         .collect();
-    (!systems.is_empty()).then(|| {
-        format!(
-            "{}: two nodes considered themselves leader, but only one at a time acknowledged writes. That is a stale \
-             leader, not split-brain.",
-            systems.join(", ")
-        )
-    })
+    if systems.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "{}: two nodes considered themselves leader, but only one at a time acknowledged writes. That is a stale \
+         leader, not split-brain.",
+        systems.join(", ")
+    ))
 }
 
 /// Returns the certificates, the first differences and the unmet expectations.
 fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalStyle) -> Vec<String> {
     let names = &comparison.runs[0].spec.settings.names;
     let wrap = |text: &str| wrap_text(&names.substitute(text), LINE_WIDTH, 2);
-    let (mut lines, mut certificates) = (Vec::new(), Vec::new());
+    let max_per_check = if verbose { MAX_CERTIFICATES_SHOWN } else { 1 };
+    let max_checks = if verbose { usize::MAX } else { 1 };
+
+    let mut lines = Vec::new();
+    let mut certificates = Vec::new();
     for run in &comparison.runs {
-        let limit = if verbose { MAX_CERTIFICATES_SHOWN } else { 1 };
-        let texts = format_certificates(&run.outcome, limit, if verbose { usize::MAX } else { 1 });
+        let texts = format_certificates(&run.outcome, max_per_check, max_checks);
         for (sentence, output) in texts.iter().map(|text| split_certificate(text)) {
             lines.push(wrap(&format!("{}, {sentence}", run.outcome.system)));
             lines.extend(output);
         }
         certificates.extend(texts);
     }
-    lines.extend(stale_leader_note(&comparison.runs).map(|text| wrap(&text)));
+
+    if let Some(note) = stale_leader_note(&comparison.runs) {
+        lines.push(wrap(&note));
+    }
     if verbose {
         lines.extend(describe_differences(comparison).iter().map(|text| wrap(text)));
     }
+
     for unmet in &comparison.unexpected {
         // A certificate is not printed twice.
         let certificate = unmet.certificate.as_ref().map(ToString::to_string);
@@ -146,6 +162,7 @@ fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalS
         };
         lines.push(style.paint(Highlight::Bad, &wrap(&format!("Not as expected: {reason}"))));
     }
+
     for reason in &comparison.inconclusive {
         lines.push(style.paint(Highlight::Warn, &wrap(&format!("Inconclusive: {reason}"))));
     }
@@ -158,17 +175,15 @@ fn describe_differences(comparison: &SystemComparison) -> Vec<String> {
     let line = |kind: &str, difference: &OperationDifference| {
         format!("First {kind} difference: {}", describe_system_difference(difference))
     };
-    match (
-        &comparison.first_availability_difference,
-        &comparison.first_safety_difference,
-    ) {
+
+    let availability = &comparison.first_availability_difference;
+    let safety = &comparison.first_safety_difference;
+    match (availability, safety) {
         (Some(availability), Some(safety)) if availability == safety => vec![line("availability and safety", safety)],
-        (availability, safety) => {
-            let availability = availability.iter().map(|difference| line("availability", difference));
-            availability
-                .chain(safety.iter().map(|difference| line("safety", difference)))
-                .collect()
-        }
+        (Some(availability), Some(safety)) => vec![line("availability", availability), line("safety", safety)],
+        (Some(availability), None) => vec![line("availability", availability)],
+        (None, Some(safety)) => vec![line("safety", safety)],
+        (None, None) => Vec::new(),
     }
 }
 
@@ -180,23 +195,24 @@ fn describe_faults(runs: &[CompletedRun]) -> Vec<String> {
         .iter()
         .map(|run| (run.outcome.system.as_str(), resolved_role_targets(run)))
         .collect();
-    let describe = |(index, fault): (usize, &Fault)| {
+
+    let mut lines = Vec::new();
+    for (index, fault) in schedule.iter().enumerate() {
+        let from = format_seconds(fault.at_ms * 1_000_000);
         let until = fault
             .end_ms()
             .map_or("the end".into(), |ms| format_seconds(ms * 1_000_000));
-        let mut line = format!(
-            "fault {index}: {} from {} to {until}",
-            fault.kind.descriptor().title,
-            format_seconds(fault.at_ms * 1_000_000)
-        );
+        let title = fault.kind.descriptor().title;
+        let mut line = format!("fault {index}: {title} from {from} to {until}");
+
         for (system, resolved) in &targets {
             for resolution in resolved.iter().filter(|resolved| resolved.fault as usize == index) {
                 line.push_str(&format!(", {} was {} in {system}", resolution.target, resolution.host));
             }
         }
-        wrap_text(&line, LINE_WIDTH, 2)
-    };
-    schedule.iter().enumerate().map(describe).collect()
+        lines.push(wrap_text(&line, LINE_WIDTH, 2));
+    }
+    lines
 }
 
 #[cfg(test)]
@@ -210,27 +226,36 @@ mod tests {
     use schism_kv::{DUAL_PRIMARY, RAFT};
     use snapbox::{assert_data_eq, file};
 
-    fn text(comparison: &SystemComparison, verbose: bool) -> String {
-        let text = ComparisonReport { comparison, verbose }.to_text(TerminalStyle::PLAIN);
+    fn compact_text(comparison: &SystemComparison) -> String {
+        render(&ComparisonReport {
+            comparison,
+            verbose: false,
+        })
+    }
+
+    fn render(report: &ComparisonReport) -> String {
+        let text = report.to_text(TerminalStyle::PLAIN);
         for line in text.lines() {
-            assert!(
-                line.len() <= LINE_WIDTH && line.is_ascii() && line == line.trim_end(),
-                "`{line}`"
-            );
+            assert!(line.len() <= LINE_WIDTH, "`{line}`");
+            assert!(line.is_ascii(), "`{line}`");
+            assert_eq!(line, line.trim_end());
         }
         text
     }
 
     #[test]
     fn compact_and_verbose_output_match_snapshots() {
-        let compact = text(&SPLIT_BRAIN, false);
+        let compact = compact_text(&SPLIT_BRAIN);
         let (table, timeline) = compact.split_once("\n\ntime").unwrap();
-        assert!(
-            table.lines().count() <= 22 && timeline.lines().count() <= 20,
-            "{compact}"
-        );
+        assert!(table.lines().count() <= 22, "{compact}");
+        assert!(timeline.lines().count() <= 20, "{compact}");
         assert_data_eq!(compact, file!["snapshots/comparison.txt"]);
-        assert_data_eq!(text(&SPLIT_BRAIN, true), file!["snapshots/comparison-verbose.txt"]);
+
+        let verbose = render(&ComparisonReport {
+            comparison: &SPLIT_BRAIN,
+            verbose: true,
+        });
+        assert_data_eq!(verbose, file!["snapshots/comparison-verbose.txt"]);
     }
 
     /// Returns the report for a variant of a short scenario that has two sites and two faults.
@@ -238,7 +263,7 @@ mod tests {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../cli/tests/scenarios/small.toml");
         let mut scenario = schism_core::scenario::load(path).unwrap().prefer_fast();
         edit(&mut scenario);
-        text(&compare(scenario, systems, 0, &RunOptions::default()).unwrap(), false)
+        compact_text(&compare(scenario, systems, 0, &RunOptions::default()).unwrap())
     }
 
     #[test]
@@ -257,6 +282,7 @@ mod tests {
             pause.contains("availability during the fault (1.5 s to 2 s)\n  east (2 of 3 nodes) "),
             "{pause}"
         );
+
         let quiet = small_text(&[RAFT], |scenario| {
             scenario.faults.clear();
             scenario.settings.sites.truncate(1);
@@ -275,7 +301,9 @@ mod tests {
         failing.outcome.violations[0].certificate.finding = "counterexample".into();
         failing.spec.settings.expect.clear();
         let runs = vec![failing, test_fixtures::passing_run(), test_fixtures::passing_run()];
-        let text = text(&compare_runs(runs), false);
+
+        let text = compact_text(&compare_runs(runs));
+
         for phrase in ["counterexample", "was expected to be safe", "considered themselves"] {
             assert_eq!(text.matches(phrase).count(), 1, "{phrase}: {text}");
         }
@@ -285,8 +313,10 @@ mod tests {
     fn excess_certificates_are_counted() {
         let mut run = test_fixtures::failing_run();
         run.outcome.violations = vec![run.outcome.violations[0].clone(); 9];
+
         let texts = format_certificates(&run.outcome, 3, usize::MAX);
-        assert_eq!((texts.len(), texts[3].as_str()), (4, "split_brain: and 6 more"));
+        assert_eq!(texts.len(), 4);
+        assert_eq!(texts[3], "split_brain: and 6 more");
         assert_eq!(format_certificates(&run.outcome, 1, 1).len(), 1);
     }
 
@@ -294,9 +324,11 @@ mod tests {
     fn unmet_expectation_is_reported() {
         let mut run = test_fixtures::passing_run();
         run.spec.settings.expect.get_mut("raft").unwrap().safety = schism_core::scenario::ExpectedSafety::SplitBrain;
+
         let comparison = compare_runs(vec![run]);
         assert!(!comparison.as_expected);
-        let text = text(&comparison, false);
+
+        let text = compact_text(&comparison);
         assert!(
             text.contains("Not as expected: raft was expected to show a certified split-brain"),
             "{text}"

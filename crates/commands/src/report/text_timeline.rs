@@ -1,11 +1,12 @@
 //! An 80-column text timeline of a run, with faults at the top, one row per node, and violations marked.
 
+use schism_core::check::CheckName;
 use schism_core::check::leader_tenures::{LeaderTenure, tenures};
-use schism_core::check::{Certificate, CheckName};
 use schism_core::run::CompletedRun;
 use schism_core::trace::{EventKind, HostId, KeyScope, Role};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle};
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// The width of the label column.
 const LABEL_WIDTH: usize = 15;
@@ -25,50 +26,88 @@ pub fn render_timeline(runs: &[CompletedRun], style: TerminalStyle) -> String {
         .unwrap_or(0)
         .max(1);
     let scale = TimeScale { end_ns };
+
     let mut lines = vec![scale.axis(style)];
     if let Some(run) = runs.first() {
         lines.extend(fault_bands(run, scale, style));
     }
+
     for run in runs {
         let (rows, legend) = node_rows(run, scale, style);
-        let name = format!("{:<1$}", run.outcome.system, LABEL_WIDTH - 1);
-        let separator = if name.len() + 1 + legend.len() > LINE_WIDTH {
-            "\n"
-        } else {
-            " "
-        };
-        lines.push(format!(
-            "{}{separator}{}",
-            style.paint(Highlight::Strong, &name),
-            style.paint(Highlight::Dim, &legend)
-        ));
+        lines.push(system_heading(&run.outcome.system, &legend, style));
         lines.extend(rows);
-        lines.extend(violation_row(run, scale, style));
+        if let Some(row) = violation_row(run, scale, style) {
+            lines.push(row);
+        }
     }
     style.replace_unsupported_chars(&(lines.join("\n") + "\n"))
 }
 
-/// Returns the mark that a system's rows show for a cell of [`node_cells`], and the mark's meaning.
-fn describe_cell(run: &CompletedRun, cell: char) -> (char, &'static str) {
-    // The roles follow the system's own name. Raft and most other systems call them leader and follower.
-    let has_primary = run.outcome.system.contains("primary");
-    let has_roles = || {
-        run.trace
-            .events
-            .iter()
-            .any(|event| matches!(event.kind, EventKind::Role { .. }))
-    };
-    match cell {
-        'P' if has_primary => ('P', "primary"),
-        'p' if has_primary => ('p', "primary of some keys"),
-        'P' => ('L', "leader"),
-        'p' => ('l', "leader of some keys"),
-        'c' => ('c', "candidate"),
-        'x' => ('x', "crashed"),
-        '~' => ('~', "paused"),
-        _ if has_primary => ('.', "backup"),
-        _ if has_roles() => ('.', "follower"),
-        _ => ('.', "running"),
+/// Returns the name of a system and its legend, on two lines if they do not fit on one.
+fn system_heading(system: &str, legend: &str, style: TerminalStyle) -> String {
+    let name = format!("{system:<width$}", width = LABEL_WIDTH - 1);
+    let fits_on_line = name.len() + 1 + legend.len() <= LINE_WIDTH;
+    let separator = if fits_on_line { " " } else { "\n" };
+
+    let name = style.paint(Highlight::Strong, &name);
+    let legend = style.paint(Highlight::Dim, legend);
+    format!("{name}{separator}{legend}")
+}
+
+/// The state of a node. If several fall in one column, the greatest is shown.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum NodeState {
+    Follower,
+    Candidate,
+    LeaderOfSomeKeys,
+    Leader,
+    Paused,
+    Crashed,
+}
+
+impl NodeState {
+    const LEGEND_ORDER: [NodeState; 6] = [
+        NodeState::Leader,
+        NodeState::LeaderOfSomeKeys,
+        NodeState::Candidate,
+        NodeState::Follower,
+        NodeState::Crashed,
+        NodeState::Paused,
+    ];
+
+    /// Returns the mark that the rows of `run` show for this state, and the mark's meaning.
+    fn describe(self, run: &CompletedRun) -> (char, &'static str) {
+        // The roles follow the system's own name. Raft and most other systems call them leader and follower.
+        let has_primary = run.outcome.system.contains("primary");
+        let has_roles = || {
+            run.trace
+                .events
+                .iter()
+                .any(|event| matches!(event.kind, EventKind::Role { .. }))
+        };
+
+        match self {
+            NodeState::Leader if has_primary => ('P', "primary"),
+            NodeState::Leader => ('L', "leader"),
+            NodeState::LeaderOfSomeKeys if has_primary => ('p', "primary of some keys"),
+            NodeState::LeaderOfSomeKeys => ('l', "leader of some keys"),
+            NodeState::Candidate => ('c', "candidate"),
+            NodeState::Crashed => ('x', "crashed"),
+            NodeState::Paused => ('~', "paused"),
+            NodeState::Follower if has_primary => ('.', "backup"),
+            NodeState::Follower if has_roles() => ('.', "follower"),
+            NodeState::Follower => ('.', "running"),
+        }
+    }
+
+    fn highlight(self) -> Highlight {
+        match self {
+            NodeState::Leader => Highlight::Good,
+            NodeState::LeaderOfSomeKeys => Highlight::Strong,
+            NodeState::Crashed => Highlight::Bad,
+            NodeState::Paused | NodeState::Candidate => Highlight::Warn,
+            NodeState::Follower => Highlight::Dim,
+        }
     }
 }
 
@@ -79,22 +118,26 @@ struct TimeScale {
 
 impl TimeScale {
     fn column(self, t_ns: u64) -> usize {
-        ((u128::from(t_ns) * AXIS_WIDTH as u128 / (u128::from(self.end_ns) + 1)) as usize).min(AXIS_WIDTH - 1)
+        let column = u128::from(t_ns) * AXIS_WIDTH as u128 / (u128::from(self.end_ns) + 1);
+        (column as usize).min(AXIS_WIDTH - 1)
     }
 
     /// Renders the time axis. Each label starts at the column of its time.
     fn axis(self, style: TerminalStyle) -> String {
+        // Use the smallest round step that gives at most eight labels, or else an eighth of the run.
         let end_s = self.end_ns.div_ceil(1_000_000_000);
         let step = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600]
             .into_iter()
             .find(|step| end_s / step <= 7);
         let step = step.unwrap_or(end_s.max(8) / 8);
+
         let mut axis = String::new();
         for second in (0..=end_s).step_by(step as usize) {
             let t_ns = second * 1_000_000_000;
             let label = format!("{second} s");
             let column = self.column(t_ns);
-            if t_ns <= self.end_ns && column >= axis.len() && column + label.len() <= AXIS_WIDTH {
+            let has_room = column >= axis.len() && column + label.len() <= AXIS_WIDTH;
+            if t_ns <= self.end_ns && has_room {
                 axis.push_str(&" ".repeat(column - axis.len()));
                 axis.push_str(&label);
             }
@@ -109,6 +152,7 @@ fn fit_label(text: &str) -> String {
     format!("{text:LABEL_WIDTH$}")
 }
 
+/// Returns one row for each kind of fault, in the order of the schedule, that shows when such a fault is active.
 fn fault_bands(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Vec<String> {
     let schedule = run.plan.faults();
     let mut kinds: Vec<&'static str> = Vec::new();
@@ -118,52 +162,55 @@ fn fault_bands(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Ve
             kinds.push(title);
         }
     }
+
     let band = if style.unicode { '━' } else { '=' };
-    kinds
-        .into_iter()
-        .map(|kind| {
-            let mut cells = [' '; AXIS_WIDTH];
-            for fault in schedule.iter().filter(|fault| fault.kind.descriptor().title == kind) {
-                let from = scale.column(fault.at_ms * 1_000_000);
-                let to = scale.column(fault.end_ms().map_or(scale.end_ns, |ms| ms.saturating_mul(1_000_000)));
-                cells[from..=to].fill(band);
-            }
-            let cells: String = cells.iter().collect();
-            format!("{}{}", fit_label(kind), style.paint(Highlight::Warn, cells.trim_end()))
-        })
-        .collect()
+    let mut rows = Vec::new();
+    for kind in kinds {
+        let mut cells = [' '; AXIS_WIDTH];
+        for fault in schedule.iter().filter(|fault| fault.kind.descriptor().title == kind) {
+            let from = scale.column(fault.at_ms * 1_000_000);
+            let to = scale.column(fault.end_ms().map_or(scale.end_ns, |ms| ms.saturating_mul(1_000_000)));
+            cells[from..=to].fill(band);
+        }
+
+        let cells: String = cells.iter().collect();
+        rows.push(fit_label(kind) + &style.paint(Highlight::Warn, cells.trim_end()));
+    }
+    rows
 }
 
 /// Returns one row per node, and a legend of the marks that occur in the rows.
 fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec<String>, String) {
     let tenures = tenures(&run.trace);
     let shards: BTreeSet<KeyScope> = tenures.iter().map(|tenure| tenure.scope).collect();
-    let (mut rows, mut used) = (Vec::new(), BTreeSet::new());
-    let last_column = scale.column(
-        run.outcome
-            .ended_early_ms()
-            .map_or(scale.end_ns, |end_ms| end_ms * 1_000_000),
-    );
+    let end_ns = run
+        .outcome
+        .ended_early_ms()
+        .map_or(scale.end_ns, |end_ms| end_ms * 1_000_000);
+    let last_column = scale.column(end_ns);
+
+    let mut rows = Vec::new();
+    let mut used = BTreeSet::new();
     for node in run.trace.node_ids() {
-        let cells = &node_cells(run, node, &tenures, &shards, scale)[..=last_column];
+        let mut states = StateRow::new(scale);
+        states.add_tenures(node, &tenures, &shards);
+        states.add_events(node, run);
+        let cells = &states.cells[..=last_column];
         used.extend(cells.iter().copied());
+
         let mut row = fit_label(&format!(" {} {}", run.trace.name(node), site_of(run, node)));
-        for same in cells.chunk_by(|a, b| a == b) {
-            let highlight = match same[0] {
-                'P' => Highlight::Good,
-                'p' => Highlight::Strong,
-                'x' => Highlight::Bad,
-                '~' | 'c' => Highlight::Warn,
-                _ => Highlight::Dim,
-            };
-            row += &style.paint(highlight, &describe_cell(run, same[0]).0.to_string().repeat(same.len()));
+        for stretch in cells.chunk_by(|a, b| a == b) {
+            let state = stretch[0];
+            let (mark, _) = state.describe(run);
+            row += &style.paint(state.highlight(), &mark.to_string().repeat(stretch.len()));
         }
         rows.push(row);
     }
-    let marks = "Ppc.x~"
-        .chars()
-        .filter(|cell| used.contains(cell))
-        .map(|cell| describe_cell(run, cell));
+
+    let marks = NodeState::LEGEND_ORDER
+        .into_iter()
+        .filter(|state| used.contains(state))
+        .map(|state| state.describe(run));
     let legend: Vec<String> = marks.map(|(mark, meaning)| format!("{mark} {meaning}")).collect();
     (rows, format!("({})", legend.join("  ")))
 }
@@ -173,119 +220,137 @@ fn site_of(run: &CompletedRun, node: HostId) -> &str {
     topology.site_index(node).map_or("", |site| &topology.sites[site].name)
 }
 
-fn node_cells(
-    run: &CompletedRun,
-    node: HostId,
-    tenures: &[LeaderTenure],
-    shards: &BTreeSet<KeyScope>,
+/// The state of one node in each column.
+struct StateRow {
     scale: TimeScale,
-) -> [char; AXIS_WIDTH] {
-    let mut cells = ['.'; AXIS_WIDTH];
-    let end_ns = scale.end_ns;
-    let mut fill = |from_ns: u64, to_ns: u64, mark: char| {
-        for cell in &mut cells[scale.column(from_ns)..=scale.column(to_ns)] {
-            if mark_priority(mark) > mark_priority(*cell) {
-                *cell = mark;
-            }
-        }
-    };
-    let node_tenures = |scope: KeyScope| {
-        tenures
-            .iter()
-            .filter(move |tenure| tenure.node == node && tenure.scope == scope)
-    };
-    for tenure in tenures.iter().filter(|tenure| tenure.node == node) {
-        let has_all_keys = tenure.scope == KeyScope::All || shards.len() == 1;
-        fill(tenure.from_ns, tenure.until_ns, if has_all_keys { 'P' } else { 'p' });
-    }
-    // The node leads all keys wherever its tenures for all shards overlap.
-    if shards.len() > 1 && !shards.contains(&KeyScope::All) {
-        let mut all = vec![(0, end_ns)];
-        for shard in shards {
-            all = all
-                .iter()
-                .flat_map(|(from, to)| {
-                    node_tenures(*shard).map(move |tenure| (tenure.from_ns.max(*from), tenure.until_ns.min(*to)))
-                })
-                .filter(|(from, to)| from < to)
-                .collect();
-        }
-        all.into_iter().for_each(|(from, to)| fill(from, to, 'P'));
-    }
-    let (mut candidate, mut down, mut paused) = (None, None, None);
-    for event in run.trace.events.iter().filter(|event| event.host == node) {
-        let t_ns = event.t_ns;
-        match event.kind {
-            EventKind::Role {
-                role: Role::Candidate, ..
-            } => candidate = candidate.or(Some(t_ns)),
-            EventKind::Role { .. } => close_interval(&mut candidate, t_ns, 'c', &mut fill),
-            EventKind::Crash => {
-                close_interval(&mut candidate, t_ns, 'c', &mut fill);
-                close_interval(&mut paused, t_ns, '~', &mut fill);
-                down = down.or(Some(t_ns));
-            }
-            EventKind::Start => close_interval(&mut down, t_ns, 'x', &mut fill),
-            EventKind::Pause => paused = paused.or(Some(t_ns)),
-            EventKind::Resume => close_interval(&mut paused, t_ns, '~', &mut fill),
-            _ => {}
-        }
-    }
-    close_interval(&mut candidate, end_ns, 'c', &mut fill);
-    close_interval(&mut down, end_ns, 'x', &mut fill);
-    close_interval(&mut paused, end_ns, '~', &mut fill);
-    cells
+    cells: [NodeState; AXIS_WIDTH],
 }
 
-fn close_interval(open: &mut Option<u64>, to_ns: u64, mark: char, fill: &mut impl FnMut(u64, u64, char)) {
-    if let Some(from_ns) = open.take() {
-        fill(from_ns, to_ns, mark);
+impl StateRow {
+    fn new(scale: TimeScale) -> StateRow {
+        StateRow {
+            scale,
+            cells: [NodeState::Follower; AXIS_WIDTH],
+        }
+    }
+
+    /// Marks the periods in which `node` leads some or all of `shards`.
+    fn add_tenures(&mut self, node: HostId, tenures: &[LeaderTenure], shards: &BTreeSet<KeyScope>) {
+        let tenures: Vec<&LeaderTenure> = tenures.iter().filter(|tenure| tenure.node == node).collect();
+        for tenure in &tenures {
+            let has_all_keys = tenure.scope == KeyScope::All || shards.len() == 1;
+            let state = if has_all_keys {
+                NodeState::Leader
+            } else {
+                NodeState::LeaderOfSomeKeys
+            };
+            self.fill(tenure.from_ns, tenure.until_ns, state);
+        }
+
+        if shards.len() > 1 && !shards.contains(&KeyScope::All) {
+            for period_ns in periods_leading_all(shards, &tenures, 0..self.scale.end_ns) {
+                self.fill(period_ns.start, period_ns.end, NodeState::Leader);
+            }
+        }
+    }
+
+    /// Marks the periods in which `node` is a candidate, crashed or paused.
+    fn add_events(&mut self, node: HostId, run: &CompletedRun) {
+        let mut candidate_since_ns = None;
+        let mut crashed_since_ns = None;
+        let mut paused_since_ns = None;
+
+        for event in run.trace.events.iter().filter(|event| event.host == node) {
+            let t_ns = event.t_ns;
+            match event.kind {
+                EventKind::Role {
+                    role: Role::Candidate, ..
+                } => {
+                    candidate_since_ns.get_or_insert(t_ns);
+                }
+                EventKind::Role { .. } => self.end_period(&mut candidate_since_ns, t_ns, NodeState::Candidate),
+                EventKind::Crash => {
+                    self.end_period(&mut candidate_since_ns, t_ns, NodeState::Candidate);
+                    self.end_period(&mut paused_since_ns, t_ns, NodeState::Paused);
+                    crashed_since_ns.get_or_insert(t_ns);
+                }
+                EventKind::Start => self.end_period(&mut crashed_since_ns, t_ns, NodeState::Crashed),
+                EventKind::Pause => {
+                    paused_since_ns.get_or_insert(t_ns);
+                }
+                EventKind::Resume => self.end_period(&mut paused_since_ns, t_ns, NodeState::Paused),
+                _ => {}
+            }
+        }
+
+        let end_ns = self.scale.end_ns;
+        self.end_period(&mut candidate_since_ns, end_ns, NodeState::Candidate);
+        self.end_period(&mut crashed_since_ns, end_ns, NodeState::Crashed);
+        self.end_period(&mut paused_since_ns, end_ns, NodeState::Paused);
+    }
+
+    fn end_period(&mut self, since_ns: &mut Option<u64>, to_ns: u64, state: NodeState) {
+        if let Some(from_ns) = since_ns.take() {
+            self.fill(from_ns, to_ns, state);
+        }
+    }
+
+    fn fill(&mut self, from_ns: u64, to_ns: u64, state: NodeState) {
+        for cell in &mut self.cells[self.scale.column(from_ns)..=self.scale.column(to_ns)] {
+            *cell = state.max(*cell);
+        }
     }
 }
 
-/// Returns the priority of a mark when several fall in one column.
-fn mark_priority(mark: char) -> u8 {
-    match mark {
-        'c' => 1,
-        'p' => 2,
-        'P' => 3,
-        '~' => 4,
-        'x' => 5,
-        _ => 0,
+/// Returns the parts of `run_ns` in which a node with these `tenures` leads every one of `shards`.
+fn periods_leading_all(shards: &BTreeSet<KeyScope>, tenures: &[&LeaderTenure], run_ns: Range<u64>) -> Vec<Range<u64>> {
+    let mut periods = vec![run_ns];
+    for shard in shards {
+        let mut overlaps = Vec::new();
+        for tenure in tenures.iter().filter(|tenure| tenure.scope == *shard) {
+            for period in &periods {
+                let overlap = tenure.from_ns.max(period.start)..tenure.until_ns.min(period.end);
+                if !overlap.is_empty() {
+                    overlaps.push(overlap);
+                }
+            }
+        }
+        periods = overlaps;
     }
+    periods
 }
 
 /// Returns a row that marks violations. A safety violation is marked at the end of each operation involved. An
 /// availability violation is marked over the period in which the system should have been available.
 fn violation_row(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Option<String> {
-    let has_instant = |check: CheckName| check.is_safety() || check == CheckName::Reconfiguration;
-    let violations = || {
-        run.outcome
-            .violations
-            .iter()
-            .filter(|violation| has_instant(violation.check))
-    };
-    let ids: BTreeSet<u32> = violations()
-        .flat_map(|violation| violation.certificate.operations.iter().copied())
-        .collect();
-    let operations = run
-        .history
-        .operations
-        .iter()
-        .filter(|operation| ids.contains(&operation.id));
-    let times = operations
-        .map(|operation| operation.end_ns)
-        .chain(violations().flat_map(|violation| violation.certificate.at_ns));
     let mut cells = [' '; AXIS_WIDTH];
-    times.for_each(|t_ns| cells[scale.column(t_ns)] = '!');
-    for Certificate { since_ns, at_ns, .. } in run.outcome.violations.iter().map(|violation| &violation.certificate) {
-        if let (Some(since_ns), Some(at_ns)) = (since_ns, at_ns) {
-            cells[scale.column(*since_ns)..=scale.column(*at_ns)].fill('!');
+    let mut cited_operations: BTreeSet<u32> = BTreeSet::new();
+    for violation in &run.outcome.violations {
+        let certificate = &violation.certificate;
+        let has_instant = violation.check.is_safety() || violation.check == CheckName::Reconfiguration;
+        if has_instant {
+            cited_operations.extend(&certificate.operations);
+        }
+
+        match (certificate.since_ns, certificate.at_ns) {
+            (Some(since_ns), Some(at_ns)) => cells[scale.column(since_ns)..=scale.column(at_ns)].fill('!'),
+            (None, Some(at_ns)) if has_instant => cells[scale.column(at_ns)] = '!',
+            _ => {}
         }
     }
+
+    for operation in &run.history.operations {
+        if cited_operations.contains(&operation.id) {
+            cells[scale.column(operation.end_ns)] = '!';
+        }
+    }
+
     let cells: String = cells.iter().collect();
     let marks = cells.trim_end();
-    (!marks.is_empty()).then(|| format!("{}{}", fit_label(" violations"), style.paint(Highlight::Bad, marks)))
+    if marks.is_empty() {
+        return None;
+    }
+    Some(fit_label(" violations") + &style.paint(Highlight::Bad, marks))
 }
 
 #[cfg(test)]
@@ -311,11 +376,11 @@ mod tests {
             });
         }
         raft.trace.sort();
+
         let text = render_timeline(&[raft, test_fixtures::failing_run()], TerminalStyle::PLAIN);
-        assert!(
-            text.lines().all(|line| line.len() <= LINE_WIDTH && line.is_ascii()),
-            "{text}"
-        );
+
+        assert!(text.lines().all(|line| line.len() <= LINE_WIDTH), "{text}");
+        assert!(text.is_ascii(), "{text}");
         snapbox::assert_data_eq!(text, snapbox::file!["snapshots/timeline.txt"]);
     }
 
@@ -329,6 +394,8 @@ mod tests {
                 unicode: true,
             },
         );
+
+        // Remove the colour codes.
         let mut bare = String::new();
         let mut rest = rich.as_str();
         while let Some((before, after)) = rest.split_once('\x1b') {
@@ -336,6 +403,7 @@ mod tests {
             rest = after.split_once('m').unwrap().1;
         }
         bare.push_str(rest);
+
         assert_eq!(bare.replace('━', "="), render_timeline(&[run], TerminalStyle::PLAIN));
     }
 }

@@ -22,6 +22,8 @@ use std::ops::Range;
 pub(crate) const MAX_LINE_BYTES: u64 = 16 << 20;
 /// The maximum of a count in the outcome of one seed.
 const MAX_COUNT: u64 = u32::MAX as u64;
+/// The maximum number of nodes in the measurements of a header.
+const MAX_NODES: usize = 15;
 
 /// The first line of a log, which identifies the sweep.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,6 +152,16 @@ pub(crate) enum SeedEntry {
     NoOutcome(AbortedSeed),
 }
 
+impl SeedEntry {
+    /// Returns the outcome, if the seed ran to completion.
+    pub(crate) fn outcome(&self) -> Option<&RunOutcome> {
+        match self {
+            SeedEntry::Outcome(outcome) => Some(outcome),
+            SeedEntry::NoOutcome(_) => None,
+        }
+    }
+}
+
 /// A parsed log, with its entries sorted by seed.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ParsedLog {
@@ -210,44 +222,39 @@ impl LogLine {
     fn is_in_range(&self) -> bool {
         match self {
             LogLine::Log(header) => {
-                header.shard_info.is_none_or(|info| info.shard.is_valid())
-                    && header.profile.as_ref().is_none_or(|profile| {
-                        (1..=15).contains(&profile.assumptions.nodes.len())
-                            && profile.failed_measurements.is_sorted_by(|a, b| a < b)
-                    })
+                let is_shard_valid = header.shard_info.is_none_or(|info| info.shard.is_valid());
+                is_shard_valid && header.profile.as_ref().is_none_or(is_profile_in_range)
             }
-            LogLine::Outcome(outcome) => {
-                let RunOutcome {
-                    acked,
-                    failed,
-                    unknown,
-                    lost_acked_writes,
-                    conflicting_acks,
-                    leader_changes,
-                    ..
-                } = **outcome;
-                let counts = [
-                    acked,
-                    failed,
-                    unknown,
-                    lost_acked_writes,
-                    conflicting_acks,
-                    leader_changes,
-                ];
-                let counters = serde_json::json!(outcome.counters);
-                let counters = counters
-                    .as_object()
-                    .into_iter()
-                    .flatten()
-                    .filter_map(|(_, count)| count.as_u64());
-                counters
-                    .chain(counts)
-                    .chain([outcome.simulated_s as u64])
-                    .all(|count| count <= MAX_COUNT)
-            }
+            LogLine::Outcome(outcome) => is_outcome_in_range(outcome),
             LogLine::NoOutcome(_) | LogLine::Inputs { .. } => true,
         }
     }
+}
+
+fn is_profile_in_range(profile: &SystemProfile) -> bool {
+    (1..=MAX_NODES).contains(&profile.assumptions.nodes.len()) && profile.failed_measurements.is_sorted_by(|a, b| a < b)
+}
+
+fn is_outcome_in_range(outcome: &RunOutcome) -> bool {
+    let counts = [
+        outcome.acked,
+        outcome.failed,
+        outcome.unknown,
+        outcome.lost_acked_writes,
+        outcome.conflicting_acks,
+        outcome.leader_changes,
+        outcome.simulated_s as u64,
+    ];
+
+    // As JSON, the counters can be listed without naming each field.
+    let counters = serde_json::json!(outcome.counters);
+    let counters = counters
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter_map(|(_, count)| count.as_u64());
+
+    counters.chain(counts).all(|count| count <= MAX_COUNT)
 }
 
 impl ParsedLog {
@@ -260,69 +267,87 @@ impl ParsedLog {
     }
 
     /// Like [`read`](ParsedLog::read), but also calls `on_entry` for each entry. The arguments are the entry's seed,
-    /// whether the entry has an outcome, and the raw line.
+    /// the entry, and the raw line.
     pub(super) fn read_lines(
         &mut self,
         mut file: impl BufRead,
-        mut on_entry: impl FnMut(u64, bool, &str),
+        mut on_entry: impl FnMut(u64, &SeedEntry, &str),
     ) -> Result<(), LogError> {
-        let (mut bytes, mut line_number) = (Vec::new(), 0);
         let first_header = self.headers.len();
-        loop {
+        let mut bytes = Vec::new();
+        for line in 1.. {
             bytes.clear();
             let length = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
-            if length == 0 {
-                return if line_number == 0 {
-                    Err(LogError::NoHeader)
-                } else {
-                    Ok(())
-                };
+            let is_first = line == 1;
+            match length {
+                0 | MAX_LINE_BYTES if is_first => return Err(LogError::NoHeader),
+                0 => break,
+                MAX_LINE_BYTES => return Err(LogError::LongLine { line }),
+                _ => {}
             }
-            line_number += 1;
-            if length == MAX_LINE_BYTES {
-                return Err(if line_number == 1 {
-                    LogError::NoHeader
-                } else {
-                    LogError::LongLine { line: line_number }
-                });
-            }
-            match serde_json::from_slice(&bytes) {
-                Ok(line) if !line.is_in_range() => return Err(LogError::OutOfRange { line: line_number }),
+
+            let (seed, entry) = match serde_json::from_slice::<LogLine>(&bytes) {
+                Ok(parsed) if !parsed.is_in_range() => return Err(LogError::OutOfRange { line }),
                 Ok(LogLine::Log(header)) => {
-                    if self.headers.first().is_some_and(|first| !first.is_same_sweep(&header)) {
-                        return Err(LogError::DifferentSweep { line: line_number });
-                    }
-                    self.headers.push(*header);
+                    self.add_header(*header, line)?;
+                    continue;
                 }
-                _ if line_number == 1 => return Err(LogError::NoHeader),
-                Ok(LogLine::Outcome(outcome)) => {
-                    let current = &self.headers[first_header];
-                    if (&outcome.scenario, &outcome.system) != (&current.scenario, &current.system) {
-                        return Err(LogError::DifferentSweep { line: line_number });
-                    }
-                    self.ensure_covered(first_header, outcome.seed, line_number)?;
-                    on_entry(outcome.seed, true, line_as_str(&bytes));
-                    self.add(outcome.seed, SeedEntry::Outcome(outcome));
-                }
-                Ok(LogLine::NoOutcome(aborted)) => {
-                    self.ensure_covered(first_header, aborted.seed, line_number)?;
-                    on_entry(aborted.seed, false, line_as_str(&bytes));
-                    self.add(aborted.seed, SeedEntry::NoOutcome(aborted));
-                }
+                _ if is_first => return Err(LogError::NoHeader),
+                Ok(LogLine::Outcome(outcome)) => (outcome.seed, SeedEntry::Outcome(outcome)),
+                Ok(LogLine::NoOutcome(aborted)) => (aborted.seed, SeedEntry::NoOutcome(aborted)),
                 Ok(LogLine::Inputs { programs, files }) => {
-                    let differs = |(path, hash)| self.inputs.programs.get(path).is_some_and(|known| known != hash);
-                    if programs.iter().any(differs) {
-                        return Err(LogError::DifferentSweep { line: line_number });
-                    }
-                    self.inputs.merge(RecordedInputs {
-                        programs,
-                        files,
-                        ..RecordedInputs::default()
-                    });
+                    self.add_inputs(programs, files, line)?;
+                    continue;
                 }
-                Err(_) if bytes.ends_with(b"\n") => self.unparsable_lines += u64::from(bytes != b"\n"),
-                Err(_) => self.is_truncated = true,
+                Err(_) => {
+                    self.count_unparsable(&bytes);
+                    continue;
+                }
+            };
+
+            let header = &self.headers[first_header];
+            if let Some(outcome) = entry.outcome()
+                && (outcome.scenario != header.scenario || outcome.system != header.system)
+            {
+                return Err(LogError::DifferentSweep { line });
             }
+            self.ensure_covered(first_header, seed, line)?;
+
+            on_entry(seed, &entry, line_as_str(&bytes));
+            self.add(seed, entry);
+        }
+        Ok(())
+    }
+
+    fn add_header(&mut self, header: LogHeader, line: u64) -> Result<(), LogError> {
+        if self.headers.first().is_some_and(|first| !first.is_same_sweep(&header)) {
+            return Err(LogError::DifferentSweep { line });
+        }
+
+        self.headers.push(header);
+        Ok(())
+    }
+
+    fn add_inputs(&mut self, programs: FileHashes, files: FileHashes, line: u64) -> Result<(), LogError> {
+        let differs = |(path, hash)| self.inputs.programs.get(path).is_some_and(|known| known != hash);
+        if programs.iter().any(differs) {
+            return Err(LogError::DifferentSweep { line });
+        }
+
+        self.inputs.merge(RecordedInputs {
+            programs,
+            files,
+            ..RecordedInputs::default()
+        });
+        Ok(())
+    }
+
+    /// Records a line that cannot be parsed, unless it is empty.
+    fn count_unparsable(&mut self, line: &[u8]) {
+        if !line.ends_with(b"\n") {
+            self.is_truncated = true;
+        } else if line != b"\n" {
+            self.unparsable_lines += 1;
         }
     }
 
@@ -345,8 +370,7 @@ impl ParsedLog {
     }
 
     fn add(&mut self, seed: u64, entry: SeedEntry) {
-        let (existing, new) = (self.entries.get(&seed), &entry);
-        match (existing, new) {
+        match (self.entries.get(&seed), &entry) {
             (Some(SeedEntry::Outcome(existing)), SeedEntry::Outcome(new)) => {
                 if existing.digest != new.digest {
                     self.nondeterministic_seeds.push(seed);
@@ -360,30 +384,32 @@ impl ParsedLog {
         }
     }
 
+    /// Returns the seeds that should have an entry. In an unbounded sweep, they end with the last one that has.
+    fn expected_seeds(&self, header: &LogHeader) -> Range<u64> {
+        let seeds = header.first_seed..header.end_seed();
+        if !header.is_unbounded {
+            return seeds;
+        }
+
+        let last_entry = self.entries.range(seeds).next_back();
+        let end = last_entry.map_or(header.first_seed, |(seed, _)| seed + 1);
+        header.first_seed..end
+    }
+
     /// Returns the sorted ranges of seeds that the headers cover but that have no entry.
     pub(crate) fn gaps(&self) -> Vec<Range<u64>> {
-        let covered = self.headers.iter().map(|header| {
-            let last = |first| {
-                self.entries
-                    .range(first..header.end_seed())
-                    .next_back()
-                    .map_or(first, |(seed, _)| seed + 1)
-            };
-            let end = if header.is_unbounded {
-                last(header.first_seed)
-            } else {
-                header.end_seed()
-            };
-            (header.first_seed, end)
-        });
-        let mut covered: Vec<(u64, u64)> = covered.collect();
-        covered.sort_unstable();
-        let (mut gaps, mut next) = (Vec::new(), 0);
-        for (first, end) in covered {
-            next = next.max(first);
+        let mut expected: Vec<Range<u64>> = self.headers.iter().map(|header| self.expected_seeds(header)).collect();
+        expected.sort_unstable_by_key(|seeds| (seeds.start, seeds.end));
+
+        let mut gaps = Vec::new();
+        // The first seed that has not been examined. The ranges may overlap.
+        let mut next = 0;
+        for Range { start, end } in expected {
+            next = next.max(start);
             if next >= end {
                 continue;
             }
+
             for seed in self.entries.range(next..end).map(|(seed, _)| *seed) {
                 if next < seed {
                     gaps.push(next..seed);
@@ -449,40 +475,36 @@ mod tests {
 
     fn read(texts: &[&str]) -> Result<ParsedLog, LogError> {
         let mut log = ParsedLog::default();
-        texts.iter().try_for_each(|text| log.read(text.as_bytes()))?;
+        for text in texts {
+            log.read(text.as_bytes())?;
+        }
         Ok(log)
     }
 
     #[test]
     fn entries_are_sorted_and_truncation_loses_only_last_line() {
         let text = log(&test_header(0, 4), &[2, 0, 3]);
+
         let complete = read(&[&text]).unwrap();
         assert_eq!(complete.entries.keys().copied().collect::<Vec<_>>(), [0, 2, 3]);
         assert_eq!(complete.entries[&2], SeedEntry::Outcome(Box::new(passing_outcome(2))));
-        assert_eq!(
-            (
-                complete.missing_seed_count(),
-                complete.is_truncated,
-                complete.unparsable_lines
-            ),
-            (1, false, 0)
-        );
+        assert_eq!(complete.missing_seed_count(), 1);
+        assert!(!complete.is_truncated);
+        assert_eq!(complete.unparsable_lines, 0);
+
         // Truncate at various offsets in the last line.
         let last = text.trim_end().rfind('\n').unwrap() + 1;
         for end in [last + 1, last + 100, text.len() - 2] {
             let truncated = read(&[&text[..end]]).unwrap();
-            assert_eq!(
-                (
-                    truncated.entries.len(),
-                    truncated.missing_seed_count(),
-                    truncated.is_truncated
-                ),
-                (2, 2, true)
-            );
+            assert_eq!(truncated.entries.len(), 2);
+            assert_eq!(truncated.missing_seed_count(), 2);
+            assert!(truncated.is_truncated);
         }
+
         // A line that lacks only its line break is complete.
-        let truncated = read(&[text.trim_end()]).unwrap();
-        assert_eq!((truncated.entries.len(), truncated.is_truncated), (3, false));
+        let unterminated = read(&[text.trim_end()]).unwrap();
+        assert_eq!(unterminated.entries.len(), 3);
+        assert!(!unterminated.is_truncated);
     }
 
     #[test]
@@ -491,35 +513,39 @@ mod tests {
             + "{\"schema\":1,\"kind\":\"outc\n\n"
             + &json_lines::outcome_to_json_line(&passing_outcome(1))
             + "\n";
+
         let read = read(&[&text]).unwrap();
-        assert_eq!(
-            (read.entries.len(), read.unparsable_lines, read.missing_seed_count()),
-            (2, 1, 0)
-        );
+
+        assert_eq!(read.entries.len(), 2);
+        assert_eq!(read.unparsable_lines, 1);
+        assert_eq!(read.missing_seed_count(), 0);
     }
 
     #[test]
     fn logs_of_same_sweep_combine_and_others_are_rejected() {
-        let (first, second) = (log(&test_header(0, 3), &[0, 1]), log(&test_header(2, 3), &[4, 2]));
+        let first = log(&test_header(0, 3), &[0, 1]);
+        let second = log(&test_header(2, 3), &[4, 2]);
         let both = read(&[&first, &second]).unwrap();
-        assert_eq!((both.entries.len(), both.missing_seed_count()), (4, 1));
+        assert_eq!(both.entries.len(), 4);
+        assert_eq!(both.missing_seed_count(), 1);
         assert_eq!(read(&[&(first.clone() + &second)]).unwrap(), both);
-        let other = log(
-            &LogHeader {
-                build: "build 2".into(),
-                ..test_header(5, 1)
-            },
-            &[5],
-        );
+
+        let other_build = LogHeader {
+            build: "build 2".into(),
+            ..test_header(5, 1)
+        };
+        let other = log(&other_build, &[5]);
         assert!(matches!(
             read(&[&(first.clone() + &other)]),
             Err(LogError::DifferentSweep { line: 4 })
         ));
+
         assert!(matches!(
             read(&[&json_lines::outcome_to_json_line(&passing_outcome(1))]),
             Err(LogError::NoHeader)
         ));
         assert!(matches!(read(&[""]), Err(LogError::NoHeader)));
+
         let endless = first + &" ".repeat(MAX_LINE_BYTES as usize);
         assert!(matches!(read(&[&endless]), Err(LogError::LongLine { line: 4 })));
     }
@@ -527,17 +553,17 @@ mod tests {
     #[test]
     fn gaps_list_missing_seeds_and_ignore_tail_of_unbounded_sweep() {
         let gaps = |headers: &[LogHeader], seeds: &[u64]| {
-            let texts: Vec<String> = headers
-                .iter()
-                .map(|header| log(header, &[]))
-                .chain([log(&headers[0], seeds)])
-                .collect();
-            read(&texts.iter().map(String::as_str).collect::<Vec<_>>())
-                .unwrap()
-                .gaps()
+            let mut parsed = ParsedLog::default();
+            for header in headers {
+                parsed.read(log(header, &[]).as_bytes()).unwrap();
+            }
+            parsed.read(log(&headers[0], seeds).as_bytes()).unwrap();
+            parsed.gaps()
         };
+
         assert_eq!(gaps(&[test_header(0, 9)], &[0, 1, 4, 8]), [2..4, 5..8]);
         assert_eq!(gaps(&[test_header(5, 3), test_header(0, 6)], &[6]), [0..6, 7..8]);
+
         let unbounded = LogHeader {
             is_unbounded: true,
             ..test_header(3, u64::MAX)
@@ -550,19 +576,20 @@ mod tests {
     fn differing_outcomes_of_one_seed_are_nondeterministic() {
         let mut text = log(&test_header(0, 2), &[0, 1, 0]);
         assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, Vec::<u64>::new());
-        text += &(json_lines::outcome_to_json_line(&RunOutcome {
+
+        let differing = RunOutcome {
             digest: digest::compute(&2),
             ..passing_outcome(1)
-        }) + "\n");
+        };
+        text += &(json_lines::outcome_to_json_line(&differing) + "\n");
         assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, [1]);
-        text += &(json_lines::to_json_line(
-            "no_outcome",
-            AbortedSeed {
-                seed: 0,
-                cause: ErrorClass::TimedOut,
-                reason: "hung".into(),
-            },
-        ) + "\n");
+
+        let aborted = AbortedSeed {
+            seed: 0,
+            cause: ErrorClass::TimedOut,
+            reason: "hung".into(),
+        };
+        text += &(json_lines::to_json_line("no_outcome", aborted) + "\n");
         assert_eq!(
             read(&[&text]).unwrap().entries[&0],
             SeedEntry::Outcome(Box::new(passing_outcome(0)))

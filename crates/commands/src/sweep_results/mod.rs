@@ -5,4 +5,4 @@ pub(crate) mod log;
 pub(crate) mod merge;
 mod summary;
 
-pub(crate) use summary::{EnumerationProgress, SweepSummary, SymptomGroup};
+pub(crate) use summary::{EnumerationProgress, ExpectedVerdict, RunSize, SweepSummary, SymptomGroup};

@@ -129,9 +129,25 @@ pub(crate) struct SymptomGroup {
     pub known: Option<String>,
     /// The command that reproduces the smallest of the runs.
     pub replay: String,
-    /// The number of operations that this run sent, and its seed.
+    /// The size of that run.
     #[serde(skip)]
-    pub smallest: (u64, u64),
+    pub smallest: RunSize,
+}
+
+/// The size by which runs are compared: the number of operations sent, with ties broken by the seed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RunSize {
+    pub operations: u64,
+    pub seed: u64,
+}
+
+/// The verdict that a sweep expects of every seed.
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum ExpectedVerdict {
+    /// No violation in any seed.
+    Pass,
+    /// A violation in every seed.
+    Violation,
 }
 
 /// The schedules of a bound that have an outcome.
@@ -148,35 +164,26 @@ pub(crate) struct EnumerationProgress {
 
 impl SweepSummary {
     /// Creates an empty summary for the sweep that `header` describes.
-    pub(crate) fn new(header: &LogHeader, expects_violation: bool) -> SweepSummary {
-        let LogHeader {
-            scenario,
-            system,
-            sim,
-            tolerate,
-            is_generated,
-            enumerate,
-            known_failures,
-            profile,
-            ..
-        } = header.clone();
-        let enumeration = enumerate.map(|bound| EnumerationProgress {
+    pub(crate) fn new(header: &LogHeader, expect: ExpectedVerdict) -> SweepSummary {
+        let header = header.clone();
+        let enumeration = header.enumerate.map(|bound| EnumerationProgress {
             schedules: bound.count(),
             bound,
             covered: 0,
             numbers: BTreeSet::new(),
         });
         let tally = SeedTally::new(TallyRule {
-            is_generated,
-            expects_violation,
-            tolerate,
-            known_failures,
-            profile,
+            is_generated: header.is_generated,
+            expects_violation: expect == ExpectedVerdict::Violation,
+            tolerate: header.tolerate,
+            known_failures: header.known_failures,
+            profile: header.profile,
         });
+
         SweepSummary {
-            scenario,
-            system,
-            sim: Some(sim),
+            scenario: header.scenario,
+            system: header.system,
+            sim: Some(header.sim),
             tally,
             enumeration,
             profile: PROFILE,
@@ -186,38 +193,9 @@ impl SweepSummary {
 
     /// Adds the outcome of one seed to the totals, and returns the report on it.
     pub(crate) fn add(&mut self, outcome: &RunOutcome) -> SeedReport {
-        if let Some(progress) = &mut self.enumeration {
-            progress.covered += u64::from(progress.numbers.insert(outcome.seed % progress.schedules));
-        }
-        self.violations += u64::from(outcome.verdict == Verdict::Violation);
-        self.safety_violations += u64::from(outcome.safety_violations().next().is_some());
-        self.liveness_failures += u64::from(outcome.liveness_violations().next().is_some());
-        for (check, status) in &outcome.properties.0 {
-            *self
-                .properties
-                .entry(*check)
-                .or_default()
-                .entry(status.name())
-                .or_default() += 1;
-        }
-        self.unavailable += u64::from(outcome.violates(CheckName::ConnectedMajority));
-        let failed: BTreeSet<CheckName> = outcome.violations.iter().map(|violation| violation.check).collect();
-        for check in failed {
-            *self.checks.entry(check).or_insert(0) += 1;
-        }
-        for (point, count) in &outcome.coverage {
-            *self.coverage.entry(*point).or_default() += u64::from(*count > 0);
-        }
-        for (totals, counts) in [
-            (&mut self.sometimes, &outcome.sometimes),
-            (&mut self.commands, &outcome.commands),
-        ] {
-            for (name, count) in counts {
-                let total = totals.entry(name.clone()).or_default();
-                *total = total.saturating_add(*count);
-            }
-        }
-        self.fault_kind_sets.insert(outcome.fault_kinds.clone());
+        self.add_verdicts(outcome);
+        self.add_coverage(outcome);
+
         self.acked += outcome.acked;
         self.failed += outcome.failed;
         self.unknown += outcome.unknown;
@@ -226,9 +204,57 @@ impl SweepSummary {
         self.conflicting_acks += outcome.conflicting_acks;
         self.leader_changes += outcome.leader_changes;
         self.simulated_ns += (outcome.simulated_s * 1e9).round() as u128;
-        (self.tick_ms, self.nodes, self.hosts) = (outcome.tick_ms, outcome.nodes, outcome.hosts);
         self.counters += outcome.counters;
+
+        self.tick_ms = outcome.tick_ms;
+        self.nodes = outcome.nodes;
+        self.hosts = outcome.hosts;
+
         self.tally.add_outcome(outcome)
+    }
+
+    fn add_verdicts(&mut self, outcome: &RunOutcome) {
+        if outcome.verdict == Verdict::Violation {
+            self.violations += 1;
+        }
+        if outcome.safety_violations().next().is_some() {
+            self.safety_violations += 1;
+        }
+        if outcome.liveness_violations().next().is_some() {
+            self.liveness_failures += 1;
+        }
+        if outcome.violates(CheckName::ConnectedMajority) {
+            self.unavailable += 1;
+        }
+
+        for (check, status) in &outcome.properties.0 {
+            let seeds_by_status = self.properties.entry(*check).or_default();
+            *seeds_by_status.entry(status.name()).or_default() += 1;
+        }
+
+        let failed: BTreeSet<CheckName> = outcome.violations.iter().map(|violation| violation.check).collect();
+        for check in failed {
+            *self.checks.entry(check).or_insert(0) += 1;
+        }
+    }
+
+    fn add_coverage(&mut self, outcome: &RunOutcome) {
+        if let Some(progress) = &mut self.enumeration {
+            progress.numbers.insert(outcome.seed % progress.schedules);
+            progress.covered = progress.numbers.len() as u64;
+        }
+
+        for (point, count) in &outcome.coverage {
+            // A point that is never reached also needs an entry, so that it is reported.
+            let seeds = self.coverage.entry(*point).or_default();
+            if *count > 0 {
+                *seeds += 1;
+            }
+        }
+
+        add_counts(&mut self.sometimes, &outcome.sometimes);
+        add_counts(&mut self.commands, &outcome.commands);
+        self.fault_kind_sets.insert(outcome.fault_kinds.clone());
     }
 
     /// Adds a seed that was aborted without an outcome, and returns the report on it.
@@ -245,7 +271,8 @@ impl SweepSummary {
     /// Records that the seeds added so far ran before the sweep was resumed. These seeds are excluded from the
     /// throughput figures.
     pub(crate) fn mark_resumed(&mut self) {
-        (self.resumed, self.resumed_ns) = (self.tally.seeds, self.simulated_ns);
+        self.resumed = self.tally.seeds;
+        self.resumed_ns = self.simulated_ns;
     }
 
     /// Returns the simulated seconds since the sweep was started or resumed.
@@ -264,6 +291,7 @@ impl SweepSummary {
     pub(crate) fn finish(&mut self, wall: Duration, missing: u64) {
         self.not_run = missing.saturating_add(self.tally.pending.len() as u64);
         self.differing.sort_unstable();
+
         self.simulated_s = self.simulated_ns as f64 / 1e9;
         self.wall_s = wall.as_secs_f64();
         self.seeds_per_minute = if wall.is_zero() {
@@ -271,19 +299,33 @@ impl SweepSummary {
         } else {
             (self.tally.seeds - self.resumed) as f64 * 60.0 / self.wall_s
         };
+
         self.fault_pairs_not_covered = uncovered_pairs(&self.fault_kind_sets);
         self.settings_not_covered = self.tally.settings.uncovered();
+    }
+}
+
+fn add_counts(totals: &mut BTreeMap<String, u64>, counts: &BTreeMap<String, u64>) {
+    for (name, count) in counts {
+        let total = totals.entry(name.clone()).or_default();
+        *total = total.saturating_add(*count);
     }
 }
 
 /// Returns the pairs of fault kinds that never occur in the same set.
 fn uncovered_pairs(sets: &BTreeSet<BTreeSet<FaultKindId>>) -> Vec<[FaultKindId; 2]> {
     let kinds: BTreeSet<&FaultKindId> = sets.iter().flatten().collect();
-    let pairs = kinds
-        .iter()
-        .flat_map(|a| kinds.range::<&FaultKindId, _>(a..).skip(1).map(move |b| (*a, *b)));
-    let uncovered = pairs.filter(|(a, b)| !sets.iter().any(|set| set.contains(*a) && set.contains(*b)));
-    uncovered.map(|(a, b)| [*a, *b]).collect()
+
+    let mut pairs = Vec::new();
+    for (index, &a) in kinds.iter().enumerate() {
+        for &b in kinds.iter().skip(index + 1) {
+            let is_covered = sets.iter().any(|set| set.contains(a) && set.contains(b));
+            if !is_covered {
+                pairs.push([*a, *b]);
+            }
+        }
+    }
+    pairs
 }
 
 #[cfg(test)]
@@ -303,7 +345,7 @@ mod tests {
 
     #[test]
     fn summary_counts_seeds_by_result() {
-        let mut summary = SweepSummary::new(&test_header(0, 9), false);
+        let mut summary = SweepSummary::new(&test_header(0, 9), ExpectedVerdict::Pass);
         let mut failing = RunOutcome {
             leader_changes: 0,
             ..test_fixtures::failing_run().outcome
@@ -311,7 +353,10 @@ mod tests {
         failing
             .violations
             .retain(|violation| violation.check == CheckName::SplitBrain);
-        (0..3).for_each(|_| drop(summary.add(&failing)));
+        for _ in 0..3 {
+            summary.add(&failing);
+        }
+
         let mut passing = RunOutcome {
             leader_changes: 1,
             ..test_fixtures::passing_outcome(3)
@@ -321,19 +366,21 @@ mod tests {
             certificate: Default::default(),
         });
         summary.add(&passing);
+
         summary.add_aborted(&aborted(ErrorClass::Panicked));
         summary.add_aborted(&aborted(ErrorClass::TimedOut));
         summary.add_aborted(&aborted(ErrorClass::Crashed));
         summary.differing.push(1);
         summary.finish(Duration::from_secs(2), 2);
-        assert_eq!(
-            (summary.worker_crashes, summary.harness_errors(), summary.not_run),
-            (1, 4, 2)
-        );
-        assert_eq!(
-            (summary.tally.seeds, summary.violations, summary.panics, summary.hangs),
-            (7, 3, 1, 1)
-        );
+
+        assert_eq!(summary.panics, 1);
+        assert_eq!(summary.hangs, 1);
+        assert_eq!(summary.worker_crashes, 1);
+        assert_eq!(summary.harness_errors(), 4);
+        assert_eq!(summary.not_run, 2);
+
+        assert_eq!(summary.tally.seeds, 7);
+        assert_eq!(summary.violations, 3);
         assert_eq!(summary.liveness_failures, 1);
         assert_eq!(
             summary.checks,
@@ -343,6 +390,7 @@ mod tests {
             summary.properties[&CheckName::SplitBrain],
             BTreeMap::from([("held", 1), ("violated", 3)])
         );
+
         let operations = |outcome: &RunOutcome| outcome.acked + outcome.failed + outcome.unknown;
         assert_eq!(summary.operations, 3 * operations(&failing) + operations(&passing));
         assert_eq!(summary.seeds_per_minute, 210.0);
@@ -350,17 +398,18 @@ mod tests {
 
     #[test]
     fn speed_of_resumed_sweep_excludes_earlier_seeds() {
-        let mut summary = SweepSummary::new(&test_header(0, 3), false);
+        let mut summary = SweepSummary::new(&test_header(0, 3), ExpectedVerdict::Pass);
         let outcome = test_fixtures::passing_outcome(3);
+
         summary.add(&outcome);
         summary.add_aborted(&aborted(ErrorClass::TimedOut));
         summary.mark_resumed();
         summary.add(&outcome);
         summary.finish(Duration::from_secs(1), 0);
-        assert_eq!(
-            (summary.tally.seeds, summary.resumed, summary.seeds_per_minute),
-            (3, 2, 60.0)
-        );
+
+        assert_eq!(summary.tally.seeds, 3);
+        assert_eq!(summary.resumed, 2);
+        assert_eq!(summary.seeds_per_minute, 60.0);
         assert_eq!(summary.simulated_since_resume_s() * 2.0, summary.simulated_s);
     }
 
@@ -373,13 +422,8 @@ mod tests {
             set(&[]),
         ]);
         assert_eq!(uncovered_pairs(&sets), [[FaultKindId::Clock, FaultKindId::Pause]]);
-        assert!(
-            uncovered_pairs(&BTreeSet::from([set(&[
-                FaultKindId::Clock,
-                FaultKindId::Crash,
-                FaultKindId::Pause
-            ])]))
-            .is_empty()
-        );
+
+        let all = set(&[FaultKindId::Clock, FaultKindId::Crash, FaultKindId::Pause]);
+        assert!(uncovered_pairs(&BTreeSet::from([all])).is_empty());
     }
 }
