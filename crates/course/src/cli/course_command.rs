@@ -4,11 +4,12 @@ use super::course_dir::{CourseDirArg, find_step};
 use super::debug_command::DebugArgs;
 use super::grade_command::GradeArgs;
 use super::init_command::InitArgs;
-use crate::course::{CourseStep, Trial};
+use crate::course::{Course, CourseStep, Trial};
 use clap::{Args, Subcommand};
 use schism_commands::help::example;
 use schism_commands::{CliError, CommandStatus, Terminal};
 use schism_core::report::json_lines;
+use schism_viewer::TerminalStyle;
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, wrap_text, wrap_with_prefix};
 
 /// Arguments of `course`.
@@ -57,63 +58,54 @@ impl CourseArgs {
 impl ListArgs {
     fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let course = self.course_dir.read()?;
-        let selected = self.step.as_deref().map(|name| find_step(&course, name)).transpose()?;
-        let steps = course
-            .steps
-            .iter()
-            .filter(|step| selected.is_none_or(|selected| selected.name == step.name));
+        let steps = match &self.step {
+            Some(name) => std::slice::from_ref(find_step(&course, name)?),
+            None => &course.steps[..],
+        };
+
+        let style = terminal.style;
         if terminal.json {
-            for step in steps.clone() {
+            for step in steps {
                 terminal.line(&json_lines::to_json_line("step", step));
             }
-            terminal.line(&json_lines::to_json_line(
-                "steps",
-                serde_json::json!({ "steps": steps.count() }),
-            ));
-            return Ok(CommandStatus::Expected);
+            let summary = serde_json::json!({ "steps": steps.len() });
+            terminal.line(&json_lines::to_json_line("steps", summary));
+        } else if self.step.is_some() {
+            terminal.print(&style.replace_unsupported_chars(&format_step(&steps[0])));
+        } else {
+            let overview = style.replace_unsupported_chars(&format_overview(&course, style));
+            let command = self.course_dir.format_command(&format!("list {}", steps[0].name));
+            terminal.print(&format!("{overview}\nTo show one step:\n  {command}\n"));
         }
-        let style = terminal.style;
-        if let Some(step) = selected {
-            terminal.print(&style.replace_unsupported_chars(&format_step(step)));
-            return Ok(CommandStatus::Expected);
-        }
-        let mut text = format!("{}\n\n", style.paint(Highlight::Strong, &course.title));
-        for (number, step) in (1..).zip(steps) {
-            let points: u32 = step.trials.iter().map(|trial| trial.points).sum();
-            let trials: Vec<&str> = step.trials.iter().map(|trial| trial.name.as_str()).collect();
-            let details = format!("step {}, {points} points, trials {}", step.name, trials.join(", "));
-            text.push_str(&format!(
-                "{}\n",
-                wrap_with_prefix(&format!("{number}. "), &step.title, 3)
-            ));
-            text.push_str(&format!("{}\n", wrap_with_prefix("   ", &details, 3)));
-        }
-        let command = self
-            .course_dir
-            .format_command(&format!("list {}", course.steps[0].name));
-        terminal.print(&format!(
-            "{}\nTo show one step:\n  {command}\n",
-            style.replace_unsupported_chars(&text)
-        ));
         Ok(CommandStatus::Expected)
     }
+}
+
+/// Formats the title of the course and the list of its steps.
+fn format_overview(course: &Course, style: TerminalStyle) -> String {
+    let mut text = format!("{}\n\n", style.paint(Highlight::Strong, &course.title));
+    for (number, step) in (1..).zip(&course.steps) {
+        let points: u32 = step.trials.iter().map(|trial| trial.points).sum();
+        let trials: Vec<&str> = step.trials.iter().map(|trial| trial.name.as_str()).collect();
+        let details = format!("step {}, {points} points, trials {}", step.name, trials.join(", "));
+
+        let title = wrap_with_prefix(&format!("{number}. "), &step.title, 3);
+        let details = wrap_with_prefix("   ", &details, 3);
+        text += &format!("{title}\n{details}\n");
+    }
+    text
 }
 
 /// Formats a step's assignment and trials.
 fn format_step(step: &CourseStep) -> String {
     let mut text = format!("{}\n", wrap_text(&step.title, LINE_WIDTH, 2));
     for paragraph in step.build.trim().split("\n\n") {
-        text.push_str(&format!(
-            "\n{}\n",
-            wrap_text(&paragraph.replace('\n', " "), LINE_WIDTH, 0)
-        ));
+        let paragraph = wrap_text(&paragraph.replace('\n', " "), LINE_WIDTH, 0);
+        text += &format!("\n{paragraph}\n");
     }
+
     text.push_str(&format!("\nService: {}\n\nTrials\n", step.service.name()));
     for trial in &step.trials {
-        text.push_str(&format!(
-            "\n{}\n",
-            wrap_with_prefix("  ", &format!("{}: {}", trial.name, trial.describe()), 4)
-        ));
         let Trial {
             points,
             practice,
@@ -122,10 +114,10 @@ fn format_step(step: &CourseStep) -> String {
             ..
         } = trial;
         let seeds = format!("practice seeds {practice}, held-out seeds {held_out}; {points} points for each set");
-        text.push_str(&format!(
-            "{}\n",
-            wrap_with_prefix("    ", &format!("{scenario}; {seeds}"), 4)
-        ));
+
+        let heading = wrap_with_prefix("  ", &format!("{}: {}", trial.name, trial.describe()), 4);
+        let details = wrap_with_prefix("    ", &format!("{scenario}; {seeds}"), 4);
+        text += &format!("\n{heading}\n{details}\n");
     }
     text
 }

@@ -1,6 +1,6 @@
 //! The `--course` option, which selects and loads a course.
 
-use crate::course::{Course, CourseStep, LoadedStep, Trial};
+use crate::course::{Course, CourseStep, LoadedStep, LoadedTrial, Trial};
 use clap::Args;
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism_commands::{CliError, load_input};
@@ -51,6 +51,7 @@ impl CourseDirArg {
             .steps
             .iter()
             .filter(|step| steps.is_empty() || steps.contains(&step.name));
+
         let known: BTreeSet<&str> = steps
             .clone()
             .flat_map(|step| &step.trials)
@@ -59,20 +60,23 @@ impl CourseDirArg {
         if let Some(name) = trials.iter().find(|name| !known.contains(name.as_str())) {
             return Err(unknown_name_error("trial", name, known.into_iter()));
         }
+
         let is_selected = |trial: &&Trial| trials.is_empty() || trials.contains(&trial.name);
-        let load = |trial: &'a Trial| {
-            let path = self.course.join(&trial.scenario).display().to_string();
-            Ok((trial, load_input(&path)?.into_scenario(&path)?))
-        };
         let mut loaded = Vec::new();
         for step in steps {
-            let trials: Vec<_> = step
-                .trials
-                .iter()
-                .filter(is_selected)
-                .map(load)
-                .collect::<Result<_, CliError>>()?;
-            loaded.extend((!trials.is_empty()).then_some(LoadedStep { step, trials }));
+            let mut loaded_trials = Vec::new();
+            for trial in step.trials.iter().filter(is_selected) {
+                let path = self.course.join(&trial.scenario).display().to_string();
+                let scenario = load_input(&path)?.into_scenario(&path)?;
+                loaded_trials.push(LoadedTrial { trial, scenario });
+            }
+
+            if !loaded_trials.is_empty() {
+                loaded.push(LoadedStep {
+                    step,
+                    trials: loaded_trials,
+                });
+            }
         }
         Ok(loaded)
     }
@@ -85,9 +89,11 @@ impl CourseDirArg {
             ("schism", Some(path)) => quote_path(Path::new(&path)),
             (command, _) => command.to_owned(),
         };
-        match self.course == Path::new(DEFAULT_COURSE_DIR) {
-            true => format!("{program} course {arguments}"),
-            false => format!("{program} course {arguments} --course {}", quote_path(&self.course)),
+
+        if self.course == Path::new(DEFAULT_COURSE_DIR) {
+            format!("{program} course {arguments}")
+        } else {
+            format!("{program} course {arguments} --course {}", quote_path(&self.course))
         }
     }
 }

@@ -2,13 +2,15 @@
 
 use super::course_dir::CourseDirArg;
 use super::feedback::{Feedback, format_debug_command};
-use super::grader_process::{Grader, GraderArgs, TrialSpec};
+use super::grade_state::GradingProblem;
+use super::grader_process::{Grader, GraderArgs, GraderError, TrialSpec};
 use super::report_files::write_report;
-use super::student_submission::find_single_submission;
-use crate::course::SeedSet;
+use super::student_submission::{Submission, find_single_submission};
 use crate::course::diagnosis::FailureReason;
-use crate::course::minimizer::{Reduction, RunSize};
+use crate::course::minimizer::{MinimizedFailure, Reduction, RunSize};
+use crate::course::{CourseStep, LoadedTrial, SeedSet};
 use clap::Args;
+use indicatif::ProgressBar;
 use schism::rng::seed_range::parse_seed;
 use schism_commands::report::{Report, TextBuilder};
 use schism_commands::warn::warn;
@@ -62,36 +64,16 @@ impl DebugArgs {
             .course_dir
             .load_steps(&course, from_ref(&self.step), from_ref(&self.trial))?
             .remove(0);
-        let (step, (trial, scenario)) = (loaded.step, &loaded.trials[0]);
+        let step = loaded.step;
+        let trial = loaded.trials[0].trial;
         let submission = find_single_submission(&self.dir)?;
-        let to_error = |(_, reason)| CliError::input(format!("{}: {reason}", self.dir.display()));
-        let system = submission.system_for(step).map_err(to_error)?;
-        let setup = self
-            .grader
-            .prepare(&[&self.dir, &self.course_dir.course])?
-            .with_submission(&submission);
-        let mut grader = Grader::start(&setup).map_err(to_error)?;
-        grader
-            .check_starts(system)
-            .map_err(to_error)?
-            .map_err(CliError::input)?;
 
-        let command = format_debug_command(&self.course_dir, &submission, step, trial);
-        let spec = TrialSpec::new(system, step, trial, scenario, Some(command));
-        let bar = terminal.progress_bar(None, "runs");
-        let result = grader.minimize(spec, self.seed, self.budget * 1000, || {
-            bar.inc(1);
-            match bar.position() {
-                2 => bar.suspend(|| warn("The seed fails. Minimizing the run; --budget 0 skips this.")),
-                runs if bar.is_hidden() && runs % PROGRESS_RUNS == 0 => warn(&format!("{runs} runs")),
-                _ => {}
-            }
-        });
-        bar.finish_and_clear();
-        let Some((failed, minimized)) = result.map_err(to_error)?.map_err(CliError::input)? else {
+        let failure = self.minimize(&submission, step, &loaded.trials[0], terminal)?;
+        let Some(MinimizedFailure { failed, reduction }) = failure else {
             terminal.print_report(&DebugReport::default());
             return Ok(CommandStatus::Expected);
         };
+
         // Without the salt, any other seed may be a held-out one.
         let is_practice = trial.practice_seeds().is_ok_and(|seeds| seeds.contains(&self.seed));
         let set = if is_practice {
@@ -99,22 +81,59 @@ impl DebugArgs {
         } else {
             SeedSet::HeldOut
         };
-        let report = write_report(
-            &failed,
-            &format!("{}-{}-{}", step.name, trial.name, self.seed),
-            set,
-            &submission,
-            &[],
-        );
+        let name = format!("{}-{}-{}", step.name, trial.name, self.seed);
+        let report = write_report(&failed, &name, set, &submission, &[]);
+
         let feedback = Feedback {
             report,
             ..Feedback::new(&failed, &course, step, trial)
         };
-        terminal.print_report(&DebugReport { feedback, minimized });
+        terminal.print_report(&DebugReport {
+            feedback,
+            minimized: reduction,
+        });
+
         Ok(match failed.diagnosis.reason {
             FailureReason::Inconclusive(_) => CommandStatus::Inconclusive,
             _ => CommandStatus::Violation,
         })
+    }
+
+    /// Starts a grader, and has it run and minimize the seed. Returns `None` if the seed passes.
+    fn minimize(
+        &self,
+        submission: &Submission,
+        step: &CourseStep,
+        loaded: &LoadedTrial,
+        terminal: &Terminal,
+    ) -> Result<Option<MinimizedFailure>, CliError> {
+        let problem_error = |problem: GradingProblem| CliError::input(format!("{}: {problem}", self.dir.display()));
+        let request_error = |error: GraderError| match error {
+            GraderError::Lost(problem) => problem_error(problem),
+            GraderError::Rejected(rejection) => CliError::input(rejection),
+        };
+
+        let system = submission.system_for(step).map_err(problem_error)?;
+        let setup = self.grader.prepare(&[&self.dir, &self.course_dir.course])?;
+        let mut grader = Grader::start(&setup.with_submission(submission)).map_err(problem_error)?;
+        grader.check_starts(system).map_err(request_error)?;
+
+        let command = format_debug_command(&self.course_dir, submission, step, loaded.trial);
+        let spec = TrialSpec::new(system, step, loaded, Some(command));
+        let bar = terminal.progress_bar(None, "runs");
+        let result = grader.minimize(spec, self.seed, self.budget * 1000, || count_run(&bar));
+        bar.finish_and_clear();
+        result.map_err(request_error)
+    }
+}
+
+fn count_run(bar: &ProgressBar) {
+    bar.inc(1);
+    match bar.position() {
+        // Only minimizing needs more than one run.
+        2 => bar.suspend(|| warn("The seed fails. Minimizing the run; --budget 0 skips this.")),
+        runs if bar.is_hidden() && runs % PROGRESS_RUNS == 0 => warn(&format!("{runs} runs")),
+        _ => {}
     }
 }
 
@@ -123,46 +142,33 @@ impl Report for DebugReport {
 
     fn write_text(&self, text: &mut TextBuilder) {
         if self.feedback.reason.is_none() {
-            return text.line("The seed passes.");
+            text.line("The seed passes.");
+            return;
         }
-        if let Some(Reduction {
-            before,
-            after,
-            faults,
-            finished,
-        }) = &self.minimized
-        {
-            text.line(format!(
-                "Original:  {}\nMinimized: {}",
-                format_size(before),
-                format_size(after)
-            ));
-            faults
-                .iter()
-                .for_each(|fault| text.prefixed_paragraph(None, "  ", fault, 4));
-            if !finished {
+
+        if let Some(reduction) = &self.minimized {
+            text.line(format!("Original:  {}", format_size(&reduction.before)));
+            text.line(format!("Minimized: {}", format_size(&reduction.after)));
+            for fault in &reduction.faults {
+                text.prefixed_paragraph(None, "  ", fault, 4);
+            }
+            if !reduction.finished {
                 text.line("A larger --budget may give a smaller run.");
             }
             text.line("");
         }
+
         let feedback = self.feedback.to_terminal_text(text.style, 0);
         text.line(feedback.trim_end());
     }
 }
 
-fn format_size(
-    &RunSize {
-        faults,
-        message_faults,
-        operations,
-        duration_ms,
-    }: &RunSize,
-) -> String {
-    let counts = [
-        (faults, "fault"),
-        (message_faults, "message fault"),
-        (operations, "operation"),
-    ];
-    let counts = counts.map(|(count, noun)| pluralize(count as u64, noun));
-    format!("{} in {}", counts.join(", "), format_seconds(duration_ms * 1_000_000))
+fn format_size(size: &RunSize) -> String {
+    format!(
+        "{}, {}, {} in {}",
+        pluralize(size.faults as u64, "fault"),
+        pluralize(size.message_faults as u64, "message fault"),
+        pluralize(size.operations as u64, "operation"),
+        format_seconds(size.duration_ms * 1_000_000)
+    )
 }

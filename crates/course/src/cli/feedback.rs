@@ -68,19 +68,22 @@ impl Feedback {
         }
     }
 
-    fn paragraphs(&self) -> impl Iterator<Item = String> {
+    fn paragraphs(&self) -> Vec<String> {
+        let mut paragraphs = Vec::new();
         let seed = self.seed.map_or(String::new(), |seed| format!("seed {seed}, "));
-        let failure: Vec<&str> = self
-            .reason
-            .map(FailureReason::name)
-            .into_iter()
-            .chain(self.message.as_deref())
-            .collect();
-        let failure = (!failure.is_empty()).then(|| seed + &failure.join(": "));
-        let symptom = self.symptom.as_ref().map(|symptom| format!("Clients saw {symptom}"));
-        [failure, symptom, self.hint.as_ref().map(|hint| format!("Hint: {hint}"))]
-            .into_iter()
-            .flatten()
+        match (self.reason.map(FailureReason::name), self.message.as_deref()) {
+            (Some(reason), Some(message)) => paragraphs.push(format!("{seed}{reason}: {message}")),
+            (Some(text), None) | (None, Some(text)) => paragraphs.push(format!("{seed}{text}")),
+            (None, None) => {}
+        }
+
+        if let Some(symptom) = &self.symptom {
+            paragraphs.push(format!("Clients saw {symptom}"));
+        }
+        if let Some(hint) = &self.hint {
+            paragraphs.push(format!("Hint: {hint}"));
+        }
+        paragraphs
     }
 
     /// Returns the link and the command, each with its label.
@@ -91,6 +94,7 @@ impl Feedback {
         } else {
             "Repeat and view the run:"
         };
+
         let lines = [("View the run:", &self.report), (command_label, &self.reproduce)];
         lines
             .into_iter()
@@ -101,7 +105,9 @@ impl Feedback {
     pub(crate) fn to_terminal_text(&self, style: TerminalStyle, indent: usize) -> String {
         let margin = " ".repeat(indent);
         let wrap = |paragraph: String| wrap_with_prefix(&margin, &escape_control_chars(&paragraph), indent + 2) + "\n";
-        let mut text = style.replace_unsupported_chars(&self.paragraphs().map(wrap).collect::<String>());
+        let paragraphs: String = self.paragraphs().into_iter().map(wrap).collect();
+        let mut text = style.replace_unsupported_chars(&paragraphs);
+
         // Neither wrap these lines nor restrict them to ASCII, so that they can be pasted.
         for (label, line) in self.pasteable_lines() {
             text += &format!("{margin}{label}\n{margin}  {}\n", escape_control_chars(line));
@@ -111,13 +117,11 @@ impl Feedback {
 
     /// Formats the feedback as unwrapped lines with control characters escaped.
     pub(crate) fn to_plain_text(&self) -> String {
-        let lines = self
-            .paragraphs()
-            .chain(self.pasteable_lines().map(|(label, line)| format!("{label} {line}")));
-        lines
-            .map(|line| escape_control_chars(&line).into_owned())
-            .collect::<Vec<_>>()
-            .join("\n")
+        let mut lines = self.paragraphs();
+        lines.extend(self.pasteable_lines().map(|(label, line)| format!("{label} {line}")));
+
+        let escaped: Vec<_> = lines.iter().map(|line| escape_control_chars(line)).collect();
+        escaped.join("\n")
     }
 }
 

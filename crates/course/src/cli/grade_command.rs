@@ -4,12 +4,13 @@ use super::course_dir::{COURSE_FILE, CourseDirArg};
 use super::feedback::{Feedback, format_debug_command};
 use super::grade_report::{GradeOutputArgs, Gradebook, GradebookSettings};
 use super::grade_row::GradeRow;
-use super::grader_process::{Grader, GraderArgs, GraderFailure, GraderSetup, TrialSpec};
+use super::grade_state::{GradeState, GradingProblem};
+use super::grader_process::{Grader, GraderArgs, GraderError, GraderSetup, TrialSpec};
 use super::grading_salt::load_salt;
 use super::report_files::write_report;
 use super::student_submission::{Submission, find_single_submission, find_submissions};
-use crate::course::trial_runner::{FailedRun, SeedSetResult};
-use crate::course::{Course, CourseStep, LoadedStep, SeedSet, Trial};
+use crate::course::trial_runner::FailedRun;
+use crate::course::{Course, CourseStep, LoadedStep, LoadedTrial, SeedSet, Trial};
 use clap::Args;
 use schism::run::System;
 use schism_commands::{CliError, CommandStatus, Terminal};
@@ -56,46 +57,48 @@ impl GradeArgs {
             .filter(|file| file.is_file())
             .and_then(|file| file.canonicalize().ok());
         let salt = load_salt(self.salt_file.as_deref())?;
+
         let course = self.course_dir.read()?;
         let steps = self.course_dir.load_steps(&course, &self.step, &self.trial)?;
-        let submissions = match self.outputs.is_for_one_student() {
-            true => vec![find_single_submission(&self.dir)?],
-            false => find_submissions(&self.dir)?,
+        let submissions = if self.outputs.is_for_one_student() {
+            vec![find_single_submission(&self.dir)?]
+        } else {
+            find_submissions(&self.dir)?
         };
-        let scenarios = course
-            .steps
-            .iter()
-            .flat_map(|step| &step.trials)
-            .map(|trial| trial.scenario.as_str());
-        let course_files = scenarios
+
+        let course_files = course
+            .scenario_paths()
             .chain([COURSE_FILE])
             .map(|name| self.course_dir.course.join(name));
         let inputs = course_files
             .chain(submissions.iter().flat_map(Submission::files))
             .chain(salt_file.clone());
         self.outputs.ensure_no_overwrite(inputs.collect())?;
-        let secret_paths: Vec<&PathBuf> = [&self.dir, &self.course_dir.course]
-            .into_iter()
-            .chain(&salt_file)
-            .collect();
+
+        let mut secret_paths = vec![&self.dir, &self.course_dir.course];
+        if let Some(salt_file) = &salt_file {
+            secret_paths.push(salt_file);
+        }
         let setup = self.grader.prepare(&secret_paths)?;
+
         let settings = GradebookSettings {
             has_held_out: salt.is_some(),
             is_sandboxed: setup.use_sandbox,
         };
         let mut gradebook = Gradebook::new(&self.outputs, settings, &steps, terminal)?;
+
         for submission in &submissions {
             gradebook.start_student(&submission.student);
-            let setup = setup.clone().with_submission(submission);
             let student = StudentGrading {
                 args: self,
                 course: &course,
                 submission,
                 class: &submissions,
-                setup,
+                salt: salt.as_deref(),
+                setup: setup.clone().with_submission(submission),
                 grader: None,
             };
-            student.grade(&steps, salt.as_deref(), &mut gradebook)?;
+            student.grade(&steps, &mut gradebook)?;
             gradebook.finish_student()?;
         }
         gradebook.finish()
@@ -108,6 +111,7 @@ struct StudentGrading<'a> {
     course: &'a Course,
     submission: &'a Submission,
     class: &'a [Submission],
+    salt: Option<&'a str>,
     setup: GraderSetup,
     /// The grader process, which is started on demand and restarted after a failure.
     grader: Option<Grader>,
@@ -115,48 +119,58 @@ struct StudentGrading<'a> {
 
 impl StudentGrading<'_> {
     /// Grades the steps, and records each row as soon as it is known.
-    fn grade(mut self, loaded: &[LoadedStep], salt: Option<&str>, gradebook: &mut Gradebook) -> Result<(), CliError> {
-        for loaded in loaded {
-            let step = loaded.step;
-            let startup = self
-                .submission
-                .system_for(step)
-                .and_then(|system| self.check_starts(system).map(|()| system));
-            match startup {
-                Ok(system) => self.grade_step(loaded, system, salt, gradebook)?,
-                Err((state, reason)) => {
-                    for (trial, _) in &loaded.trials {
-                        for seed_set in seed_sets(trial, salt) {
-                            let row = GradeRow::new(self.submission, step, trial, seed_set);
-                            gradebook.add_row(row.with_problem(state, &reason))?;
-                        }
-                    }
-                }
+    fn grade(mut self, steps: &[LoadedStep], gradebook: &mut Gradebook) -> Result<(), CliError> {
+        for loaded in steps {
+            match self.find_working_program(loaded.step) {
+                Ok(system) => self.grade_step(loaded, system, gradebook)?,
+                Err(problem) => self.reject_step(loaded, &problem, gradebook)?,
             }
         }
         Ok(())
     }
 
-    fn grader(&mut self) -> Result<&mut Grader, GraderFailure> {
-        let grader = match self.grader.take() {
+    /// Makes a request to the grader process, and starts that first if necessary. A process that is lost is discarded,
+    /// so that the next request starts a new one.
+    fn with_grader<T>(
+        &mut self,
+        request: impl FnOnce(&mut Grader) -> Result<T, GraderError>,
+    ) -> Result<T, GraderError> {
+        let mut grader = match self.grader.take() {
             Some(grader) => grader,
             None => Grader::start(&self.setup)?,
         };
-        Ok(self.grader.insert(grader))
-    }
 
-    fn check_starts(&mut self, system: System) -> Result<(), GraderFailure> {
-        let result = self.grader()?.check_starts(system);
-        self.discard_grader_on_error(result)?
-            .map_err(|reason| ("does_not_start", reason))
-    }
-
-    /// Discards the grader process if `result` is an error, so that the next request starts a new one.
-    fn discard_grader_on_error<T>(&mut self, result: Result<T, GraderFailure>) -> Result<T, GraderFailure> {
-        if result.is_err() {
-            self.grader = None;
+        let result = request(&mut grader);
+        if !matches!(result, Err(GraderError::Lost(_))) {
+            self.grader = Some(grader);
         }
         result
+    }
+
+    /// Returns the student's program for `step`, after checking that it starts.
+    fn find_working_program(&mut self, step: &CourseStep) -> Result<System, GradingProblem> {
+        let system = self.submission.system_for(step)?;
+        match self.with_grader(|grader| grader.check_starts(system)) {
+            Ok(()) => Ok(system),
+            Err(GraderError::Lost(problem)) => Err(problem),
+            Err(GraderError::Rejected(rejection)) => Err(GradingProblem::new(GradeState::DoesNotStart, rejection)),
+        }
+    }
+
+    /// Records `problem` in every row of a step.
+    fn reject_step(
+        &self,
+        loaded: &LoadedStep,
+        problem: &GradingProblem,
+        gradebook: &mut Gradebook,
+    ) -> Result<(), CliError> {
+        for LoadedTrial { trial, .. } in &loaded.trials {
+            for seed_set in seed_sets(trial, self.salt) {
+                let row = GradeRow::new(self.submission, loaded.step, trial, seed_set);
+                gradebook.add_row(row.with_problem(problem))?;
+            }
+        }
+        Ok(())
     }
 
     /// Runs a step's trials. After a timeout, the remaining trials are skipped, because they would probably time out
@@ -165,56 +179,74 @@ impl StudentGrading<'_> {
         &mut self,
         loaded_step: &LoadedStep,
         system: System,
-        salt: Option<&str>,
         gradebook: &mut Gradebook,
     ) -> Result<(), CliError> {
-        let (step, mut is_aborted) = (loaded_step.step, false);
-        for (trial, scenario) in &loaded_step.trials {
-            for seed_set in seed_sets(trial, salt) {
-                let seeds = match (seed_set, salt) {
-                    (SeedSet::HeldOut, Some(salt)) => trial.held_out_seeds(step, salt),
-                    _ => trial.practice_seeds().map_err(CliError::input)?,
-                };
-                let bar = gradebook.progress_bar(
-                    seeds.len() as u64,
-                    &format!("{} {} {}", self.submission.student, step.name, trial.name),
-                );
-                bar.tick();
-                // Reports of held-out seeds are written only by `course debug`, so that none is handed out by accident.
-                let command = format_debug_command(&self.args.course_dir, self.submission, step, trial);
-                let spec = TrialSpec::new(
-                    system,
-                    step,
-                    trial,
-                    scenario,
-                    (seed_set == SeedSet::Practice).then(|| command.clone()),
-                );
-                // Replacements of inconclusive seeds are additional runs.
-                let on_run = || bar.inc(u64::from(bar.position() < seeds.len() as u64));
-                let result = match is_aborted {
-                    true => Ok(Ok(SeedSetResult::default())),
-                    false => self.grader().and_then(|grader| grader.run_seeds(spec, &seeds, on_run)),
-                };
-                bar.finish_and_clear();
-                let row = GradeRow::new(self.submission, step, trial, seed_set);
-                let row = match self.discard_grader_on_error(result) {
-                    Ok(result) => {
-                        let SeedSetResult { run, redrawn, failed } = result.map_err(CliError::input)?;
-                        is_aborted |= failed
-                            .as_ref()
-                            .is_some_and(|failed| self.args.until_failure || failed.diagnosis.reason.is_timeout());
-                        let feedback = failed.map(|failed| self.explain(&failed, step, trial, seed_set, &command));
-                        row.with_result(run, redrawn, feedback.unwrap_or_default())
-                    }
-                    Err((state, reason)) => {
-                        is_aborted = true;
-                        row.with_problem(state, &reason)
-                    }
+        let step = loaded_step.step;
+        let mut is_aborted = false;
+        for loaded in &loaded_step.trials {
+            for seed_set in seed_sets(loaded.trial, self.salt) {
+                if is_aborted {
+                    gradebook.add_row(GradeRow::new(self.submission, step, loaded.trial, seed_set))?;
+                    continue;
+                }
+
+                let row = self.grade_seed_set(step, loaded, seed_set, system, gradebook)?;
+                is_aborted = match row.state {
+                    GradeState::Passed | GradeState::NotRun => false,
+                    GradeState::Failed => self.args.until_failure,
+                    // A timeout, or the loss of the grader.
+                    _ => true,
                 };
                 gradebook.add_row(row)?;
             }
         }
         Ok(())
+    }
+
+    /// Runs one seed set of a trial, with a progress bar, and returns its row.
+    fn grade_seed_set(
+        &mut self,
+        step: &CourseStep,
+        loaded: &LoadedTrial,
+        seed_set: SeedSet,
+        system: System,
+        gradebook: &Gradebook,
+    ) -> Result<GradeRow, CliError> {
+        let trial = loaded.trial;
+        let seeds = match (seed_set, self.salt) {
+            (SeedSet::HeldOut, Some(salt)) => trial.held_out_seeds(step, salt),
+            _ => trial.practice_seeds().map_err(CliError::input)?,
+        };
+
+        // Reports of held-out seeds are written only by `course debug`, so that none is handed out by accident.
+        let command = format_debug_command(&self.args.course_dir, self.submission, step, trial);
+        let report_command = (seed_set == SeedSet::Practice).then(|| command.clone());
+        let spec = TrialSpec::new(system, step, loaded, report_command);
+
+        let label = format!("{} {} {}", self.submission.student, step.name, trial.name);
+        let bar = gradebook.progress_bar(seeds.len() as u64, &label);
+        bar.tick();
+        let on_run = || {
+            // Replacements of inconclusive seeds are additional runs.
+            if bar.position() < seeds.len() as u64 {
+                bar.inc(1);
+            }
+        };
+        let result = self.with_grader(|grader| grader.run_seeds(spec, &seeds, on_run));
+        bar.finish_and_clear();
+
+        let row = GradeRow::new(self.submission, step, trial, seed_set);
+        match result {
+            Ok(result) => {
+                let feedback = match &result.failed {
+                    Some(failed) => self.explain(failed, step, trial, seed_set, &command),
+                    None => Feedback::default(),
+                };
+                Ok(row.with_result(result.run, result.redrawn, feedback))
+            }
+            Err(GraderError::Lost(problem)) => Ok(row.with_problem(&problem)),
+            Err(GraderError::Rejected(rejection)) => Err(CliError::input(rejection)),
+        }
     }
 
     /// Returns the feedback on a failed run, and writes its report. `command` is the debug command up to the seed.
@@ -223,13 +255,9 @@ impl StudentGrading<'_> {
         if set == SeedSet::HeldOut && !self.args.reveal {
             return feedback.redact();
         }
-        let report = write_report(
-            failed,
-            &format!("{}-{}", step.name, trial.name),
-            set,
-            self.submission,
-            self.class,
-        );
+
+        let name = format!("{}-{}", step.name, trial.name);
+        let report = write_report(failed, &name, set, self.submission, self.class);
         Feedback {
             report,
             reproduce: Some(format!("{command} {}", failed.seed)),
@@ -239,9 +267,13 @@ impl StudentGrading<'_> {
 }
 
 /// Returns the seed sets to run. An empty set would earn points for nothing, and the held-out set requires a salt.
-fn seed_sets(trial: &Trial, salt: Option<&str>) -> impl Iterator<Item = SeedSet> + use<> {
-    let practice = (!trial.practice.is_empty()).then_some(SeedSet::Practice);
-    practice
-        .into_iter()
-        .chain((salt.is_some() && trial.held_out > 0).then_some(SeedSet::HeldOut))
+fn seed_sets(trial: &Trial, salt: Option<&str>) -> Vec<SeedSet> {
+    let mut sets = Vec::new();
+    if !trial.practice.is_empty() {
+        sets.push(SeedSet::Practice);
+    }
+    if salt.is_some() && trial.held_out > 0 {
+        sets.push(SeedSet::HeldOut);
+    }
+    sets
 }

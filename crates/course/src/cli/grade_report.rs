@@ -3,6 +3,7 @@
 use super::course_dir::STARTER_COURSE_DIR;
 use super::feedback::Feedback;
 use super::grade_row::{COLUMNS, GradeRow};
+use super::grade_state::GradeState;
 use crate::course::diagnosis::FailureReason;
 use crate::course::{LoadedStep, SeedSet};
 use clap::Args;
@@ -40,14 +41,23 @@ struct StudentTotal<'a> {
     max_points: u32,
 }
 
-impl<'a> StudentTotal<'a> {
-    fn from_rows(student: &'a str, rows: &[GradeRow]) -> StudentTotal<'a> {
-        let sum = |field: fn(&GradeRow) -> u32| rows.iter().map(field).sum();
+/// The rows of one student.
+struct StudentGrades {
+    name: String,
+    rows: Vec<GradeRow>,
+}
+
+impl StudentGrades {
+    fn total(&self) -> StudentTotal<'_> {
         StudentTotal {
-            student,
-            points: sum(|row| row.points),
-            max_points: sum(|row| row.max_points),
+            student: &self.name,
+            points: self.rows.iter().map(|row| row.points).sum(),
+            max_points: self.rows.iter().map(|row| row.max_points).sum(),
         }
+    }
+
+    fn has_full_marks(&self) -> bool {
+        self.rows.iter().all(|row| row.points == row.max_points)
     }
 }
 
@@ -73,9 +83,11 @@ pub(crate) struct Gradebook<'a> {
     outputs: &'a GradeOutputArgs,
     settings: GradebookSettings,
     terminal: &'a mut Terminal,
-    /// The widths of the columns for steps and trials.
-    widths: (usize, usize),
-    students: Vec<(String, Vec<GradeRow>)>,
+    /// The width of the column for steps.
+    step_width: usize,
+    /// The width of the column for trials.
+    trial_width: usize,
+    students: Vec<StudentGrades>,
     /// The number of rows that the table has omitted since its last line.
     omitted_rows: u64,
     write_errors: DeferredWriteErrors,
@@ -89,17 +101,20 @@ impl<'a> Gradebook<'a> {
         steps: &[LoadedStep],
         terminal: &'a mut Terminal,
     ) -> Result<Gradebook<'a>, CliError> {
-        let step_width = steps.iter().map(|steps| steps.step.name.len()).max().unwrap_or(0);
-        let trials = steps.iter().flat_map(|steps| &steps.trials);
-        let widths = (step_width, trials.map(|(trial, _)| trial.name.len()).max().unwrap_or(0));
+        let step_width = steps.iter().map(|loaded| loaded.step.name.len()).max().unwrap_or(0);
+        let trials = steps.iter().flat_map(|loaded| &loaded.trials);
+        let trial_width = trials.map(|loaded| loaded.trial.name.len()).max().unwrap_or(0);
+
         if outputs.csv {
             terminal.print(&csv_record(COLUMNS.map(str::to_owned))?);
         }
+
         Ok(Gradebook {
             outputs,
             settings,
             terminal,
-            widths,
+            step_width,
+            trial_width,
             students: Vec::new(),
             omitted_rows: 0,
             write_errors: DeferredWriteErrors::default(),
@@ -113,7 +128,10 @@ impl<'a> Gradebook<'a> {
 
     /// Starts a student's section.
     pub(crate) fn start_student(&mut self, student: &str) {
-        self.students.push((student.to_owned(), Vec::new()));
+        self.students.push(StudentGrades {
+            name: student.to_owned(),
+            rows: Vec::new(),
+        });
     }
 
     /// Records and prints a row for the current student.
@@ -126,51 +144,56 @@ impl<'a> Gradebook<'a> {
         } else {
             self.print_table_row(&row);
         }
-        self.students
-            .last_mut()
-            .expect("`start_student` is called first")
-            .1
-            .push(row);
         self.terminal.flush();
+
+        let student = self.students.last_mut().expect("`start_student` is called first");
+        student.rows.push(row);
         Ok(())
     }
 
     /// Prints a row, and its feedback if that is new. Consecutive rows in which a broken program fails in the same way
     /// are only counted.
     fn print_table_row(&mut self, row: &GradeRow) {
-        let (student, rows) = self.students.last().expect("`start_student` is called first");
+        let StudentGrades { name, rows } = self.students.last().expect("`start_student` is called first");
         let is_repeated = rows.iter().any(|earlier| row.repeats(earlier));
-        if is_repeated && !row.concerns_algorithm() && rows.last().is_some_and(|last| last.has_same_result(row)) {
+        let follows_same_result = rows.last().is_some_and(|last| last.has_same_result(row));
+        if is_repeated && follows_same_result && !row.concerns_algorithm() {
             self.omitted_rows += 1;
             return;
         }
+
         let style = self.terminal.style;
-        let mut text = match rows.is_empty() {
-            true => format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(student))),
-            false => self.take_omitted_rows(),
+        let mut text = if rows.is_empty() {
+            format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(name)))
+        } else {
+            self.take_omitted_rows()
         };
+
+        let summary = match row.feedback.reason {
+            Some(reason) if is_repeated => format!("{} again", reason.name()),
+            _ => row.summary(),
+        };
+        text += &self.format_table_row(row, &summary);
+        self.terminal.print(&style.replace_unsupported_chars(&text));
+
+        if !is_repeated {
+            self.terminal.print(&row.feedback.to_terminal_text(style, 6));
+        }
+    }
+
+    fn format_table_row(&self, row: &GradeRow, summary: &str) -> String {
         let highlight = if row.points == row.max_points {
             Highlight::Good
         } else {
             Highlight::Bad
         };
-        let summary = match row.feedback.reason {
-            Some(reason) if is_repeated => format!("{} again", reason.name()),
-            _ => row.summary(),
-        };
-        let (summary, points) = (
-            style.paint(highlight, &summary),
-            format!("{:>2} of {:<2}", row.points, row.max_points),
-        );
-        let ((step, trial), seed_set) = (self.widths, row.seed_set_label());
-        text += &format!(
-            "  {:step$}  {:trial$}  {seed_set:8}  {points}  {summary}\n",
-            row.step, row.trial
-        );
-        self.terminal.print(&style.replace_unsupported_chars(&text));
-        if !is_repeated {
-            self.terminal.print(&row.feedback.to_terminal_text(style, 6));
-        }
+        let summary = self.terminal.style.paint(highlight, summary);
+
+        let step = format!("{:width$}", row.step, width = self.step_width);
+        let trial = format!("{:width$}", row.trial, width = self.trial_width);
+        let seed_set = row.seed_set_label();
+        let points = format!("{:>2} of {:<2}", row.points, row.max_points);
+        format!("  {step}  {trial}  {seed_set:8}  {points}  {summary}\n")
     }
 
     /// Returns the line that stands for the omitted rows, if there are any, and resets their count.
@@ -185,72 +208,70 @@ impl<'a> Gradebook<'a> {
     pub(crate) fn finish_student(&mut self) -> Result<(), CliError> {
         let omitted_rows = self.take_omitted_rows();
         self.terminal.print(&omitted_rows);
-        let (student, rows) = self.students.last().expect("`start_student` is called first");
-        let total = StudentTotal::from_rows(student, rows);
-        if self.terminal.json && !self.outputs.csv {
-            self.terminal.line(&json_lines::to_json_line("student", total));
-        } else if !self.outputs.csv {
-            let total_line = format!(
-                "{}: {} of {} points",
-                escape_control_chars(student),
-                total.points,
-                total.max_points
-            );
-            let style = self.terminal.style;
-            self.terminal.print(
-                &style.replace_unsupported_chars(&format!("{}\n\n", style.paint(Highlight::Strong, &total_line))),
-            );
+        if !self.outputs.csv {
+            self.print_student_total();
         }
-        let files = [
-            (
-                &self.outputs.gradescope,
-                format_gradescope_results as fn(&Gradebook) -> String,
-            ),
-            (&self.outputs.junit, format_junit_report),
-        ];
-        for (path, text) in files
-            .into_iter()
-            .filter_map(|(path, text)| Some((path.as_ref()?, text)))
-        {
-            let written = write_atomic(path, text(self)).map_err(CliError::from);
+
+        if let Some(path) = &self.outputs.gradescope {
+            let written = write_atomic(path, format_gradescope_results(self)).map_err(CliError::from);
+            self.write_errors.warn_on_error(written, "choose a different file")?;
+        }
+        if let Some(path) = &self.outputs.junit {
+            let written = write_atomic(path, format_junit_report(self)).map_err(CliError::from);
             self.write_errors.warn_on_error(written, "choose a different file")?;
         }
         Ok(())
     }
 
-    /// Prints the summary. The exit code is 0 if every student has full marks, and 1 otherwise.
-    pub(crate) fn finish(self) -> Result<CommandStatus, CliError> {
-        let GradebookSettings {
-            has_held_out,
-            is_sandboxed,
-        } = self.settings;
-        let has_full_marks = |rows: &[GradeRow]| rows.iter().all(|row| row.points == row.max_points);
-        let complete = self.students.iter().filter(|(_, rows)| has_full_marks(rows)).count();
-        let students = self.students.len();
-        if self.terminal.json && !self.outputs.csv {
-            let summary = CourseSummary {
-                students,
-                complete,
-                held_out: has_held_out,
-                sandboxed: is_sandboxed,
-            };
-            self.terminal.line(&json_lines::to_json_line("course", summary));
-        } else if !self.outputs.csv {
-            if !has_held_out {
-                let note = "Only the practice seeds were run. The held-out seeds require a salt (--salt-file).";
-                self.terminal.line(&wrap_with_prefix("", note, 0));
-            }
-            if !is_sandboxed {
-                let note = "The programs ran without a sandbox, so they could have tampered with their scores (see \
-                 docs/guides/course.md).";
-                self.terminal.line(&wrap_with_prefix("", note, 0));
-            }
+    fn print_student_total(&mut self) {
+        let total = self.students.last().expect("`start_student` is called first").total();
+        if self.terminal.json {
+            self.terminal.line(&json_lines::to_json_line("student", total));
+            return;
         }
-        Ok(self.write_errors.final_status(if complete == students {
+
+        let style = self.terminal.style;
+        let student = escape_control_chars(total.student);
+        let line = format!("{student}: {} of {} points", total.points, total.max_points);
+        let text = format!("{}\n\n", style.paint(Highlight::Strong, &line));
+        self.terminal.print(&style.replace_unsupported_chars(&text));
+    }
+
+    /// Prints the summary. The exit code is 0 if every student has full marks, and 1 otherwise.
+    pub(crate) fn finish(mut self) -> Result<CommandStatus, CliError> {
+        let summary = CourseSummary {
+            students: self.students.len(),
+            complete: self.students.iter().filter(|student| student.has_full_marks()).count(),
+            held_out: self.settings.has_held_out,
+            sandboxed: self.settings.is_sandboxed,
+        };
+        if !self.outputs.csv {
+            self.print_summary(&summary);
+        }
+
+        let status = if summary.complete == summary.students {
             CommandStatus::Expected
         } else {
             CommandStatus::Violation
-        }))
+        };
+        Ok(self.write_errors.final_status(status))
+    }
+
+    fn print_summary(&mut self, summary: &CourseSummary) {
+        if self.terminal.json {
+            self.terminal.line(&json_lines::to_json_line("course", summary));
+            return;
+        }
+
+        if !summary.held_out {
+            let note = "Only the practice seeds were run. The held-out seeds require a salt (--salt-file).";
+            self.terminal.line(&wrap_with_prefix("", note, 0));
+        }
+        if !summary.sandboxed {
+            let note = "The programs ran without a sandbox, so they could have tampered with their scores (see \
+                        docs/guides/course.md).";
+            self.terminal.line(&wrap_with_prefix("", note, 0));
+        }
     }
 }
 
@@ -279,54 +300,58 @@ fn csv_record(cells: [String; COLUMNS.len()]) -> Result<String, CliError> {
 
 /// Formats the results for a Gradescope autograder. Students see the points for held-out seeds after the due date.
 fn format_gradescope_results(gradebook: &Gradebook) -> String {
-    let test = |row: &GradeRow| -> Value {
-        // Students cannot open the autograder's files, so give the command for their own starter directory.
-        let reproduce = row.feedback.seed.map(|seed| {
-            let GradeRow { step, trial, .. } = row;
-            format!("schism course debug . --course {STARTER_COURSE_DIR} --step {step} --trial {trial} --seed {seed}")
-        });
-        let feedback = Feedback {
-            report: None,
-            reproduce,
-            ..row.feedback.clone()
-        };
-        json!({
-            "name": format!("{}: {} ({})", row.step, row.trial, row.seed_set_label()),
-            "score": row.points,
-            "max_score": row.max_points,
-            "status": if row.points == row.max_points { "passed" } else { "failed" },
-            "output": format!("{}\n{}", row.summary(), feedback.to_plain_text()).trim_end(),
-            "visibility": if row.part == SeedSet::Practice { "visible" } else { "after_due_date" },
-        })
-    };
-    let tests: Vec<Value> = gradebook.students.iter().flat_map(|(_, rows)| rows).map(test).collect();
+    let rows = gradebook.students.iter().flat_map(|student| &student.rows);
+    let tests: Vec<Value> = rows.map(gradescope_test).collect();
+
     // Students do not see the extra data.
     let results = json!({ "tests": tests, "extra_data": { "sandboxed": gradebook.settings.is_sandboxed } });
-    format!(
-        "{}\n",
-        serde_json::to_string_pretty(&results).expect("JSON values serialize")
-    )
+    serde_json::to_string_pretty(&results).expect("JSON values serialize") + "\n"
+}
+
+fn gradescope_test(row: &GradeRow) -> Value {
+    // Students cannot open the autograder's files, so give the command for their own starter directory.
+    let reproduce = row.feedback.seed.map(|seed| {
+        let GradeRow { step, trial, .. } = row;
+        format!("schism course debug . --course {STARTER_COURSE_DIR} --step {step} --trial {trial} --seed {seed}")
+    });
+    let feedback = Feedback {
+        report: None,
+        reproduce,
+        ..row.feedback.clone()
+    };
+
+    json!({
+        "name": format!("{}: {} ({})", row.step, row.trial, row.seed_set_label()),
+        "score": row.points,
+        "max_score": row.max_points,
+        "status": if row.points == row.max_points { "passed" } else { "failed" },
+        "output": format!("{}\n{}", row.summary(), feedback.to_plain_text()).trim_end(),
+        "visibility": if row.part == SeedSet::Practice { "visible" } else { "after_due_date" },
+    })
+}
+
+fn junit_status(row: &GradeRow) -> TestCaseStatus {
+    match row.state {
+        GradeState::Passed => TestCaseStatus::success(),
+        GradeState::NotRun => TestCaseStatus::skipped(),
+        _ => {
+            let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+            status.set_message(row.summary());
+            status.set_type(row.feedback.reason.map_or(row.state.name(), FailureReason::name));
+            status.set_description(row.feedback.to_plain_text());
+            status
+        }
+    }
 }
 
 fn format_junit_report(gradebook: &Gradebook) -> String {
     let mut report = Report::new("schism course");
-    for (student, rows) in &gradebook.students {
-        let mut suite = TestSuite::new(escape_control_chars(student).into_owned());
+    for StudentGrades { name, rows } in &gradebook.students {
+        let mut suite = TestSuite::new(escape_control_chars(name).into_owned());
         suite.add_property(("sandboxed", gradebook.settings.is_sandboxed.to_string().as_str()));
+
         for row in rows {
-            let status = match row.state {
-                "passed" => TestCaseStatus::success(),
-                "not_run" => TestCaseStatus::skipped(),
-                _ => {
-                    let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-                    status
-                        .set_message(row.summary())
-                        .set_type(row.feedback.reason.map_or(row.state, FailureReason::name));
-                    status.set_description(row.feedback.to_plain_text());
-                    status
-                }
-            };
-            let mut case = TestCase::new(format!("{} ({})", row.trial, row.seed_set_label()), status);
+            let mut case = TestCase::new(format!("{} ({})", row.trial, row.seed_set_label()), junit_status(row));
             case.set_classname(format!("course.{}", row.step));
             suite.add_test_case(case);
         }

@@ -1,6 +1,7 @@
 //! One row of a student's grades.
 
 use super::feedback::Feedback;
+use super::grade_state::{GradeState, GradingProblem};
 use super::student_submission::Submission;
 use crate::course::diagnosis::FailureReason;
 use crate::course::{CourseStep, SeedSet, Trial};
@@ -30,8 +31,7 @@ pub(crate) struct GradeRow {
     pub step: String,
     pub trial: String,
     pub part: SeedSet,
-    /// `passed`, `failed`, `no_response`, `too_slow`, `not_run`, or a problem with the submission.
-    pub state: &'static str,
+    pub state: GradeState,
     pub points: u32,
     pub max_points: u32,
     seeds: u64,
@@ -53,12 +53,13 @@ impl GradeRow {
             SeedSet::Practice => trial.practice_seeds().map_or(0, |seeds| seeds.len() as u64),
             SeedSet::HeldOut => trial.held_out,
         };
+
         GradeRow {
             student: submission.student.clone(),
             step: step.name.clone(),
             trial: trial.name.clone(),
             part: seed_set,
-            state: "not_run",
+            state: GradeState::NotRun,
             points: 0,
             max_points: trial.points,
             seeds,
@@ -71,11 +72,11 @@ impl GradeRow {
     }
 
     /// Fills in the reason why the program could not be run.
-    pub(crate) fn with_problem(self, state: &'static str, message: &str) -> GradeRow {
+    pub(crate) fn with_problem(self, problem: &GradingProblem) -> GradeRow {
         GradeRow {
-            state,
+            state: problem.state,
             feedback: Feedback {
-                message: Some(message.to_owned()),
+                message: Some(problem.message.clone()),
                 ..Feedback::default()
             },
             ..self
@@ -85,18 +86,24 @@ impl GradeRow {
     /// Fills in the result of the runs. `feedback` is empty unless one failed. Points are awarded only if every seed
     /// passed.
     pub(crate) fn with_result(self, run: usize, redrawn: u64, feedback: Feedback) -> GradeRow {
-        let (state, points) = match feedback.reason {
-            Some(reason) if reason.is_timeout() => (reason.name(), 0),
-            Some(_) => ("failed", 0),
-            None if run as u64 == self.seeds => ("passed", self.max_points),
-            None => ("not_run", 0),
+        let state = match feedback.reason {
+            Some(FailureReason::NoResponse) => GradeState::NoResponse,
+            Some(FailureReason::TooSlow) => GradeState::TooSlow,
+            Some(_) => GradeState::Failed,
+            None if run as u64 == self.seeds => GradeState::Passed,
+            None => GradeState::NotRun,
         };
+
         GradeRow {
             state,
-            points,
+            points: if state == GradeState::Passed {
+                self.max_points
+            } else {
+                0
+            },
             run,
             redrawn,
-            failed: feedback.reason.iter().len(),
+            failed: if feedback.reason.is_some() { 1 } else { 0 },
             feedback,
             ..self
         }
@@ -111,20 +118,30 @@ impl GradeRow {
     /// Returns `true` if the row passed, or failed for a reason that [concerns the
     /// algorithm](FailureReason::concerns_algorithm).
     pub(crate) fn concerns_algorithm(&self) -> bool {
-        self.feedback
-            .reason
-            .map_or(self.state == "passed", FailureReason::concerns_algorithm)
+        match self.feedback.reason {
+            Some(reason) => reason.concerns_algorithm(),
+            None => self.state == GradeState::Passed,
+        }
     }
 
     /// Returns `true` if the feedback of `earlier` already tells the student what to do about this row. A program that
     /// crashes or serves nothing does so in every step, whereas a mistake in the algorithm has a hint for each step.
     pub(crate) fn repeats(&self, earlier: &GradeRow) -> bool {
+        if !self.has_same_result(earlier) {
+            return false;
+        }
+
         let is_redacted = self.feedback.message.is_none();
-        let is_same_scope =
-            !self.concerns_algorithm() || self.step == earlier.step && (self.part == earlier.part || is_redacted);
         let is_same_rule = earlier.feedback.message.is_some() && self.feedback.rule == earlier.feedback.rule;
-        let is_same_hint = self.feedback.hint == earlier.feedback.hint || !self.concerns_algorithm();
-        self.has_same_result(earlier) && is_same_scope && is_same_hint && (is_redacted || is_same_rule)
+        if !is_redacted && !is_same_rule {
+            return false;
+        }
+        if !self.concerns_algorithm() {
+            return true;
+        }
+
+        let is_same_scope = self.step == earlier.step && (self.part == earlier.part || is_redacted);
+        is_same_scope && self.feedback.hint == earlier.feedback.hint
     }
 
     /// Returns the name of the seed set, for people.
@@ -138,16 +155,16 @@ impl GradeRow {
     /// Returns a one-line summary of the result.
     pub(crate) fn summary(&self) -> String {
         match self.state {
-            "passed" if self.seeds == 1 => "the seed passed".to_owned(),
-            "passed" => format!("all {} seeds passed", self.seeds),
-            "failed" => format!("failed in run {} of {}", self.run, self.seeds),
-            "no_response" => "a node did not respond in time".to_owned(),
-            "too_slow" => "a run exceeded the limit on time or events".to_owned(),
-            "not_run" => "skipped after an earlier failure".to_owned(),
-            "not_handed_in" => "no program for this step".to_owned(),
-            "grader_ended" => "the grader process exited".to_owned(),
-            "does_not_start" => "the program does not start".to_owned(),
-            other => format!("not graded: {}", other.replace('_', " ")),
+            GradeState::Passed if self.seeds == 1 => "the seed passed".to_owned(),
+            GradeState::Passed => format!("all {} seeds passed", self.seeds),
+            GradeState::Failed => format!("failed in run {} of {}", self.run, self.seeds),
+            GradeState::NoResponse => "a node did not respond in time".to_owned(),
+            GradeState::TooSlow => "a run exceeded the limit on time or events".to_owned(),
+            GradeState::NotRun => "skipped after an earlier failure".to_owned(),
+            GradeState::NotHandedIn => "no program for this step".to_owned(),
+            GradeState::GraderEnded => "the grader process exited".to_owned(),
+            GradeState::DoesNotStart => "the program does not start".to_owned(),
+            other => format!("not graded: {}", other.name().replace('_', " ")),
         }
     }
 
@@ -158,7 +175,7 @@ impl GradeRow {
             self.step.clone(),
             self.trial.clone(),
             self.seed_set_label().replace(' ', "_"),
-            self.state.to_owned(),
+            self.state.name().to_owned(),
             self.points.to_string(),
             self.max_points.to_string(),
             self.seeds.to_string(),

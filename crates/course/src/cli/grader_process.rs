@@ -5,11 +5,12 @@
 //! The grader is a [`WorkerProcess`] that reads a [`GraderSetup`] and then [`GraderRequest`]s from standard input. It
 //! receives the seeds, but never the salt.
 
+use super::grade_state::{GradeState, GradingProblem};
 use super::student_submission::Submission;
 use crate::course::limits::Limits;
 use crate::course::minimizer::{MinimizedFailure, minimize};
 use crate::course::trial_runner::{SeedSetResult, TrialRunner};
-use crate::course::{CourseStep, Trial};
+use crate::course::{CourseStep, LoadedTrial};
 use clap::Args;
 use schism::run::{RunError, System};
 use schism::scenario::Scenario;
@@ -65,14 +66,17 @@ impl GraderArgs {
     /// Returns the setup of a grader that hides `secret_paths` from the programs. Warns if there is no sandbox.
     pub(crate) fn prepare(&self, secret_paths: &[&PathBuf]) -> Result<GraderSetup, CliError> {
         // Report an invalid timeout setting to the teacher, instead of failing every submission.
-        response_timeout().map_err(CliError::Usage)?;
-        let sandbox = check_sandbox().map_err(|reason| Diagnosis::new(Feature::Grader).explain(reason));
-        if let Err(reason) = &sandbox {
+        response_timeout().map_err(|error| CliError::Usage(error.to_string()))?;
+
+        let sandbox = check_sandbox();
+        if let Err(error) = &sandbox {
+            let reason = Diagnosis::new(Feature::Grader).explain(error.to_string());
             warn(&format!(
                 "warning: the programs run without a sandbox: {reason}\nThe programs can read and modify your files \
                  and share state with each other. Grade each submission in its own container."
             ));
         }
+
         Ok(GraderSetup {
             submission: None,
             hidden: secret_paths
@@ -125,20 +129,18 @@ pub(crate) struct TrialSpec {
 }
 
 impl TrialSpec {
-    /// Creates the specification of `trial`, whose scenario has been loaded.
+    /// Creates the specification of a trial.
     pub(crate) fn new(
         system: System,
         step: &CourseStep,
-        trial: &Trial,
-        scenario: &Scenario,
+        loaded: &LoadedTrial,
         debug_command: Option<String>,
     ) -> TrialSpec {
-        let (service, limits) = (step.service, trial.limits.clone());
         TrialSpec {
             system: system.name().to_owned(),
-            scenario: scenario.to_toml(),
-            service,
-            limits,
+            scenario: loaded.scenario.to_toml(),
+            service: step.service,
+            limits: loaded.trial.limits.clone(),
             debug_command,
         }
     }
@@ -159,11 +161,16 @@ enum GraderRequest {
     },
 }
 
+/// The message with which a grader process explains why it cannot carry out a request.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Rejection(String);
+
 /// The response to the setup message and to a start check: success, or the reason for the failure.
-type StartResponse = Result<(), String>;
+type StartResponse = Result<(), Rejection>;
 /// A response to a request that runs a trial. The grader sends `None` after each run to report progress. Its final
 /// response holds either the result or the reason why the scenario cannot be run.
-type TrialResponse<T> = Option<Result<T, String>>;
+type TrialResponse<T> = Option<Result<T, Rejection>>;
 
 /// A handle to a grader process. Dropping it terminates the process and its descendants.
 pub(crate) struct Grader {
@@ -172,34 +179,47 @@ pub(crate) struct Grader {
     limit: Duration,
 }
 
-/// A grader failure: the value for the `state` column of the grade row, and an error message.
-pub(crate) type GraderFailure = (&'static str, String);
+/// The failure of a request to a grader.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum GraderError {
+    /// The process did not start, has exited or does not respond.
+    #[error(transparent)]
+    Lost(#[from] GradingProblem),
+    /// The program or the scenario cannot be run. The process can still serve other requests.
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+}
+
+fn grader_ended(reason: impl ToString) -> GradingProblem {
+    GradingProblem::new(GradeState::GraderEnded, reason)
+}
 
 impl Grader {
     /// Starts a grader process.
     ///
     /// # Errors
     /// Returns an error if the process cannot be started or cannot enter the submission's directory.
-    pub(crate) fn start(setup: &GraderSetup) -> Result<Grader, GraderFailure> {
-        let command = grader_process_command(setup.use_sandbox).map_err(|error| ("grader_ended", error.to_string()))?;
-        let worker = WorkerProcess::spawn(command, |line| warn(line.trim_end()));
+    pub(crate) fn start(setup: &GraderSetup) -> Result<Grader, GradingProblem> {
+        let command = grader_process_command(setup).map_err(grader_ended)?;
+        let worker = WorkerProcess::spawn(command, |line| warn(line.trim_end())).map_err(grader_ended)?;
         let mut grader = Grader {
-            worker: worker.map_err(|error| ("grader_ended", error.to_string()))?,
+            worker,
             limit: setup.limit,
         };
+
         grader.worker.send(setup);
-        grader
-            .receive::<StartResponse>()?
-            .map_err(|reason| ("unreadable", reason))?;
+        let response: StartResponse = grader.receive()?;
+        response.map_err(|rejection| GradingProblem::new(GradeState::Unreadable, rejection))?;
         Ok(grader)
     }
 
     /// Checks whether a program starts.
-    pub(crate) fn check_starts(&mut self, system: System) -> Result<StartResponse, GraderFailure> {
+    pub(crate) fn check_starts(&mut self, system: System) -> Result<(), GraderError> {
         self.worker.send(&GraderRequest::CheckStart {
             system: system.name().to_owned(),
         });
-        self.receive()
+        let response: StartResponse = self.receive()?;
+        Ok(response?)
     }
 
     /// Runs a program with the given seeds, stopping at the first failure. Calls `on_run` after each run.
@@ -208,14 +228,9 @@ impl Grader {
         trial: TrialSpec,
         seeds: &[u64],
         on_run: impl Fn(),
-    ) -> Result<Result<SeedSetResult, String>, GraderFailure> {
-        self.request_trial(
-            &GraderRequest::RunSeeds {
-                trial,
-                seeds: seeds.to_vec(),
-            },
-            on_run,
-        )
+    ) -> Result<SeedSetResult, GraderError> {
+        let seeds = seeds.to_vec();
+        self.request_trial(&GraderRequest::RunSeeds { trial, seeds }, on_run)
     }
 
     /// Runs a program with one seed, and minimizes the failure as [`minimize`] does. Calls `on_run` after each run.
@@ -225,7 +240,7 @@ impl Grader {
         seed: u64,
         budget_ms: u64,
         on_run: impl Fn(),
-    ) -> Result<Result<Option<MinimizedFailure>, String>, GraderFailure> {
+    ) -> Result<Option<MinimizedFailure>, GraderError> {
         self.request_trial(&GraderRequest::Minimize { trial, seed, budget_ms }, on_run)
     }
 
@@ -233,75 +248,91 @@ impl Grader {
         &mut self,
         request: &GraderRequest,
         on_run: impl Fn(),
-    ) -> Result<Result<T, String>, GraderFailure> {
+    ) -> Result<T, GraderError> {
         self.worker.send(request);
         loop {
             match self.receive::<TrialResponse<T>>()? {
-                Some(result) => return Ok(result),
+                Some(result) => return Ok(result?),
                 None => on_run(),
             }
         }
     }
 
-    fn receive<T: DeserializeOwned>(&mut self) -> Result<T, GraderFailure> {
+    fn receive<T: DeserializeOwned>(&mut self) -> Result<T, GradingProblem> {
         // Allow for a run and for the replay of one of its nodes.
-        let timeout =
-            2 * (self.limit + response_timeout().map_err(|reason| ("grader_ended", reason))?) + OVERHEAD_TIMEOUT;
-        self.worker.receive(timeout).map_err(|error| match error {
-            WorkerError::TimedOut => (
-                "too_slow",
-                format!(
-                    "the grader did not respond for {} s and was terminated",
-                    timeout.as_secs()
-                ),
-            ),
-            _ => {
-                // Students see this message, so omit the grader's standard error, which may reveal a held-out seed.
-                let status = self
-                    .worker
-                    .kill()
-                    .map_or_else(|error| error.to_string(), |status| status.to_string());
-                (
-                    "grader_ended",
-                    format!("the grader process exited ({status}); it may have run out of memory"),
-                )
+        let run_timeout = self.limit + response_timeout().map_err(grader_ended)?;
+        let timeout = 2 * run_timeout + OVERHEAD_TIMEOUT;
+
+        match self.worker.receive(timeout) {
+            Ok(response) => Ok(response),
+            Err(WorkerError::TimedOut) => {
+                let seconds = timeout.as_secs();
+                let message = format!("the grader did not respond for {seconds} s and was terminated");
+                Err(GradingProblem::new(GradeState::TooSlow, message))
             }
-        })
+            Err(_) => {
+                let status = match self.worker.kill() {
+                    Ok(status) => status.to_string(),
+                    Err(error) => error.to_string(),
+                };
+
+                // Students see this message, so omit the grader's standard error, which may reveal a held-out seed.
+                let message = format!("the grader process exited ({status}); it may have run out of memory");
+                Err(grader_ended(message))
+            }
+        }
     }
 }
 
-/// Checks whether a sandbox can be created on this machine, and returns the reason if not.
-fn check_sandbox() -> Result<(), String> {
-    let worker = WorkerProcess::spawn(grader_process_command(true).map_err(|error| error.to_string())?, |_| ());
-    let mut worker = worker.map_err(|error| format!("cannot run `setpriv`: {error}"))?;
-    worker.send(&GraderSetup {
+/// The reason why no sandbox can be created on this machine.
+#[derive(Debug, thiserror::Error)]
+enum SandboxError {
+    #[error(transparent)]
+    Command(#[from] io::Error),
+    #[error("cannot run `setpriv`: {0}")]
+    Spawn(WorkerError),
+    /// The grader could not enter the sandbox.
+    #[error("{output}")]
+    Setup { output: String },
+}
+
+/// Checks that a sandbox can be created on this machine.
+fn check_sandbox() -> Result<(), SandboxError> {
+    let setup = GraderSetup {
         use_sandbox: true,
         jobs: 1,
         ..GraderSetup::default()
-    });
-    match worker.receive::<StartResponse>(OVERHEAD_TIMEOUT) {
-        Ok(ready) => ready.map_err(|reason| format!("{reason} {}", worker.stderr_tail()).trim().to_owned()),
-        Err(_) => Err(worker.stderr_tail()),
-    }
+    };
+    let command = grader_process_command(&setup)?;
+    let mut worker = WorkerProcess::spawn(command, |_| ()).map_err(SandboxError::Spawn)?;
+    worker.send(&setup);
+
+    let output = match worker.receive::<StartResponse>(OVERHEAD_TIMEOUT) {
+        Ok(Ok(())) => return Ok(()),
+        Ok(Err(rejection)) => format!("{rejection} {}", worker.stderr_tail()).trim().to_owned(),
+        Err(_) => worker.stderr_tail(),
+    };
+    Err(SandboxError::Setup { output })
 }
 
 /// Builds the command that starts a grader.
-fn grader_process_command(use_sandbox: bool) -> io::Result<Command> {
+fn grader_process_command(setup: &GraderSetup) -> io::Result<Command> {
     let program = std::env::current_exe()?;
-    if !use_sandbox {
+    if !setup.use_sandbox {
         let mut command = Command::new(program);
         command.arg(GRADER_SUBCOMMAND);
         return Ok(command);
     }
+
     #[cfg(target_os = "linux")]
     {
         let mut command = crate::sandbox::grader_command(&program, GRADER_SUBCOMMAND);
         command.env_clear().env("HOME", "/tmp");
-        command.envs(
-            ALLOWED_ENV_VARS
-                .into_iter()
-                .filter_map(|name| Some((name, std::env::var_os(name)?))),
-        );
+        for name in ALLOWED_ENV_VARS {
+            if let Some(value) = std::env::var_os(name) {
+                command.env(name, value);
+            }
+        }
         Ok(command)
     }
     #[cfg(not(target_os = "linux"))]
@@ -311,21 +342,15 @@ fn grader_process_command(use_sandbox: bool) -> io::Result<Command> {
 /// Runs as a grader until standard input is closed.
 pub(crate) fn serve() -> Result<CommandStatus, CliError> {
     let setup: GraderSetup = worker_process::read_setup_message().map_err(CliError::input)?;
-    let entered: StartResponse = enter_submission_dir(&setup).map_err(|error| error.to_string());
+    let entered: StartResponse = enter_submission_dir(&setup).map_err(|error| Rejection(error.to_string()));
     worker_process::send_reply(&entered)?;
     if entered.is_err() {
         return Ok(CommandStatus::Expected);
     }
+
     for request in worker_process::read_requests() {
         match request.map_err(CliError::input)? {
-            GraderRequest::CheckStart { system } => {
-                let response: StartResponse = System::from_trusted_name(&system)
-                    .map_err(CliError::input)
-                    .and_then(ensure_program_starts)
-                    .map(drop)
-                    .map_err(CliError::into_message);
-                worker_process::send_reply(&response)?;
-            }
+            GraderRequest::CheckStart { system } => worker_process::send_reply(&check_start(&system))?,
             GraderRequest::RunSeeds { trial, seeds } => serve_trial(trial, &setup, |runner| runner.run_seeds(&seeds))?,
             GraderRequest::Minimize { trial, seed, budget_ms } => {
                 serve_trial(trial, &setup, |runner| minimize(runner, seed, budget_ms))?
@@ -333,6 +358,13 @@ pub(crate) fn serve() -> Result<CommandStatus, CliError> {
         }
     }
     Ok(CommandStatus::Expected)
+}
+
+fn check_start(system: &str) -> StartResponse {
+    let reject = |error: CliError| Rejection(error.into_message());
+    let system = System::from_trusted_name(system).map_err(|error| reject(CliError::input(error)))?;
+    ensure_program_starts(system).map_err(reject)?;
+    Ok(())
 }
 
 /// Calls `work` with the runner for `trial`, and sends the [`TrialResponse`]s.
@@ -352,39 +384,49 @@ fn serve_trial<T: Serialize>(
         // If the parent has stopped reading, it is about to terminate this process.
         on_run: &|| drop(worker_process::send_reply(&TrialResponse::<()>::None)),
     };
-    Ok(worker_process::send_reply(&Some(
-        work(&runner).map_err(|error| error.to_string()),
-    ))?)
+
+    let result = work(&runner).map_err(|error| Rejection(error.to_string()));
+    worker_process::send_reply(&Some(result))?;
+    Ok(())
 }
 
 /// Enters the submission's directory, inside a sandbox if one was requested.
 fn enter_submission_dir(setup: &GraderSetup) -> io::Result<()> {
-    if !setup.use_sandbox {
-        return setup.submission.as_ref().map_or(Ok(()), std::env::set_current_dir);
+    if setup.use_sandbox {
+        #[cfg(target_os = "linux")]
+        enter_sandbox(setup)?;
+    } else if let Some(dir) = &setup.submission {
+        std::env::set_current_dir(dir)?;
     }
-    #[cfg(target_os = "linux")]
-    {
-        use crate::sandbox::{FileSystemView, spawn};
-        use schism_node_protocol::{SandboxLauncher, set_launcher};
-        let path_dirs =
-            std::env::var_os("PATH").map_or_else(Vec::new, |path_dirs| std::env::split_paths(&path_dirs).collect());
-        FileSystemView {
-            submission: setup.submission.as_deref(),
-            path_dirs,
-            home: setup.home.clone(),
-            hidden: &setup.hidden,
-        }
-        .enter()?;
-        limit_memory(Some(MAX_MEMORY_MB * setup.jobs as u64))
-            .map_err(|error| io::Error::other(error.into_message()))?;
-        let prefix = [crate::sandbox::SELF_EXE, ISOLATED_NODE_SUBCOMMAND]
-            .map(str::to_owned)
-            .to_vec();
-        let probe = spawn(std::process::Command::new(&prefix[0]).arg(&prefix[1]))?.wait()?;
-        set_launcher(SandboxLauncher { prefix, spawn });
-        if !probe.success() {
-            return Err(io::Error::other("cannot start an isolated process:"));
-        }
+    Ok(())
+}
+
+/// Confines this process, and makes it start every node in a cell of its own.
+#[cfg(target_os = "linux")]
+fn enter_sandbox(setup: &GraderSetup) -> io::Result<()> {
+    use crate::sandbox::{FileSystemView, SELF_EXE, spawn};
+    use schism_node_protocol::{SandboxLauncher, set_launcher};
+
+    let path_dirs = match std::env::var_os("PATH") {
+        Some(path) => std::env::split_paths(&path).collect(),
+        None => Vec::new(),
+    };
+    let view = FileSystemView {
+        submission: setup.submission.as_deref(),
+        path_dirs,
+        home: setup.home.clone(),
+        hidden: &setup.hidden,
+    };
+    view.enter()?;
+    limit_memory(Some(MAX_MEMORY_MB * setup.jobs as u64)).map_err(|error| io::Error::other(error.into_message()))?;
+
+    // Without a program, the subcommand only checks that a cell can be set up.
+    let probe = spawn(Command::new(SELF_EXE).arg(ISOLATED_NODE_SUBCOMMAND))?.wait()?;
+    if !probe.success() {
+        return Err(io::Error::other("cannot start an isolated process:"));
     }
+
+    let prefix = vec![SELF_EXE.to_owned(), ISOLATED_NODE_SUBCOMMAND.to_owned()];
+    set_launcher(SandboxLauncher { prefix, spawn });
     Ok(())
 }

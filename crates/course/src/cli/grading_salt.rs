@@ -19,13 +19,16 @@ const MAX_SALT_BYTES: usize = 1024;
 pub(crate) fn load_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
     let salt = read_salt(file)?;
     #[cfg(target_os = "linux")]
-    file.into_iter()
-        .for_each(crate::sandbox::inherited_descriptors::close_named);
+    if let Some(file) = file {
+        crate::sandbox::inherited_descriptors::close_named(file);
+    }
     Ok(salt)
 }
 
 fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
     let variable = std::env::var_os(SALT_VAR);
+
+    // This is how `reexec` passes the salt.
     if variable.as_deref() == Some(OsStr::new(STDIN_NAME)) {
         let text = std::io::read_to_string(std::io::stdin())?;
         return if text.is_empty() {
@@ -34,6 +37,7 @@ fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
             parse_salt(&text, SALT_VAR).map(Some)
         };
     }
+
     let salt = match (file, &variable) {
         (None, None) => None,
         (None, Some(text)) => {
@@ -43,17 +47,18 @@ fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
             Some(parse_salt(text, SALT_VAR)?)
         }
         (Some(path), _) if path == Path::new(STDIN_NAME) => {
-            Some(parse_salt(&std::io::read_to_string(std::io::stdin())?, STDIN_NAME)?)
+            let text = std::io::read_to_string(std::io::stdin())?;
+            Some(parse_salt(&text, STDIN_NAME)?)
         }
         (Some(path), _) => {
             let to_error = |error| CliError::input(format!("cannot read {}: {error}", path.display()));
-            Some(parse_salt(
-                &std::fs::read_to_string(path).map_err(to_error)?,
-                &path.display().to_string(),
-            )?)
+            let text = std::fs::read_to_string(path).map_err(to_error)?;
+            Some(parse_salt(&text, &path.display().to_string())?)
         }
     };
-    if variable.is_some() || file == Some(Path::new(STDIN_NAME)) {
+
+    let is_visible_in_proc = variable.is_some() || file == Some(Path::new(STDIN_NAME));
+    if is_visible_in_proc {
         reexec(salt.as_deref().unwrap_or_default())?;
     }
     Ok(salt)
@@ -76,9 +81,11 @@ fn parse_salt(text: &str, source: &str) -> Result<String, CliError> {
 fn reexec(salt: &str) -> Result<(), CliError> {
     use std::io::Write;
     use std::os::unix::process::CommandExt;
+
     let (reader, mut writer) = std::io::pipe()?;
     writer.write_all(salt.as_bytes())?;
     drop(writer);
+
     let mut arguments = std::env::args_os();
     let mut command = std::process::Command::new(std::env::current_exe()?);
     command

@@ -3,7 +3,7 @@
 use super::course_dir::{COURSE_FILE, CourseDirArg, STARTER_COURSE_DIR, quote_path, unknown_name_error};
 use super::student_submission::MANIFEST_FILE;
 use crate::course::starter::{Starter, StarterLanguage};
-use crate::course::{Course, format_toml_error};
+use crate::course::{Course, TomlError};
 use clap::Args;
 use schism_commands::{CliError, CommandStatus, Terminal};
 use schism_core::report::atomic_file::write_atomic;
@@ -14,6 +14,9 @@ use std::path::{Component, Path, PathBuf};
 const STARTER_DIR: &str = "starter";
 /// The name of the file that specifies the starter directory.
 const STARTER_FILE: &str = "starter.toml";
+
+/// The text of each file in a starter directory, by relative path.
+type StarterFiles = BTreeMap<PathBuf, String>;
 
 /// Arguments of `course init`.
 #[derive(Args)]
@@ -32,40 +35,52 @@ impl InitArgs {
     /// Writes the starter directory, and prints the commands that grade it.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let course = self.course_dir.read()?;
-        let path = self.starter_path(Path::new(STARTER_FILE));
-        let text = read_text(&path)?;
-        let starter: Starter = toml::from_str(&text)
-            .map_err(|error| CliError::input(format!("{}: {}", path.display(), format_toml_error(&text, &error))))?;
+        let starter = self.read_starter()?;
         let unknown = || unknown_name_error("language", &self.lang, starter.languages.keys().map(String::as_str));
         let language = starter.languages.get(&self.lang).ok_or_else(unknown)?;
+
         let files = self.collect_files(&course, &starter, language)?;
-        if let Some(path) = files
-            .keys()
-            .map(|name| self.dir.join(name))
-            .find(|path| path.symlink_metadata().is_ok())
-        {
-            return Err(CliError::Usage(format!(
-                "{} already exists; choose another directory",
-                path.display()
-            )));
-        }
-        for (name, text) in files {
-            write_atomic(&self.dir.join(name), text)?;
-        }
+        self.write_files(files)?;
+
         let dir = quote_path(&self.dir);
         let build = language
             .build
             .as_ref()
             .map_or(String::new(), |build| format!("  (cd {dir} && {build})\n"));
-        let grade = CourseDirArg {
+        let copied_course = CourseDirArg {
             course: self.dir.join(STARTER_COURSE_DIR),
-        }
-        .format_command(&format!("grade {dir} --step {}", course.steps[0].name));
+        };
+        let grade = copied_course.format_command(&format!("grade {dir} --step {}", course.steps[0].name));
         terminal.print_note(&format!(
             "Created {dir}.\nIts README.md has the assignments and the messages. To grade the first step:\n\
              {build}  {grade}"
         ));
         Ok(CommandStatus::Expected)
+    }
+
+    fn read_starter(&self) -> Result<Starter, CliError> {
+        let path = self.starter_path(Path::new(STARTER_FILE));
+        let text = read_text(&path)?;
+        toml::from_str(&text)
+            .map_err(|error| CliError::input(format!("{}: {}", path.display(), TomlError::new(&text, &error))))
+    }
+
+    /// Writes all files, or none if one of them exists.
+    fn write_files(&self, files: StarterFiles) -> Result<(), CliError> {
+        for name in files.keys() {
+            let path = self.dir.join(name);
+            if path.symlink_metadata().is_ok() {
+                return Err(CliError::Usage(format!(
+                    "{} already exists; choose another directory",
+                    path.display()
+                )));
+            }
+        }
+
+        for (name, text) in files {
+            write_atomic(&self.dir.join(name), text)?;
+        }
+        Ok(())
     }
 
     fn starter_path(&self, path: &Path) -> PathBuf {
@@ -79,7 +94,7 @@ impl InitArgs {
         course: &Course,
         starter: &Starter,
         language: &StarterLanguage,
-    ) -> Result<BTreeMap<PathBuf, String>, CliError> {
+    ) -> Result<StarterFiles, CliError> {
         let read = |path: &Path| read_text(&self.starter_path(path));
         let readme = starter.format_readme(course, &read(&starter.introduction)?, &read(&starter.reference)?);
         let mut files = BTreeMap::from([
@@ -89,24 +104,19 @@ impl InitArgs {
         for path in &language.files {
             files.insert(path.file_name().unwrap_or_default().into(), read(path)?);
         }
-        let scenarios = course
-            .steps
-            .iter()
-            .flat_map(|step| &step.trials)
-            .map(|trial| trial.scenario.as_str());
-        for name in scenarios.chain([COURSE_FILE]) {
-            if !Path::new(name)
+
+        for name in course.scenario_paths().chain([COURSE_FILE]) {
+            let is_inside_course = Path::new(name)
                 .components()
-                .all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
-            {
+                .all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
+            if !is_inside_course {
                 return Err(CliError::input(format!(
                     "cannot copy the scenario {name}; move it into the course directory"
                 )));
             }
-            files.insert(
-                Path::new(STARTER_COURSE_DIR).join(name),
-                read_text(&self.course_dir.course.join(name))?,
-            );
+
+            let text = read_text(&self.course_dir.course.join(name))?;
+            files.insert(Path::new(STARTER_COURSE_DIR).join(name), text);
         }
         Ok(files)
     }

@@ -7,6 +7,7 @@ mod feedback;
 mod grade_command;
 mod grade_report;
 mod grade_row;
+mod grade_state;
 pub(crate) mod grader_process;
 mod grading_salt;
 mod init_command;

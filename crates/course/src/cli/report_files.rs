@@ -27,6 +27,7 @@ pub(crate) fn write_report(
     } else {
         "course-private"
     };
+
     let write = || -> io::Result<String> {
         let dir = std::env::current_dir()?
             .join(RECORDINGS_DIR)
@@ -37,9 +38,14 @@ pub(crate) fn write_report(
         write_atomic(&path, html)?;
         Ok(format_file_url(&path) + &failed.diagnosis.fragment)
     };
-    write()
-        .inspect_err(|error| warn(&format!("warning: no report was written: {error}")))
-        .ok()
+
+    match write() {
+        Ok(url) => Some(url),
+        Err(error) => {
+            warn(&format!("warning: no report was written: {error}"));
+            None
+        }
+    }
 }
 
 /// Checks that `path` is not in another student's submission, and that this student cannot redirect the write. Both
@@ -52,10 +58,11 @@ fn check_destination(path: &Path, submission: &Submission, class: &[Submission])
                 .is_ok_and(|entry| !entry.is_dir() && !entry.is_file());
             is_special.then_some("is a link or a special file")
         } else {
-            let is_other = class.iter().any(|other| other.root == part)
-                || part.join(MANIFEST_FILE).is_file() && !submission.root.starts_with(part);
-            is_other.then_some("is another submission")
+            let is_classmate = class.iter().any(|other| other.root == part);
+            let has_other_manifest = part.join(MANIFEST_FILE).is_file() && !submission.root.starts_with(part);
+            (is_classmate || has_other_manifest).then_some("is another submission")
         };
+
         if let Some(problem) = problem {
             return Err(io::Error::other(format!(
                 "{} {problem}; use another working directory",

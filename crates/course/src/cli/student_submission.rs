@@ -1,6 +1,7 @@
 //! Student submissions: directories with a `nodes.toml` that specifies how to start a node.
 
-use crate::course::{CourseStep, format_toml_error};
+use super::grade_state::{GradeState, GradingProblem};
+use crate::course::{CourseStep, TomlError};
 use schism::run::System;
 use schism_commands::CliError;
 use schism_commands::recording_files::RECORDINGS_DIR;
@@ -26,9 +27,6 @@ struct SubmissionManifest {
     steps: BTreeMap<String, String>,
 }
 
-/// The reason why a submission cannot be run: the value for the `state` column of the grade row, and a message.
-type SubmissionProblem = (&'static str, String);
-
 /// A student's submission directory.
 pub(crate) struct Submission {
     /// The name of the student's directory.
@@ -39,26 +37,25 @@ pub(crate) struct Submission {
     pub root: PathBuf,
     /// The absolute path of the directory with the manifest: `root` or one of its subdirectories.
     pub dir: PathBuf,
-    manifest: Result<SubmissionManifest, SubmissionProblem>,
+    manifest: Result<SubmissionManifest, GradingProblem>,
 }
 
 impl Submission {
     /// Returns the system whose nodes are the student's program for `step`.
-    pub(crate) fn system_for(&self, step: &CourseStep) -> Result<System, SubmissionProblem> {
-        let (manifest, name) = (self.manifest.as_ref().map_err(Clone::clone)?, &step.name);
-        let missing = || {
-            (
-                "not_handed_in",
-                format!("{MANIFEST_FILE} names no program for the step `{name}`"),
-            )
+    pub(crate) fn system_for(&self, step: &CourseStep) -> Result<System, GradingProblem> {
+        let manifest = self.manifest.as_ref().map_err(Clone::clone)?;
+        let name = &step.name;
+        let Some(command) = manifest.steps.get(name).or(manifest.node.as_ref()) else {
+            let message = format!("{MANIFEST_FILE} names no program for the step `{name}`");
+            return Err(GradingProblem::new(GradeState::NotHandedIn, message));
         };
-        let command = manifest
-            .steps
-            .get(name)
-            .or(manifest.node.as_ref())
-            .ok_or_else(missing)?;
-        program_system::from_command(command, step.service, NodeProtocol::Lockstep)
-            .map_err(|error| ("unreadable", format!("{MANIFEST_FILE}, step `{name}`: {error}")))
+
+        program_system::from_command(command, step.service, NodeProtocol::Lockstep).map_err(|error| {
+            GradingProblem::new(
+                GradeState::Unreadable,
+                format!("{MANIFEST_FILE}, step `{name}`: {error}"),
+            )
+        })
     }
 
     /// Returns the manifest and the paths that its command lines may refer to.
@@ -84,6 +81,7 @@ pub(crate) fn find_submissions(dir: &Path) -> Result<Vec<Submission>, CliError> 
     if has_manifest(&single.root) || subdirs.iter().all(|subdir| find_manifest_dirs(subdir).is_empty()) {
         return Ok(vec![single]);
     }
+
     let read = |root: PathBuf| read_submission(dir.join(root.file_name().unwrap_or_default()), root);
     Ok(subdirs.into_iter().map(read).collect())
 }
@@ -106,12 +104,12 @@ fn list_subdirs(dir: &Path) -> Vec<PathBuf> {
         let has_reports = Path::new(RECORDINGS_DIR).starts_with(&*name) && !has_manifest(path);
         name.starts_with('.') || name == "__MACOSX" || has_reports
     };
-    let entries = std::fs::read_dir(dir)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path());
-    let mut subdirs: Vec<PathBuf> = entries.filter(|path| path.is_dir() && !is_ignored(path)).collect();
+
+    let Ok(entries) = std::fs::read_dir(dir) else {
+        return Vec::new();
+    };
+    let paths = entries.flatten().map(|entry| entry.path());
+    let mut subdirs: Vec<PathBuf> = paths.filter(|path| path.is_dir() && !is_ignored(path)).collect();
     subdirs.sort();
     subdirs
 }
@@ -122,13 +120,14 @@ fn has_manifest(dir: &Path) -> bool {
 
 /// Returns `root` if it has a manifest, and otherwise its subdirectories that have one.
 fn find_manifest_dirs(root: &Path) -> Vec<PathBuf> {
-    match has_manifest(root) {
-        true => vec![root.to_owned()],
-        false => list_subdirs(root)
-            .into_iter()
-            .filter(|subdir| has_manifest(subdir))
-            .collect(),
+    if has_manifest(root) {
+        return vec![root.to_owned()];
     }
+
+    list_subdirs(root)
+        .into_iter()
+        .filter(|subdir| has_manifest(subdir))
+        .collect()
 }
 
 fn read_submission(given_path: PathBuf, root: PathBuf) -> Submission {
@@ -138,20 +137,19 @@ fn read_submission(given_path: PathBuf, root: PathBuf) -> Submission {
     };
     let candidates = find_manifest_dirs(&root);
     let dir = candidates.first().unwrap_or(&root).clone();
+
     let manifest = if root.is_symlink() || dir.is_symlink() {
-        Err((
-            "link",
-            "the directory is a symbolic link, which may point to another student's submission".to_owned(),
-        ))
+        let message = "the directory is a symbolic link, which may point to another student's submission";
+        Err(GradingProblem::new(GradeState::Link, message))
     } else if let [first, second, ..] = &candidates[..] {
-        let (first, second) = (name(first), name(second));
-        Err((
-            "ambiguous",
-            format!("both `{first}` and `{second}` contain a {MANIFEST_FILE}; submit only one of them"),
-        ))
+        let first = name(first);
+        let second = name(second);
+        let message = format!("both `{first}` and `{second}` contain a {MANIFEST_FILE}; submit only one of them");
+        Err(GradingProblem::new(GradeState::Ambiguous, message))
     } else {
         read_manifest(&dir.join(MANIFEST_FILE))
     };
+
     Submission {
         student: name(&root),
         given_path,
@@ -161,26 +159,24 @@ fn read_submission(given_path: PathBuf, root: PathBuf) -> Submission {
     }
 }
 
-fn read_manifest(path: &Path) -> Result<SubmissionManifest, SubmissionProblem> {
+fn read_manifest(path: &Path) -> Result<SubmissionManifest, GradingProblem> {
     let Ok(metadata) = path.symlink_metadata() else {
-        return Err((
-            "missing",
-            format!(
-                "{MANIFEST_FILE} not found in the directory or one level below it; it must specify how to start a \
-                 node, for example node = \"python3 main.py\""
-            ),
-        ));
+        let message = format!(
+            "{MANIFEST_FILE} not found in the directory or one level below it; it must specify how to start a \
+             node, for example node = \"python3 main.py\""
+        );
+        return Err(GradingProblem::new(GradeState::Missing, message));
     };
     if metadata.is_symlink() {
-        return Err((
-            "link",
-            format!("{MANIFEST_FILE} is a symbolic link, which may point to another student's submission"),
-        ));
+        let message = format!("{MANIFEST_FILE} is a symbolic link, which may point to another student's submission");
+        return Err(GradingProblem::new(GradeState::Link, message));
     }
     if !metadata.is_file() {
-        return Err(("unreadable", format!("{MANIFEST_FILE} is not a regular file")));
+        let message = format!("{MANIFEST_FILE} is not a regular file");
+        return Err(GradingProblem::new(GradeState::Unreadable, message));
     }
-    let unreadable = |reason: String| ("unreadable", format!("{MANIFEST_FILE}: {reason}"));
+
+    let unreadable = |reason: String| GradingProblem::new(GradeState::Unreadable, format!("{MANIFEST_FILE}: {reason}"));
     let file = std::fs::File::open(path).map_err(|error| unreadable(error.to_string()))?;
     let mut text = String::new();
     let length = file
@@ -188,13 +184,12 @@ fn read_manifest(path: &Path) -> Result<SubmissionManifest, SubmissionProblem> {
         .read_to_string(&mut text)
         .map_err(|error| unreadable(error.to_string()))?;
     if length as u64 > MAX_MANIFEST_BYTES {
-        return Err((
-            "too_large",
-            format!(
-                "{MANIFEST_FILE} is larger than {} KiB; it should contain only command lines",
-                MAX_MANIFEST_BYTES >> 10
-            ),
-        ));
+        let message = format!(
+            "{MANIFEST_FILE} is larger than {} KiB; it should contain only command lines",
+            MAX_MANIFEST_BYTES >> 10
+        );
+        return Err(GradingProblem::new(GradeState::TooLarge, message));
     }
-    toml::from_str(&text).map_err(|error| unreadable(format_toml_error(&text, &error)))
+
+    toml::from_str(&text).map_err(|error| unreadable(TomlError::new(&text, &error).to_string()))
 }

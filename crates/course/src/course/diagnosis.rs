@@ -55,22 +55,13 @@ impl FailureReason {
         }
     }
 
-    /// Returns `true` if the failure is a timeout. Further seeds would probably time out too, so they are skipped.
-    pub(crate) fn is_timeout(self) -> bool {
-        matches!(self, FailureReason::NoResponse | FailureReason::TooSlow)
-    }
-
     /// Returns `true` if the failure concerns the order of events in a run, as opposed to a program that crashes,
     /// hangs, serves nothing or does not report its state.
     pub(crate) fn concerns_algorithm(self) -> bool {
         match self {
             FailureReason::Check(check) => !matches!(check, CheckName::Panic | CheckName::ReportedState),
-            reason => {
-                matches!(
-                    reason,
-                    FailureReason::Inconclusive(_) | FailureReason::OverLimit | FailureReason::NoLeader
-                )
-            }
+            FailureReason::Inconclusive(_) | FailureReason::OverLimit | FailureReason::NoLeader => true,
+            _ => false,
         }
     }
 }
@@ -152,29 +143,36 @@ impl Diagnosis {
     /// Returns the diagnosis of `run`, or `None` if it passed.
     pub(crate) fn from_run(run: &CompletedRun, limits: &Limits) -> Option<Diagnosis> {
         let (cause, symptom) = find_cause_and_symptom(&run.outcome.violations);
-        if !cause.or(symptom).is_some_and(|violation| violation.check.is_safety()) {
-            let excess = limits.find_excess(&run.trace, run.bytes_between_nodes);
-            let excess = excess.map(|message| Diagnosis::new(FailureReason::OverLimit, message));
-            if let Some(diagnosis) = diagnose_unserved(run).or(excess) {
+        let violation = cause.or(symptom);
+
+        // Only a safety violation takes precedence over serving nothing and over exceeding a limit.
+        let is_unsafe = violation.is_some_and(|violation| violation.check.is_safety());
+        if !is_unsafe {
+            if let Some(diagnosis) = diagnose_unserved(run) {
                 return Some(diagnosis);
             }
+            if let Some(excess) = limits.find_excess(&run.trace, run.bytes_between_nodes) {
+                return Some(Diagnosis::new(FailureReason::OverLimit, excess));
+            }
         }
-        let Some(Violation { check, certificate }) = cause.or(symptom) else {
+        let Some(Violation { check, certificate }) = violation else {
             return diagnose_inconclusive(run);
         };
-        // A process that has ended serves no client, which needs no explanation.
-        let symptom = symptom.filter(|_| cause.is_some() && *check != CheckName::Panic);
+
+        let symptom = match (cause, symptom) {
+            // A process that has ended serves no client, which needs no explanation.
+            (Some(cause), Some(symptom)) if cause.check != CheckName::Panic => {
+                let explanation = symptom.certificate.to_string();
+                Some(format!("{}: {}", symptom.check.name(), abbreviate(&explanation)))
+            }
+            _ => None,
+        };
+
         Some(Diagnosis {
             reason: FailureReason::Check(*check),
             message: certificate.to_string(),
             rule: certificate.finding.rule().map(str::to_owned),
-            symptom: symptom.map(|symptom| {
-                format!(
-                    "{}: {}",
-                    symptom.check.name(),
-                    abbreviate(&symptom.certificate.to_string())
-                )
-            }),
+            symptom,
             fragment: format_fragment(run, certificate).unwrap_or_default(),
         })
     }
@@ -184,6 +182,7 @@ impl Diagnosis {
 /// clients observed. Later violations inside the nodes are usually consequences of the earliest.
 fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Option<&Violation>) {
     use CheckName::{Linearizability, LostWrite, Reconfiguration, Service, SplitBrain};
+
     let is_symptom = |Violation { check, .. }: &&Violation| {
         let is_outage = !check.is_safety() && *check != Reconfiguration;
         is_outage || matches!(check, Linearizability | LostWrite | SplitBrain | Service)
@@ -194,34 +193,35 @@ fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Opti
     // Whether a wrong result also proves a lost write depends on the seed, and a trial's hint must not.
     let is_nonlinearizable = violations.iter().any(|violation| violation.check == Linearizability);
     let mut symptoms = violations.iter().filter(is_symptom);
-    (
-        cause,
-        symptoms.find(|symptom| !(is_nonlinearizable && symptom.check == LostWrite)),
-    )
+    let symptom = symptoms.find(|symptom| !(is_nonlinearizable && symptom.check == LostWrite));
+
+    (cause, symptom)
 }
 
 /// Explains a run in which clients gave up on operations, and none was acknowledged.
 fn diagnose_unserved(run: &CompletedRun) -> Option<Diagnosis> {
     let operations = &run.history.operations;
-    if operations.iter().all(|op| op.end_ns == u64::MAX) || operations.iter().any(|op| op.outcome().is_some()) {
+    let are_all_pending = operations.iter().all(|op| op.end_ns == u64::MAX);
+    let is_any_acknowledged = operations.iter().any(|op| op.outcome().is_some());
+    if are_all_pending || is_any_acknowledged {
         return None;
     }
-    let [campaigns, leaders] = [Role::Candidate, Role::Leader].map(|wanted| {
+
+    let count_changes_to = |wanted: Role| {
         run.trace
             .events
             .iter()
             .filter(|event| matches!(event.kind, EventKind::Role { role, .. } if role == wanted))
             .count()
-    });
-    Some(if campaigns > 0 && leaders == 0 {
-        Diagnosis::new(
-            FailureReason::NoLeader,
-            format!("nodes became candidates {campaigns} times, but none was elected"),
-        )
-    } else {
-        let message = format!("none of the {} client operations was acknowledged", operations.len());
-        Diagnosis::new(FailureReason::Unserved, message)
-    })
+    };
+    let campaigns = count_changes_to(Role::Candidate);
+    if campaigns > 0 && count_changes_to(Role::Leader) == 0 {
+        let message = format!("nodes became candidates {campaigns} times, but none was elected");
+        return Some(Diagnosis::new(FailureReason::NoLeader, message));
+    }
+
+    let message = format!("none of the {} client operations was acknowledged", operations.len());
+    Some(Diagnosis::new(FailureReason::Unserved, message))
 }
 
 fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
@@ -235,11 +235,14 @@ fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
             divergence.message.clone(),
         ));
     }
-    let reasons = run
+
+    // Select the first of the reasons with the greatest responsibility. `max_by_key` returns the last.
+    let reason = run
         .reasons
         .iter()
-        .map(|reason| (Responsibility::from_requirement(reason.requirement), reason));
-    let (responsibility, reason) = reasons.rev().max_by_key(|(responsibility, _)| *responsibility)?;
+        .rev()
+        .max_by_key(|reason| Responsibility::from_requirement(reason.requirement))?;
+    let responsibility = Responsibility::from_requirement(reason.requirement);
     Some(Diagnosis::new(
         FailureReason::Inconclusive(responsibility),
         reason.message.clone(),
@@ -248,6 +251,7 @@ fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
 
 fn format_fragment(run: &CompletedRun, certificate: &Certificate) -> Option<String> {
     let at_ns = certificate.at_ns?;
+
     // Several nodes may act at the same instant.
     let mut hosts = run
         .trace

@@ -30,35 +30,58 @@ impl Resource {
             Resource::OutageMs => "consecutive ms without a served request",
         }
     }
+}
 
-    /// Reads the trace once, and returns a function that gives the amount of each resource that the run has used.
-    fn measure(trace: &Trace, bytes_between_nodes: u64) -> impl Fn(Resource) -> u64 {
+/// The amount of each resource that a run has used.
+#[derive(Default)]
+struct Usage {
+    leader_terms: BTreeSet<u64>,
+    last_log_index: u64,
+    messages: u64,
+    bytes: u64,
+    client_requests: u64,
+    operations: u64,
+    longest_outage_ns: u64,
+}
+
+impl Usage {
+    fn measure(trace: &Trace, bytes_between_nodes: u64) -> Usage {
         let is_node = |host: HostId| (1..=trace.nodes).contains(&host.index());
-        let (mut terms, mut last_index, [mut messages, mut requests, mut operations]) = (BTreeSet::new(), 0, [0; 3]);
-        let (mut served_ns, mut outage_ns) = (0, 0);
+        let mut usage = Usage {
+            bytes: bytes_between_nodes,
+            ..Usage::default()
+        };
+        let mut last_served_ns = 0;
+
         for event in &trace.events {
-            outage_ns = outage_ns.max(event.t_ns - served_ns);
+            usage.longest_outage_ns = usage.longest_outage_ns.max(event.t_ns - last_served_ns);
             match event.kind {
-                EventKind::Ok { .. } => served_ns = event.t_ns,
+                EventKind::Ok { .. } => last_served_ns = event.t_ns,
                 EventKind::Role {
                     role: Role::Leader,
                     term,
                     ..
-                } => drop(terms.insert(term)),
-                EventKind::Append { at, .. } => last_index = at.index.max(last_index),
-                EventKind::Send { .. } if !is_node(event.host) => requests += 1,
-                EventKind::Send { to, .. } if is_node(to) => messages += 1,
-                EventKind::Invoke { .. } => operations += 1,
+                } => {
+                    usage.leader_terms.insert(term);
+                }
+                EventKind::Append { at, .. } => usage.last_log_index = usage.last_log_index.max(at.index),
+                EventKind::Send { .. } if !is_node(event.host) => usage.client_requests += 1,
+                EventKind::Send { to, .. } if is_node(to) => usage.messages += 1,
+                EventKind::Invoke { .. } => usage.operations += 1,
                 _ => {}
             }
         }
-        move |resource| match resource {
-            Resource::Elections => terms.len() as u64,
-            Resource::Entries => last_index,
-            Resource::Messages => messages,
-            Resource::Bytes => bytes_between_nodes,
-            Resource::Retries => u64::saturating_sub(requests, operations),
-            Resource::OutageMs => outage_ns / 1_000_000,
+        usage
+    }
+
+    fn amount(&self, resource: Resource) -> u64 {
+        match resource {
+            Resource::Elections => self.leader_terms.len() as u64,
+            Resource::Entries => self.last_log_index,
+            Resource::Messages => self.messages,
+            Resource::Bytes => self.bytes,
+            Resource::Retries => self.client_requests.saturating_sub(self.operations),
+            Resource::OutageMs => self.longest_outage_ns / 1_000_000,
         }
     }
 }
@@ -71,12 +94,17 @@ impl Limits {
     /// Describes the first limit that a run has exceeded, if any.
     pub(crate) fn find_excess(&self, trace: &Trace, bytes_between_nodes: u64) -> Option<String> {
         let limits: BTreeMap<_, _> = DEFAULT_LIMITS.into_iter().chain(self.0.clone()).collect();
+        let usage = Usage::measure(trace, bytes_between_nodes);
+        let (resource, limit) = limits
+            .into_iter()
+            .find(|(resource, limit)| usage.amount(*resource) > *limit)?;
+
+        let count = usage.amount(resource);
+        let unit = resource.unit();
         let elapsed = schism::check::format_seconds(trace.events.last()?.t_ns);
-        let used = Resource::measure(trace, bytes_between_nodes);
-        limits.into_iter().find_map(|(resource, limit)| {
-            let (count, unit) = (used(resource), resource.unit());
-            (count > limit).then(|| format!("the run had {count} {unit} after {elapsed}, but the trial allows {limit}"))
-        })
+        Some(format!(
+            "the run had {count} {unit} after {elapsed}, but the trial allows {limit}"
+        ))
     }
 
     /// Returns a sentence that states the trial's own limits, if it has any.

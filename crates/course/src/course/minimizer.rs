@@ -1,7 +1,7 @@
 //! Minimizes a program's failing run, keeping its cause.
 
 use super::diagnosis::{Diagnosis, FailureReason};
-use super::trial_runner::{FailedRun, TrialRunner};
+use super::trial_runner::{DiagnosedRun, FailedRun, TrialRunner};
 use schism::check::CheckName;
 use schism::run::{CompletedRun, RunError};
 use schism::scenario::RunSpec;
@@ -29,20 +29,12 @@ pub(crate) struct RunSize {
 }
 
 impl From<shrink::RunSize> for RunSize {
-    fn from(
-        shrink::RunSize {
-            faults,
-            message_faults,
-            operations,
-            duration_ms,
-            ..
-        }: shrink::RunSize,
-    ) -> RunSize {
+    fn from(size: shrink::RunSize) -> RunSize {
         RunSize {
-            faults,
-            message_faults,
-            operations,
-            duration_ms,
+            faults: size.faults,
+            message_faults: size.message_faults,
+            operations: size.operations,
+            duration_ms: size.duration_ms,
         }
     }
 }
@@ -61,7 +53,11 @@ pub(crate) struct Reduction {
 }
 
 /// A failure, with the reduction if the run is a minimized one.
-pub(crate) type MinimizedFailure = (FailedRun, Option<Reduction>);
+#[derive(Serialize, Deserialize)]
+pub(crate) struct MinimizedFailure {
+    pub failed: FailedRun,
+    pub reduction: Option<Reduction>,
+}
 
 /// Runs `seed` and returns its failure, if any. A violation is minimized within `budget_ms` simulated milliseconds,
 /// unless that is 0 or the program does not repeat the violation.
@@ -69,45 +65,39 @@ pub(crate) type MinimizedFailure = (FailedRun, Option<Reduction>);
 /// # Errors
 /// Returns an error if the scenario cannot be run.
 pub(crate) fn minimize(runner: &TrialRunner, seed: u64, budget_ms: u64) -> Result<Option<MinimizedFailure>, RunError> {
-    let Some((diagnosis, run)) = runner.diagnose(seed, &|| true)? else {
+    let Some(mut diagnosed) = runner.diagnose(seed, &|| true)? else {
         return Ok(None);
     };
-    let minimized = run
-        .as_ref()
-        .filter(|_| budget_ms > 0)
-        .and_then(|run| reduce(runner, run, &diagnosis, budget_ms));
-    let (diagnosis, run, reduction) = match minimized {
-        Some((diagnosis, run, reduction)) => (diagnosis, Some(run), Some(reduction)),
-        None => (diagnosis, run, None),
+
+    let mut reduction = None;
+    if budget_ms > 0 {
+        reduction = reduce(runner, &mut diagnosed, budget_ms);
+    }
+
+    let failed = FailedRun {
+        seed,
+        diagnosis: diagnosed.diagnosis,
+        html: diagnosed.run.and_then(|run| runner.render_report(&run)),
     };
-    Ok(Some((
-        FailedRun {
-            seed,
-            diagnosis,
-            html: run.and_then(|run| runner.render_report(&run)),
-        },
-        reduction,
-    )))
+    Ok(Some(MinimizedFailure { failed, reduction }))
 }
 
-fn reduce(
-    runner: &TrialRunner,
-    run: &CompletedRun,
-    original: &Diagnosis,
-    budget_ms: u64,
-) -> Option<(Diagnosis, CompletedRun, Reduction)> {
+/// Replaces `diagnosed` with a minimized run that fails for the same cause. Leaves it unchanged and returns `None` if
+/// it is not a violation, or if the program does not repeat it.
+fn reduce(runner: &TrialRunner, diagnosed: &mut DiagnosedRun, budget_ms: u64) -> Option<Reduction> {
+    let run = diagnosed.run.as_ref()?;
+    let original = &diagnosed.diagnosis;
     let FailureReason::Check(check) = original.reason else {
         return None;
     };
+
     let recording = run.to_recording();
-    let nodes = run.outcome.nodes;
-    let max_events = count_events_until(run, check);
     let oracle = SameCauseOracle {
         runner,
         original,
         check,
-        nodes,
-        max_events,
+        nodes: run.outcome.nodes,
+        max_events: count_events_until(run, check),
         has_timed_out: AtomicBool::new(false),
     };
     let limits = ShrinkLimits {
@@ -115,20 +105,24 @@ fn reduce(
         simulated_ms: budget_ms,
     };
     let shrunk = shrink::shrink(&recording, Failure::Check(check), &oracle, &limits).ok()?;
+
     let run = runner.run(&shrunk.recording.spec, &|| true).ok()?;
-    let diagnosis = Diagnosis::from_run(&run, &runner.limits).filter(|diagnosis| diagnosis.has_same_cause(original))?;
-    let faults = run.plan.faults().iter().map(ToString::to_string).collect();
-    let (before, after) = (shrunk.before.into(), shrunk.after.into());
-    Some((
+    let diagnosis = Diagnosis::from_run(&run, &runner.limits)?;
+    if !diagnosis.has_same_cause(original) {
+        return None;
+    }
+
+    let reduction = Reduction {
+        before: shrunk.before.into(),
+        after: shrunk.after.into(),
+        faults: run.plan.faults().iter().map(ToString::to_string).collect(),
+        finished: shrunk.finished,
+    };
+    *diagnosed = DiagnosedRun {
         diagnosis,
-        run,
-        Reduction {
-            before,
-            after,
-            faults,
-            finished: shrunk.finished,
-        },
-    ))
+        run: Some(run),
+    };
+    Some(reduction)
 }
 
 /// Returns the number of events up to the first violation of `check`, or in the whole run if that has no time.
@@ -164,17 +158,21 @@ impl ShrinkOracle for SameCauseOracle<'_> {
         if candidate.settings.topology().node_count != self.nodes {
             return TrialResult::default();
         }
+
         let run = match self.runner.run(candidate, &|| true) {
             Ok(run) => run,
             Err(error) => {
-                self.has_timed_out
-                    .fetch_or(Diagnosis::from_timeout(&error).is_some(), Ordering::Relaxed);
+                if Diagnosis::from_timeout(&error).is_some() {
+                    self.has_timed_out.store(true, Ordering::Relaxed);
+                }
                 return TrialResult::default();
             }
         };
+
         let is_same = Diagnosis::from_run(&run, &self.runner.limits)
             .is_some_and(|diagnosis| diagnosis.has_same_cause(self.original));
         let is_accepted = is_same && count_events_until(&run, self.check) <= self.max_events;
+
         let mut result = to_trial(candidate, Ok(RunSummary::new(run, TRIAL_CAPTURE))).unwrap_or_default();
         result.simulated_ms += STARTUP_COST_MS;
         if !is_accepted {

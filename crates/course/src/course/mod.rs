@@ -19,12 +19,13 @@ pub(crate) mod trial_runner;
 use diagnosis::{Diagnosis, FailureReason};
 use limits::Limits;
 use schism::check::CheckName;
-use schism::rng::seed_range::SeedRange;
+use schism::rng::seed_range::{SeedError, SeedRange};
 use schism::scenario::Scenario;
 use schism_node_protocol::NodeService;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use strum::VariantNames;
 
 /// The version of the file format that this build reads.
@@ -108,93 +109,132 @@ pub(crate) enum SeedSet {
     HeldOut,
 }
 
+/// The reason why a course file is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CourseError {
+    #[error(transparent)]
+    Toml(#[from] TomlError),
+    #[error("unsupported format version {0}; this build reads version {FORMAT_VERSION}")]
+    UnsupportedVersion(u32),
+    #[error("step `{name}`: {error}")]
+    InStep { name: String, error: Box<CourseError> },
+    #[error("trial `{name}`: {error}")]
+    InTrial { name: String, error: Box<CourseError> },
+    #[error("invalid {kind} name `{name}`: use only lowercase letters, digits and hyphens")]
+    InvalidName { kind: &'static str, name: String },
+    #[error("duplicate {kind} `{name}`")]
+    DuplicateName { kind: &'static str, name: String },
+    #[error("expected at least one {kind}")]
+    Empty { kind: &'static str },
+    #[error("unknown failure reason `{name}` in [hints]; expected one of {}", .known.join(", "))]
+    UnknownReason { name: String, known: Vec<&'static str> },
+    #[error("practice = \"{practice}\": {error}")]
+    InvalidPracticeSeeds { practice: String, error: SeedError },
+    #[error("practice = \"{practice}\": at most {MAX_SEEDS} seeds are allowed")]
+    TooManyPracticeSeeds { practice: String },
+    #[error("at most {MAX_SEEDS} seeds can be held out")]
+    TooManyHeldOutSeeds,
+    #[error("at most {MAX_POINTS} points can be awarded")]
+    TooManyPoints,
+}
+
 impl Course {
     /// Parses and validates a course file.
     ///
     /// # Errors
     /// Returns an error if the course is invalid. The message includes the line number where available.
-    pub(crate) fn parse(text: &str) -> Result<Course, String> {
+    pub(crate) fn parse(text: &str) -> Result<Course, CourseError> {
         let text = &schism::scenario::normalize_line_endings(text);
-        let course: Course = toml::from_str(text).map_err(|error| format_toml_error(text, &error))?;
+        let course: Course = toml::from_str(text).map_err(|error| TomlError::new(text, &error))?;
         if course.version != FORMAT_VERSION {
-            return Err(format!(
-                "unsupported format version {}; this build reads version {FORMAT_VERSION}",
-                course.version
-            ));
+            return Err(CourseError::UnsupportedVersion(course.version));
         }
+
         let names = course.steps.iter().map(|step| step.name.as_str());
         validate_names("step", names)?;
         validate_hints(&course.hints)?;
         for step in &course.steps {
-            let in_step = |reason: String| format!("step `{}`: {reason}", step.name);
-            validate_hints(&step.hints).map_err(in_step)?;
-            validate_names("trial", step.trials.iter().map(|trial| trial.name.as_str())).map_err(in_step)?;
-            for trial in &step.trials {
-                trial
-                    .practice_seeds()
-                    .and_then(|_| validate_hints(&trial.hints))
-                    .map_err(|reason| in_step(format!("trial `{}`: {reason}", trial.name)))?;
-                if trial.points > MAX_POINTS {
-                    return Err(in_step(format!(
-                        "trial `{}`: at most {MAX_POINTS} points can be awarded",
-                        trial.name
-                    )));
-                }
-                if trial.held_out > MAX_SEEDS {
-                    return Err(in_step(format!(
-                        "trial `{}`: at most {MAX_SEEDS} seeds can be held out",
-                        trial.name
-                    )));
-                }
-            }
+            step.validate().map_err(|error| CourseError::InStep {
+                name: step.name.clone(),
+                error: Box::new(error),
+            })?;
         }
         Ok(course)
     }
 
+    /// Returns the scenario of every trial, relative to the course directory.
+    pub(crate) fn scenario_paths(&self) -> impl Iterator<Item = &str> {
+        let trials = self.steps.iter().flat_map(|step| &step.trials);
+        trials.map(|trial| trial.scenario.as_str())
+    }
+
     /// Returns the most specific hint for a failure in `trial` of `step`.
     pub(crate) fn hint<'a>(&'a self, step: &'a CourseStep, trial: &'a Trial, failure: &Diagnosis) -> Option<&'a str> {
-        let by_cause = self
-            .cause_hints
-            .iter()
-            .find(|(phrase, _)| failure.message.contains(*phrase));
-        let by_reason = [&trial.hints, &step.hints, &self.hints].map(|hints| hints.get(failure.reason.name()));
-        by_cause
-            .map(|(_, hint)| hint)
-            .or(by_reason.into_iter().flatten().next())
+        for (phrase, hint) in &self.cause_hints {
+            if failure.message.contains(phrase) {
+                return Some(hint);
+            }
+        }
+
+        [&trial.hints, &step.hints, &self.hints]
+            .into_iter()
+            .find_map(|hints| hints.get(failure.reason.name()))
             .map(String::as_str)
     }
 }
 
+impl CourseStep {
+    fn validate(&self) -> Result<(), CourseError> {
+        validate_hints(&self.hints)?;
+        validate_names("trial", self.trials.iter().map(|trial| trial.name.as_str()))?;
+        for trial in &self.trials {
+            trial.validate().map_err(|error| CourseError::InTrial {
+                name: trial.name.clone(),
+                error: Box::new(error),
+            })?;
+        }
+        Ok(())
+    }
+}
+
 impl Trial {
+    fn validate(&self) -> Result<(), CourseError> {
+        self.practice_seeds()?;
+        validate_hints(&self.hints)?;
+
+        if self.points > MAX_POINTS {
+            return Err(CourseError::TooManyPoints);
+        }
+        if self.held_out > MAX_SEEDS {
+            return Err(CourseError::TooManyHeldOutSeeds);
+        }
+        Ok(())
+    }
+
     /// Describes the faults and the limits, on one line.
     pub(crate) fn describe(&self) -> String {
-        Vec::from_iter(
-            [self.faults.trim().replace('\n', " ")]
-                .into_iter()
-                .chain(self.limits.describe()),
-        )
-        .join(" ")
+        let faults = self.faults.trim().replace('\n', " ");
+        match self.limits.describe() {
+            Some(limits) => format!("{faults} {limits}"),
+            None => faults,
+        }
     }
 
     /// Returns the practice seeds.
     ///
     /// # Errors
     /// Returns an error if the seed list is malformed or too long.
-    pub(crate) fn practice_seeds(&self) -> Result<Vec<u64>, String> {
+    pub(crate) fn practice_seeds(&self) -> Result<Vec<u64>, CourseError> {
         if self.practice.is_empty() {
             return Ok(Vec::new());
         }
-        let seeds: SeedRange = self
-            .practice
-            .parse()
-            .map_err(|error| format!("practice = \"{}\": {error}", self.practice))?;
-        if seeds.count() > MAX_SEEDS {
-            return Err(format!(
-                "practice = \"{}\": at most {MAX_SEEDS} seeds are allowed",
-                self.practice
-            ));
+
+        let practice = self.practice.clone();
+        match practice.parse::<SeedRange>() {
+            Ok(seeds) if seeds.count() <= MAX_SEEDS => Ok(seeds.iter().collect()),
+            Ok(_) => Err(CourseError::TooManyPracticeSeeds { practice }),
+            Err(error) => Err(CourseError::InvalidPracticeSeeds { practice, error }),
         }
-        Ok(seeds.iter().collect())
     }
 
     /// Derives the held-out seeds from `salt`. They differ for each step and trial.
@@ -205,6 +245,7 @@ impl Trial {
                 hasher.update((part.len() as u64).to_le_bytes());
                 hasher.update(part);
             }
+
             let prefix: [u8; 8] = hasher.finalize()[..8]
                 .try_into()
                 .expect("a SHA-256 digest has 32 bytes");
@@ -214,59 +255,91 @@ impl Trial {
     }
 }
 
-/// Formats a TOML error on one line, with its line number if known.
-pub(crate) fn format_toml_error(text: &str, error: &toml::de::Error) -> String {
-    let before = error.span().and_then(|span| text.get(..span.start));
-    let message = error.message();
-    before.map_or_else(
-        || message.to_owned(),
-        |before| format!("line {}: {message}", before.matches('\n').count() + 1),
-    )
+/// An error in a TOML file, which is displayed on one line.
+#[derive(Debug, thiserror::Error)]
+pub(crate) struct TomlError {
+    line: Option<usize>,
+    message: String,
+}
+
+impl TomlError {
+    /// Locates `error` in the `text` that was parsed.
+    pub(crate) fn new(text: &str, error: &toml::de::Error) -> TomlError {
+        let before = error.span().and_then(|span| text.get(..span.start));
+        TomlError {
+            line: before.map(|before| before.matches('\n').count() + 1),
+            message: error.message().to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for TomlError {
+    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
+        if let Some(line) = self.line {
+            write!(formatter, "line {line}: ")?;
+        }
+        formatter.write_str(&self.message)
+    }
 }
 
 /// A step with its scenarios loaded.
 pub(crate) struct LoadedStep<'a> {
     /// The step definition.
     pub step: &'a CourseStep,
-    /// Each trial with its scenario.
-    pub trials: Vec<(&'a Trial, Scenario)>,
+    /// The selected trials.
+    pub trials: Vec<LoadedTrial<'a>>,
+}
+
+/// A trial with its scenario loaded.
+pub(crate) struct LoadedTrial<'a> {
+    pub trial: &'a Trial,
+    pub scenario: Scenario,
 }
 
 /// Checks that there is at least one name, and that the names are unique and safe to use in tables and file names.
-fn validate_names<'a>(kind: &str, names: impl Iterator<Item = &'a str>) -> Result<(), String> {
+fn validate_names<'a>(kind: &'static str, names: impl Iterator<Item = &'a str>) -> Result<(), CourseError> {
     let mut seen = BTreeSet::new();
     for name in names {
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if name.is_empty() || !name.chars().all(is_allowed) {
-            return Err(format!(
-                "invalid {kind} name `{name}`: use only lowercase letters, digits and hyphens"
-            ));
+            return Err(CourseError::InvalidName {
+                kind,
+                name: name.into(),
+            });
         }
-        if !seen.insert(name) {
-            return Err(format!("duplicate {kind} `{name}`"));
+
+        let is_new = seen.insert(name);
+        if !is_new {
+            return Err(CourseError::DuplicateName {
+                kind,
+                name: name.into(),
+            });
         }
     }
+
     if seen.is_empty() {
-        Err(format!("expected at least one {kind}"))
-    } else {
-        Ok(())
+        return Err(CourseError::Empty { kind });
     }
+    Ok(())
 }
 
 /// Checks that every hint is keyed by a known failure reason.
-fn validate_hints(hints: &BTreeMap<String, String>) -> Result<(), String> {
+fn validate_hints(hints: &BTreeMap<String, String>) -> Result<(), CourseError> {
     let known: Vec<&str> = CheckName::VARIANTS
         .iter()
         .chain(FailureReason::NON_CHECK_NAMES)
         .copied()
         .collect();
-    match hints.keys().find(|name| !known.contains(&name.as_str())) {
-        Some(name) => Err(format!(
-            "unknown failure reason `{name}` in [hints]; expected one of {}",
-            known.join(", ")
-        )),
-        None => Ok(()),
+
+    for name in hints.keys() {
+        if known.iter().all(|reason| reason != name) {
+            return Err(CourseError::UnknownReason {
+                name: name.clone(),
+                known,
+            });
+        }
     }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -297,12 +370,14 @@ held_out = 4
         let course = Course::parse(MINIMAL_COURSE).unwrap();
         let step = &course.steps[0];
         let trial = &step.trials[0];
-        assert_eq!(trial.practice_seeds(), Ok(vec![0, 1, 2]));
+        assert_eq!(trial.practice_seeds().unwrap(), [0, 1, 2]);
+
         let seeds = trial.held_out_seeds(step, "a salt");
         // A salt that is reused in a later semester must produce the same seeds.
         assert_eq!(seeds, trial.held_out_seeds(step, "a salt"));
         assert_eq!(seeds, PINNED_SEEDS);
         assert_ne!(seeds, trial.held_out_seeds(step, "another"));
+
         let other = CourseStep {
             name: "two".into(),
             ..step.clone()
@@ -316,8 +391,11 @@ held_out = 4
     fn invalid_courses_are_rejected_with_a_reason() {
         let error_with = |from: &str, to: &str| {
             assert!(MINIMAL_COURSE.contains(from));
-            Course::parse(&MINIMAL_COURSE.replace(from, to)).unwrap_err()
+            Course::parse(&MINIMAL_COURSE.replace(from, to))
+                .unwrap_err()
+                .to_string()
         };
+
         assert!(error_with("version = 1", "version = 2").contains("unsupported format version 2"));
         assert!(error_with("points = 2", "points = -2").contains("`-2`"));
         assert!(error_with("0..3", "x..3").contains("step `one`: trial `calm`: practice"));
@@ -325,10 +403,8 @@ held_out = 4
         assert!(error_with("linearizability", "linearisability").contains("expected one of linearizability"));
         assert!(error_with("name = \"calm\"", "name = \"Calm\"").contains("lowercase"));
         assert!(error_with("title = \"One\"", "titel = \"One\"").contains("unknown field"));
-        assert!(
-            Course::parse("version = 1\ntitle = \"x\"\nsteps = []")
-                .unwrap_err()
-                .contains("at least one step")
-        );
+
+        let error = Course::parse("version = 1\ntitle = \"x\"\nsteps = []").unwrap_err();
+        assert!(error.to_string().contains("at least one step"));
     }
 }

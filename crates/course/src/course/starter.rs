@@ -1,6 +1,6 @@
 //! The starter directory that students receive: a library, a stub, the trials and a README.
 
-use super::{Course, Trial};
+use super::Course;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -51,21 +51,21 @@ impl Starter {
     pub(crate) fn format_readme(&self, course: &Course, introduction: &str, reference: &str) -> String {
         let mut text = format!("# {}\n\n{}\n\n# Assignments\n\n", course.title, introduction.trim());
         for (number, step) in (1..).zip(&course.steps) {
-            let (name, service) = (&step.name, step.service.name());
+            let name = &step.name;
+            let service = step.service.name();
             text += &format!("## {number}. {}\n\nStep `{name}`, service `{service}`.\n\n", step.title);
             text += &format!("{}\n\n| Trial | Points | Faults |\n|---|---|---|\n", step.build.trim());
-            for trial @ Trial { name, points, .. } in &step.trials {
-                text += &format!("| `{name}` | {points} | {} |\n", trial.describe());
+            for trial in &step.trials {
+                text += &format!("| `{}` | {} | {} |\n", trial.name, trial.points, trial.describe());
             }
             text.push('\n');
         }
+
         let mut is_omitted = false;
         for line in reference.lines() {
             if line.starts_with("##") {
-                is_omitted = self
-                    .omitted_sections
-                    .iter()
-                    .any(|title| title == line.trim_start_matches(['#', ' ']));
+                let heading = line.trim_start_matches(['#', ' ']);
+                is_omitted = self.omitted_sections.iter().any(|title| title == heading);
             }
             if !is_omitted {
                 text += &format!("{}\n", remove_local_links(line));
@@ -77,14 +77,20 @@ impl Starter {
 
 /// Replaces each Markdown link that does not point to the web with its text, because its target is not copied.
 fn remove_local_links(line: &str) -> String {
-    let link = line
-        .split_once("](")
-        .and_then(|(before, after)| before.rsplit_once('[').zip(after.split_once(')')));
-    match link {
-        None => line.to_owned(),
-        Some(((before, text), (url, after))) if url.starts_with("http") => {
-            format!("{before}[{text}]({url}){}", remove_local_links(after))
-        }
-        Some(((before, text), (_, after))) => format!("{before}{text}{}", remove_local_links(after)),
+    let Some((left, right)) = line.split_once("](") else {
+        return line.to_owned();
+    };
+    let Some((before, text)) = left.rsplit_once('[') else {
+        return line.to_owned();
+    };
+    let Some((url, after)) = right.split_once(')') else {
+        return line.to_owned();
+    };
+
+    let after = remove_local_links(after);
+    if url.starts_with("http") {
+        format!("{before}[{text}]({url}){after}")
+    } else {
+        format!("{before}{text}{after}")
     }
 }

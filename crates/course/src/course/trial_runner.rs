@@ -45,6 +45,20 @@ pub(crate) struct SeedSetResult {
     pub failed: Option<FailedRun>,
 }
 
+/// The result of one seed and its replacements.
+struct SeedResult {
+    /// The number of replacements.
+    redrawn: u64,
+    failed: Option<FailedRun>,
+}
+
+/// The diagnosis of a seed that did not pass.
+pub(super) struct DiagnosedRun {
+    pub diagnosis: Diagnosis,
+    /// The run, unless it timed out.
+    pub run: Option<CompletedRun>,
+}
+
 /// A runner of one program in one scenario.
 pub(crate) struct TrialRunner<'a> {
     /// The trial's scenario.
@@ -83,31 +97,12 @@ impl TrialRunner<'_> {
     /// # Errors
     /// Returns an error if the scenario cannot be run.
     pub(crate) fn run_seeds(&self, seeds: &[u64]) -> Result<SeedSetResult, RunError> {
-        let (next, first_failed) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
-        let results = Mutex::new(BTreeMap::new());
-        let work = || {
-            loop {
-                let index = next.fetch_add(1, Ordering::Relaxed);
-                let is_needed = || index < first_failed.load(Ordering::Relaxed);
-                let Some(seed) = seeds.get(index).filter(|_| is_needed()) else {
-                    return;
-                };
-                let result = self.run_until_conclusive(*seed, &is_needed);
-                if !matches!(result, Ok((_, None))) {
-                    first_failed.fetch_min(index, Ordering::Relaxed);
-                }
-                lock(&results).insert(index, result);
-            }
-        };
-        std::thread::scope(|scope| (0..self.jobs.min(seeds.len())).for_each(|_| drop(scope.spawn(work))));
         let mut set = SeedSetResult::default();
-        for result in std::mem::take(&mut *lock(&results)).into_values() {
-            let (redrawn, failed) = result?;
-            set = SeedSetResult {
-                run: set.run + 1,
-                redrawn: set.redrawn + redrawn,
-                failed,
-            };
+        for result in self.run_in_parallel(seeds).into_values() {
+            let result = result?;
+            set.run += 1;
+            set.redrawn += result.redrawn;
+            set.failed = result.failed;
             if set.failed.is_some() {
                 break;
             }
@@ -115,20 +110,49 @@ impl TrialRunner<'_> {
         Ok(set)
     }
 
-    /// Runs `first_seed`, and seeds derived from it while the runs are inconclusive. Returns the number of derived
-    /// seeds and the failure, if any.
-    fn run_until_conclusive(
-        &self,
-        first_seed: u64,
-        is_needed: &dyn Fn() -> bool,
-    ) -> Result<(u64, Option<FailedRun>), RunError> {
-        let (mut seed, mut redrawn, mut counts) = (first_seed, 0, BTreeMap::new());
+    /// Returns the results by index in `seeds`. Those after the first failure are missing or were cancelled.
+    fn run_in_parallel(&self, seeds: &[u64]) -> BTreeMap<usize, Result<SeedResult, RunError>> {
+        let next = AtomicUsize::new(0);
+        let first_failed = AtomicUsize::new(usize::MAX);
+        let results = Mutex::new(BTreeMap::new());
+
+        let work = || {
+            loop {
+                let index = next.fetch_add(1, Ordering::Relaxed);
+                let is_needed = || index < first_failed.load(Ordering::Relaxed);
+                if index >= seeds.len() || !is_needed() {
+                    return;
+                }
+
+                let result = self.run_until_conclusive(seeds[index], &is_needed);
+                let has_passed = result.as_ref().is_ok_and(|result| result.failed.is_none());
+                if !has_passed {
+                    first_failed.fetch_min(index, Ordering::Relaxed);
+                }
+                lock(&results).insert(index, result);
+            }
+        };
+
+        std::thread::scope(|scope| {
+            for _ in 0..self.jobs.min(seeds.len()) {
+                scope.spawn(work);
+            }
+        });
+        results.into_inner().expect("the scope passes on any panic")
+    }
+
+    /// Runs `first_seed`, and seeds derived from it while the runs are inconclusive.
+    fn run_until_conclusive(&self, first_seed: u64, is_needed: &dyn Fn() -> bool) -> Result<SeedResult, RunError> {
+        let mut seed = first_seed;
+        let mut redrawn = 0;
+        let mut inconclusive_runs = BTreeMap::new();
         loop {
-            let Some((mut diagnosis, run)) = self.diagnose(seed, is_needed)? else {
-                return Ok((redrawn, None));
+            let Some(DiagnosedRun { mut diagnosis, run }) = self.diagnose(seed, is_needed)? else {
+                return Ok(SeedResult { redrawn, failed: None });
             };
+
             if let FailureReason::Inconclusive(responsibility) = diagnosis.reason {
-                let count = counts.entry(responsibility).or_insert(0);
+                let count = inconclusive_runs.entry(responsibility).or_insert(0);
                 *count += 1;
                 if *count < max_inconclusive_runs(responsibility) {
                     redrawn += 1;
@@ -139,22 +163,31 @@ impl TrialRunner<'_> {
                     diagnosis.message += &format!("; the {redrawn} seeds tried before this one were inconclusive too");
                 }
             }
-            let html = run
-                .filter(|_| diagnosis.reason.concerns_algorithm())
-                .and_then(|run| self.render_report(&run));
-            return Ok((redrawn, Some(FailedRun { seed, diagnosis, html })));
+
+            let html = match run {
+                Some(run) if diagnosis.reason.concerns_algorithm() => self.render_report(&run),
+                _ => None,
+            };
+            let failed = Some(FailedRun { seed, diagnosis, html });
+            return Ok(SeedResult { redrawn, failed });
         }
     }
 
-    /// Runs one seed. Unless it passes, returns the diagnosis and, if it completed, the run.
-    pub(super) fn diagnose(
-        &self,
-        seed: u64,
-        is_needed: &dyn Fn() -> bool,
-    ) -> Result<Option<(Diagnosis, Option<CompletedRun>)>, RunError> {
-        match generate(self.scenario.clone(), self.system, seed).and_then(|spec| self.run(&spec, is_needed)) {
-            Ok(run) => Ok(Diagnosis::from_run(&run, &self.limits).map(|diagnosis| (diagnosis, Some(run)))),
-            Err(error) => Ok(Some((Diagnosis::from_timeout(&error).ok_or(error)?, None))),
+    /// Runs one seed. Returns `None` if it passes.
+    pub(super) fn diagnose(&self, seed: u64, is_needed: &dyn Fn() -> bool) -> Result<Option<DiagnosedRun>, RunError> {
+        let result = generate(self.scenario.clone(), self.system, seed).and_then(|spec| self.run(&spec, is_needed));
+        match result {
+            Ok(run) => {
+                let diagnosis = Diagnosis::from_run(&run, &self.limits);
+                Ok(diagnosis.map(|diagnosis| DiagnosedRun {
+                    diagnosis,
+                    run: Some(run),
+                }))
+            }
+            Err(error) => match Diagnosis::from_timeout(&error) {
+                Some(diagnosis) => Ok(Some(DiagnosedRun { diagnosis, run: None })),
+                None => Err(error),
+            },
         }
     }
 
@@ -162,19 +195,18 @@ impl TrialRunner<'_> {
     pub(super) fn run(&self, spec: &RunSpec, is_needed: &dyn Fn() -> bool) -> Result<CompletedRun, RunError> {
         let started = Instant::now();
         let should_continue = || started.elapsed() < self.timeout && is_needed();
-        let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());
-        let (limits, is_store, is_required) = (
-            self.limits.clone(),
-            self.service == NodeService::LinKv,
-            spec.settings.requires_raft_state,
-        );
+
+        let limits = self.limits.clone();
+        let is_store = self.service == NodeService::LinKv;
+        let is_required = spec.settings.requires_raft_state;
         let has_failed = move |progress: &SimProgress<'_>, history: &History, _| {
             let trace = &progress.trace();
-            limits
-                .find_excess(trace, progress.sim_state.network().bytes_between_nodes())
-                .is_some()
+            let bytes = progress.sim_state.network().bytes_between_nodes();
+            limits.find_excess(trace, bytes).is_some()
                 || check_reported(trace, is_store.then_some(history), is_required).is_some()
         };
+
+        let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());
         let hooks = RunHooks {
             should_continue: Some(&should_continue),
             end_condition: Some(Box::new(has_failed)),
@@ -188,7 +220,7 @@ impl TrialRunner<'_> {
     /// Renders the HTML report of `run`, unless none is wanted or it is too large.
     pub(super) fn render_report(&self, run: &CompletedRun) -> Option<String> {
         let command = format!("{} {}", self.debug_command.as_ref()?, run.outcome.seed);
-        Some(render_html_report(std::slice::from_ref(run), None, &command))
-            .filter(|html| html.len() <= MAX_REPORT_BYTES)
+        let html = render_html_report(std::slice::from_ref(run), None, &command);
+        (html.len() <= MAX_REPORT_BYTES).then_some(html)
     }
 }

@@ -82,6 +82,7 @@ impl FileSystemView<'_> {
         let base_flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(Some("tmpfs"), root, Some("tmpfs"), base_flags, Some("mode=755,size=1g"))
             .map_err(|error| with_context(STAGING_ROOT, &error))?;
+
         for dir in SYSTEM_DIRS {
             expose(Path::new(dir))?;
         }
@@ -89,40 +90,23 @@ impl FileSystemView<'_> {
             self.expose_installation(dir)?;
         }
         self.copy_etc()?;
-        for device in DEVICES {
-            expose(&Path::new("/dev").join(device))?;
-        }
-        for (name, target) in [
-            ("fd", "/proc/self/fd"),
-            ("shm", "/tmp"),
-            ("stdin", "fd/0"),
-            ("stdout", "fd/1"),
-            ("stderr", "fd/2"),
-        ] {
-            symlink(target, root.join("dev").join(name))?;
-        }
-        // These may already exist if a PATH directory is below them.
-        fs::create_dir_all(root.join("var"))?;
-        fs::create_dir_all(root.join("tmp"))?;
-        if !root.join("var/tmp").exists() {
-            symlink("/tmp", root.join("var/tmp"))?;
-        }
+        create_dev(root)?;
+        create_tmp(root)?;
+
         let submission_dir = staged_path(Path::new(SUBMISSION_DIR));
         match self.submission {
             Some(dir) => copy_tree(dir, &submission_dir)?,
             None => fs::create_dir(&submission_dir)?,
         }
+
         remount_read_only()?;
         self.mask_hidden()?;
         expose(Path::new("/proc"))?;
-        mount(
-            NONE,
-            root,
-            NONE,
-            MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY | base_flags,
-            NONE,
-        )?;
+        let read_only = MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
+        mount(NONE, root, NONE, read_only | base_flags, NONE)?;
+
         chdir(root)?;
+        // The old root ends up mounted over the new one, from where it is detached; see pivot_root(2).
         pivot_root(".", ".")?;
         umount2(".", MntFlags::MNT_DETACH)?;
         Ok(chdir("/")?)
@@ -131,12 +115,16 @@ impl FileSystemView<'_> {
     /// Exposes a PATH directory and the sibling entries that its programs need.
     fn expose_installation(&self, dir: &Path) -> io::Result<()> {
         expose(dir)?;
-        match dir.parent() {
-            Some(prefix) if prefix != Path::new("/") && Some(prefix) != self.home.as_deref() => {
-                PREFIX_ENTRIES.iter().try_for_each(|name| expose(&prefix.join(name)))
-            }
-            _ => Ok(()),
+
+        let Some(prefix) = dir.parent() else { return Ok(()) };
+        if prefix == Path::new("/") || Some(prefix) == self.home.as_deref() {
+            return Ok(());
         }
+
+        for name in PREFIX_ENTRIES {
+            expose(&prefix.join(name))?;
+        }
+        Ok(())
     }
 
     fn copy_etc(&self) -> io::Result<()> {
@@ -159,6 +147,7 @@ impl FileSystemView<'_> {
             if target.metadata().is_ok_and(|target| target.dev() == root_device) {
                 continue;
             }
+
             let base_flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_RDONLY;
             if target.is_dir() {
                 mount(Some("tmpfs"), &target, Some("tmpfs"), base_flags, NONE)
@@ -170,6 +159,35 @@ impl FileSystemView<'_> {
         }
         Ok(())
     }
+}
+
+/// Creates `/dev` below `root`, with the [`DEVICES`] and the usual links.
+fn create_dev(root: &Path) -> io::Result<()> {
+    for device in DEVICES {
+        expose(&Path::new("/dev").join(device))?;
+    }
+
+    for (name, target) in [
+        ("fd", "/proc/self/fd"),
+        ("shm", "/tmp"),
+        ("stdin", "fd/0"),
+        ("stdout", "fd/1"),
+        ("stderr", "fd/2"),
+    ] {
+        symlink(target, root.join("dev").join(name))?;
+    }
+    Ok(())
+}
+
+/// Creates `/tmp` and `/var/tmp` below `root`.
+fn create_tmp(root: &Path) -> io::Result<()> {
+    // These may already exist if a PATH directory is below them.
+    fs::create_dir_all(root.join("var"))?;
+    fs::create_dir_all(root.join("tmp"))?;
+    if !root.join("var/tmp").exists() {
+        symlink("/tmp", root.join("var/tmp"))?;
+    }
+    Ok(())
 }
 
 /// Returns an I/O error that prefixes `error` with `context`.
@@ -196,10 +214,12 @@ fn expose(path: &Path) -> io::Result<()> {
     if staged.symlink_metadata().is_ok() {
         return Ok(());
     }
+
     fs::create_dir_all(parent)?;
     if metadata.is_symlink() && path.parent() == Some(Path::new("/")) {
         return symlink(fs::read_link(path)?, staged);
     }
+
     match path.metadata() {
         Ok(metadata) if metadata.is_dir() => fs::create_dir(&staged)?,
         Ok(_) => drop(File::create(&staged)?),
@@ -216,6 +236,7 @@ fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
         io::ErrorKind::StorageFull => io::Error::other(format!("the submission is larger than {MAX_SUBMISSION_SIZE}")),
         _ => with_context(&path_string(from), &error),
     };
+
     let metadata = from.symlink_metadata().map_err(to_error)?;
     if metadata.is_symlink() {
         return symlink(fs::read_link(from)?, to).map_err(to_error);
@@ -238,38 +259,44 @@ fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
 /// Remounts everything below the new root as read-only, including mounts nested in exposed directories.
 fn remount_read_only() -> io::Result<()> {
     for line in fs::read_to_string("/proc/self/mountinfo")?.lines() {
+        // The fifth field is the mount point, with spaces escaped.
         let Some(path) = line.split(' ').nth(4).map(|path| path.replace("\\040", " ")) else {
             continue;
         };
-        if Path::new(&path)
+        let is_below_root = Path::new(&path)
             .parent()
-            .is_none_or(|parent| !parent.starts_with(STAGING_ROOT))
-        {
+            .is_some_and(|parent| parent.starts_with(STAGING_ROOT));
+        if !is_below_root {
             continue;
         }
         // Mounts hidden by the new root are still listed.
         if !Path::new(&path).exists() {
             continue;
         }
-        // An unprivileged user may not change these flags.
-        let preserved = [
-            (StatVfsMountFlags::NOSUID, MsFlags::MS_NOSUID),
-            (StatVfsMountFlags::NODEV, MsFlags::MS_NODEV),
-            (StatVfsMountFlags::NOEXEC, MsFlags::MS_NOEXEC),
-            (StatVfsMountFlags::NOATIME, MsFlags::MS_NOATIME),
-            (StatVfsMountFlags::NODIRATIME, MsFlags::MS_NODIRATIME),
-            (StatVfsMountFlags::RELATIME, MsFlags::MS_RELATIME),
-        ];
-        let current = statvfs(path.as_str())?.f_flag;
-        let preserved = preserved
-            .into_iter()
-            .filter(|(flag, _)| current.contains(*flag))
-            .map(|(_, flag)| flag);
-        let flags = preserved.fold(
-            MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY,
-            |all, flag| all | flag,
-        );
+
+        let flags = MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY | locked_flags(&path)?;
         mount(NONE, path.as_str(), NONE, flags, NONE).map_err(|error| with_context(&path, &error))?;
     }
     Ok(())
+}
+
+/// Returns the flags of the mount at `path` that an unprivileged user may not change.
+fn locked_flags(path: &str) -> io::Result<MsFlags> {
+    let equivalents = [
+        (StatVfsMountFlags::NOSUID, MsFlags::MS_NOSUID),
+        (StatVfsMountFlags::NODEV, MsFlags::MS_NODEV),
+        (StatVfsMountFlags::NOEXEC, MsFlags::MS_NOEXEC),
+        (StatVfsMountFlags::NOATIME, MsFlags::MS_NOATIME),
+        (StatVfsMountFlags::NODIRATIME, MsFlags::MS_NODIRATIME),
+        (StatVfsMountFlags::RELATIME, MsFlags::MS_RELATIME),
+    ];
+
+    let current = statvfs(path)?.f_flag;
+    let mut flags = MsFlags::empty();
+    for (reported_flag, mount_flag) in equivalents {
+        if current.contains(reported_flag) {
+            flags |= mount_flag;
+        }
+    }
+    Ok(flags)
 }

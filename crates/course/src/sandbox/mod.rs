@@ -67,6 +67,7 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
     // Creating one per cell would take longer than all other setup combined.
     let namespaces = CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWIPC;
     command.current_dir(SUBMISSION_DIR);
+
     // Use a separate thread, because a thread cannot leave the namespaces again.
     thread::scope(|scope| {
         let spawner = scope.spawn(|| {
@@ -83,6 +84,7 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
 pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
     let program = argv.next();
     inherited_descriptors::close_inherited();
+
     let fail = |reason: String| {
         // If stderr is closed, the exit code still reports the failure.
         let _ = writeln!(io::stderr(), "schism: {reason}");
@@ -92,6 +94,7 @@ pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
         return fail(format!("cannot set up the sandbox: {error}"));
     }
     let Some(program) = program else { return 0 };
+
     let mut command = Command::new(&program);
     command.args(argv);
     if geteuid().is_root() && !is_mapped_root() {
@@ -99,6 +102,7 @@ pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
         let cell = fs::metadata("/proc/self/ns/pid").map_or(0, |cell| cell.ino() as u32);
         command.uid(CELL_UID_BASE + cell % CELL_UID_BASE).gid(NOBODY_ID);
     }
+
     let error = command.exec();
     let name = program.display();
     fail(match error.kind() {
@@ -117,7 +121,9 @@ fn is_mapped_root() -> bool {
 
 /// Enters a new user namespace in which the mapped root user becomes `nobody`.
 fn become_nobody() -> io::Result<()> {
-    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+    let user = geteuid().as_raw();
+    let group = getegid().as_raw();
+
     unshare(CloneFlags::CLONE_NEWUSER)?;
     fs::write("/proc/self/setgroups", "deny")?;
     fs::write("/proc/self/uid_map", format!("{NOBODY_ID} {user} 1"))?;
@@ -131,11 +137,20 @@ fn confine() -> io::Result<()> {
     let base_flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     mount_new("proc", "/proc", base_flags | MsFlags::MS_NOEXEC, None)?;
     mount_new("tmpfs", "/tmp", base_flags, Some("mode=1777,size=256m"))?;
+
     // Make these processes the first victims of the OOM killer.
     fs::write("/proc/self/oom_score_adj", "1000")?;
     if is_mapped_root() {
         become_nobody()?;
     }
+    set_resource_limits()?;
+
+    // Do not grant capabilities to UID 0.
+    set_capabilities_secure_bits(CapabilitiesSecureBits::NO_ROOT | CapabilitiesSecureBits::NO_ROOT_LOCKED)?;
+    seccomp_filters::install_filters()
+}
+
+fn set_resource_limits() -> io::Result<()> {
     // Raise the task limit by the number of existing tasks, because kernels before 5.14 count all of the user's tasks
     // on the machine towards the limit.
     let load = fs::read_to_string("/proc/loadavg")?;
@@ -144,31 +159,27 @@ fn confine() -> io::Result<()> {
         .nth(4)
         .and_then(|tasks| tasks.parse().ok())
         .unwrap_or(0);
-    let limit = [
+
+    let limits = [
         (Resource::Data, MAX_DATA_BYTES),
         (Resource::Nproc, MAX_TASKS + running_tasks),
         (Resource::Core, 0),
     ];
-    for (resource, limit) in limit {
+    for (resource, limit) in limits {
         let limit = getrlimit(resource).maximum.map_or(limit, |maximum| maximum.min(limit));
-        setrlimit(
-            resource,
-            Rlimit {
-                current: Some(limit),
-                maximum: Some(limit),
-            },
-        )?;
+        let limit = Rlimit {
+            current: Some(limit),
+            maximum: Some(limit),
+        };
+        setrlimit(resource, limit)?;
     }
+
     // Lift the grader's own address space limit, which is too low for some runtimes.
     let maximum = getrlimit(Resource::As).maximum;
-    setrlimit(
-        Resource::As,
-        Rlimit {
-            current: maximum,
-            maximum,
-        },
-    )?;
-    // Do not grant capabilities to UID 0.
-    set_capabilities_secure_bits(CapabilitiesSecureBits::NO_ROOT | CapabilitiesSecureBits::NO_ROOT_LOCKED)?;
-    seccomp_filters::install_filters()
+    let lifted = Rlimit {
+        current: maximum,
+        maximum,
+    };
+    setrlimit(Resource::As, lifted)?;
+    Ok(())
 }

@@ -25,6 +25,12 @@ const SYS_CACHESTAT: i64 = 451;
 /// # Errors
 /// Returns an error if the kernel rejects a filter.
 pub(crate) fn install_filters() -> io::Result<()> {
+    ignore_calls()?;
+    deny_calls()
+}
+
+/// Installs a filter under which certain calls succeed without having an effect.
+fn ignore_calls() -> io::Result<()> {
     // Ignore file locks, because a lock on a file that all cells can read would be visible to all of them. The calls
     // report success instead of failing, because programs also lock their own files.
     let locks = [
@@ -36,6 +42,7 @@ pub(crate) fn install_filters() -> io::Result<()> {
     ];
     // Ignore page cache advice too, because its effect is visible to every reader of the file.
     let page_advice = [libc::MADV_COLD, libc::MADV_PAGEOUT];
+
     let no_ops = [
         (libc::SYS_flock, Vec::new()),
         (libc::SYS_fcntl, locks.map(|lock| arg_equals(1, lock)).into()),
@@ -45,14 +52,17 @@ pub(crate) fn install_filters() -> io::Result<()> {
             page_advice.map(|advice| arg_equals(2, advice)).into(),
         ),
     ];
-    install_filter(no_ops, 0)?;
-    // Deny the calls through which cells could communicate:
-    //
-    // * Sockets can connect processes even without a network.
-    // * Keyrings are stored in the kernel.
-    // * File watches reveal when other processes read a file.
-    // * Some calls reveal which pages are cached.
-    // * io_uring bypasses seccomp.
+    install_filter(no_ops, 0)
+}
+
+/// Installs a filter that denies the calls through which cells could communicate:
+///
+/// * Sockets can connect processes even without a network.
+/// * Keyrings are stored in the kernel.
+/// * File watches reveal when other processes read a file.
+/// * Some calls reveal which pages are cached.
+/// * io_uring bypasses seccomp.
+fn deny_calls() -> io::Result<()> {
     let denied = [
         libc::SYS_socket,
         libc::SYS_add_key,
@@ -71,13 +81,9 @@ pub(crate) fn install_filters() -> io::Result<()> {
         (libc::SYS_fcntl, vec![arg_equals(1, libc::F_NOTIFY)]),
         (libc::SYS_preadv2, vec![arg_has_flag(5, libc::RWF_NOWAIT)]),
     ];
-    install_filter(
-        denied
-            .map(|call| (call, Vec::new()))
-            .into_iter()
-            .chain(denied_by_argument),
-        libc::EPERM,
-    )
+
+    let always_denied = denied.into_iter().map(|call| (call, Vec::new()));
+    install_filter(always_denied.chain(denied_by_argument), libc::EPERM)
 }
 
 /// Returns a rule that matches calls whose argument equals `value`.
