@@ -19,6 +19,12 @@ pub(crate) enum RealRunError {
     /// The cluster did not become ready.
     #[error("the cluster did not become ready: {0}")]
     NotReady(String),
+    /// The task of a client panicked.
+    #[error("a client panicked")]
+    ClientPanicked,
+    /// The trace has grown too long.
+    #[error("the run exceeded the event limit; shorten the scenario")]
+    TooManyEvents,
     /// The harness failed.
     #[error("{0}")]
     Harness(String),
@@ -27,7 +33,10 @@ pub(crate) enum RealRunError {
 impl From<RealRunError> for RunError {
     fn from(error: RealRunError) -> RunError {
         let class = match error {
-            RealRunError::Network(_) | RealRunError::Harness(_) => ErrorClass::Internal,
+            RealRunError::Network(_)
+            | RealRunError::ClientPanicked
+            | RealRunError::TooManyEvents
+            | RealRunError::Harness(_) => ErrorClass::Internal,
             RealRunError::Node(_) | RealRunError::Client(_) | RealRunError::NotReady(_) => ErrorClass::UnusableSystem,
         };
         RunError::new(class, error)

@@ -30,6 +30,3 @@ mod running_store;
 mod scheduling_delay;
 mod supervisor;
 mod unsupported_faults;
-
-use packet_router::DeliveryLag;
-use run_launcher::{NamedStore, RealRun, run_on_real_processes};

@@ -38,6 +38,7 @@ impl NetworkNamespaces {
             hosts: Vec::new(),
         };
         let mut devices = Vec::new();
+
         for id in (1..=hosts as u16).map(HostId) {
             // Use a separate thread so that a partial failure leaves no thread in the wrong namespace.
             let result = std::thread::spawn(move || create_namespace(id))
@@ -83,9 +84,12 @@ fn create_namespace(id: HostId) -> io::Result<(File, SyncDevice)> {
         .build_sync()
         .map_err(|error| with_context("/dev/net/tun", &error))?;
     device.set_nonblocking(true)?;
+
     let address = host_address(id);
     run_ip(&format!(
-        "link set lo up\nlink set {DEVICE_NAME} mtu {MTU} addrgenmode none up\naddr add {address}/{PREFIX_LEN} dev {DEVICE_NAME}\n"
+        "link set lo up\n\
+         link set {DEVICE_NAME} mtu {MTU} addrgenmode none up\n\
+         addr add {address}/{PREFIX_LEN} dev {DEVICE_NAME}\n"
     ))?;
     Ok((File::open("/proc/thread-self/ns/net")?, device))
 }
@@ -104,14 +108,16 @@ fn run_ip(commands: &str) -> io::Result<()> {
         .stderr(Stdio::piped())
         .spawn()
         .map_err(|error| with_context("cannot run `ip`", &error))?;
+
     child
         .stdin
         .take()
         .expect("stdin is piped")
         .write_all(commands.as_bytes())?;
+
     let output = child.wait_with_output()?;
-    match output.status.success() {
-        true => Ok(()),
-        false => Err(with_context("ip", &String::from_utf8_lossy(&output.stderr).trim())),
+    if !output.status.success() {
+        return Err(with_context("ip", &String::from_utf8_lossy(&output.stderr).trim()));
     }
+    Ok(())
 }

@@ -9,18 +9,52 @@ use schism_process::{describe_exit, error_line};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Instant;
+
+/// The mount point of a private tmpfs that holds node data and is discarded when the run ends. This path was chosen
+/// because it exists on every Linux system and mounting over it hides no programs.
+pub(crate) const DATA_ROOT: &str = "/dev/shm";
+
+/// The failure of one of a node's processes.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NodeProcessError {
+    /// The executable was not found. The message is the program's own, which can say how to install it.
+    #[error("{message}")]
+    NotInstalled { message: String },
+    #[error("cannot start `{program}` on {host}: {error}")]
+    CannotStart {
+        program: String,
+        host: HostId,
+        error: io::Error,
+    },
+    #[error("{}", describe_exit(.program, *.status, .output))]
+    Exited {
+        program: String,
+        status: ExitStatus,
+        output: String,
+    },
+}
+
+/// A process that leads its own process group.
+struct RunningProcess {
+    spec_index: usize,
+    child: Child,
+}
+
+/// A process that has yet to be started.
+struct WaitingProcess {
+    spec_index: usize,
+    starts_at: Instant,
+}
 
 /// The processes of one node.
 pub(crate) struct NodeProcesses {
     host: HostId,
     data_dir: PathBuf,
     specs: Vec<ExpandedProgram>,
-    /// The running processes with their index in `specs`. Each leads its own process group.
-    running: Vec<(usize, Child)>,
-    /// The processes yet to be started, as (start time, index).
-    waiting: Vec<(Instant, usize)>,
+    running: Vec<RunningProcess>,
+    waiting: Vec<WaitingProcess>,
 }
 
 impl NodeProcesses {
@@ -34,6 +68,7 @@ impl NodeProcesses {
         for (name, text) in specs.iter().flat_map(|spec| &spec.files) {
             fs::write(data_dir.join(name), text)?;
         }
+
         Ok(NodeProcesses {
             host,
             data_dir,
@@ -50,7 +85,10 @@ impl NodeProcesses {
             .specs
             .iter()
             .enumerate()
-            .map(|(index, spec)| (now + spec.delay, index))
+            .map(|(spec_index, spec)| WaitingProcess {
+                spec_index,
+                starts_at: now + spec.delay,
+            })
             .collect();
     }
 
@@ -59,36 +97,45 @@ impl NodeProcesses {
     /// # Errors
     /// Returns an error if a process cannot be started or has exited. In the latter case, the error includes the
     /// process's last output.
-    pub(crate) fn poll(&mut self, networks: &NetworkNamespaces) -> Result<(), String> {
+    pub(crate) fn poll(&mut self, networks: &NetworkNamespaces) -> Result<(), NodeProcessError> {
         let now = Instant::now();
-        let due: Vec<usize> = self
+        let due: Vec<_> = self
             .waiting
-            .extract_if(.., |(at, _)| *at <= now)
-            .map(|(_, index)| index)
+            .extract_if(.., |process| process.starts_at <= now)
             .collect();
-        for index in due {
-            let spec = &self.specs[index];
-            let program = &spec.command[0];
-            let describe_error = |error: io::Error| match error.kind() {
-                io::ErrorKind::NotFound => spec.missing_message.clone(),
-                _ => format!("cannot start `{program}` on {}: {error}", self.host),
-            };
-            let output = File::create(log_path(&self.data_dir, index)).map_err(describe_error)?;
-            let spawn = || spawn(spec, &self.data_dir, output);
-            let child = networks
-                .run_in_namespace(self.host, spawn)
-                .and_then(|spawned| spawned)
-                .map_err(describe_error)?;
-            self.running.push((index, child));
+        for WaitingProcess { spec_index, .. } in due {
+            let child = self.start_process(spec_index, networks)?;
+            self.running.push(RunningProcess { spec_index, child });
         }
-        for (index, child) in &mut self.running {
-            if let Ok(Some(status)) = child.try_wait() {
-                let program = &self.specs[*index].command[0];
-                let output = read_lossy(&log_path(&self.data_dir, *index));
-                return Err(describe_exit(program, status, &output));
+
+        for process in &mut self.running {
+            if let Ok(Some(status)) = process.child.try_wait() {
+                return Err(NodeProcessError::Exited {
+                    program: self.specs[process.spec_index].command[0].clone(),
+                    status,
+                    output: read_lossy(&log_path(&self.data_dir, process.spec_index)),
+                });
             }
         }
         Ok(())
+    }
+
+    fn start_process(&self, spec_index: usize, networks: &NetworkNamespaces) -> Result<Child, NodeProcessError> {
+        let spec = &self.specs[spec_index];
+        let to_error = |error: io::Error| match error.kind() {
+            io::ErrorKind::NotFound => NodeProcessError::NotInstalled {
+                message: spec.missing_message.clone(),
+            },
+            _ => NodeProcessError::CannotStart {
+                program: spec.command[0].clone(),
+                host: self.host,
+                error,
+            },
+        };
+
+        let output = File::create(log_path(&self.data_dir, spec_index)).map_err(to_error)?;
+        let spawned = networks.run_in_namespace(self.host, || spawn(spec, &self.data_dir, output));
+        spawned.flatten().map_err(to_error)
     }
 
     /// Describes, in one line, why the node does not respond: its last error or output.
@@ -106,7 +153,7 @@ impl NodeProcesses {
     pub(crate) fn kill(&mut self) {
         self.waiting.clear();
         self.signal(Signal::SIGKILL);
-        for (_, mut child) in self.running.drain(..) {
+        for RunningProcess { mut child, .. } in self.running.drain(..) {
             // This fails only if the process has already been reaped.
             let _ = child.wait();
         }
@@ -114,7 +161,7 @@ impl NodeProcesses {
 
     /// Sends a signal to all processes.
     pub(crate) fn signal(&self, signal: Signal) {
-        for (_, child) in &self.running {
+        for RunningProcess { child, .. } in &self.running {
             // Ignore groups that have already exited.
             let _ = killpg(Pid::from_raw(child.id() as i32), signal);
         }
@@ -123,7 +170,7 @@ impl NodeProcesses {
 
 /// Returns the data directory of `node`.
 pub(crate) fn data_dir(node: HostId) -> String {
-    format!("{}/{node}", super::supervisor::DATA_ROOT)
+    format!("{DATA_ROOT}/{node}")
 }
 
 /// Returns the path of a process's log file, which is outside the data directory.
@@ -133,6 +180,7 @@ fn log_path(dir: &Path, index: usize) -> PathBuf {
 
 pub(crate) fn spawn(spec: &ExpandedProgram, dir: &Path, output: File) -> io::Result<Child> {
     use std::os::unix::process::CommandExt;
+
     let mut command = Command::new(&spec.command[0]);
     command
         .args(&spec.command[1..])

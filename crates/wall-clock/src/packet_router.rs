@@ -41,12 +41,18 @@ struct Packet {
     bytes: Arc<[u8]>,
 }
 
+/// The time of a link's next event. Entries are ordered by that time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct DueLink {
+    at_ns: u64,
+    index: usize,
+}
+
 struct LinkTable {
     /// The links, indexed by sender and then by receiver.
     links: Vec<DirectedLink<Packet>>,
-    /// The next event time of each link, as `(time, link index)`. An entry is stale if its time differs from the link's
-    /// time in `scheduled_ns`.
-    due: BinaryHeap<Reverse<(u64, usize)>>,
+    /// The next event of each link. An entry is stale if its time differs from the link's time in `scheduled_ns`.
+    due: BinaryHeap<Reverse<DueLink>>,
     /// The time of each link's current entry in `due`, or `u64::MAX` if there is none.
     scheduled_ns: Vec<u64>,
     /// The delivery lag of each packet, in nanoseconds.
@@ -97,6 +103,7 @@ impl PacketRouter {
             scheduled_ns,
             lags_ns: Vec::new(),
         };
+
         Ok(Arc::new(PacketRouter {
             hosts: devices.len() + 1,
             sim_state,
@@ -122,12 +129,13 @@ impl PacketRouter {
         }
         epoll::add(&poller, &self.timer, EventData::new_u64(TIMER_TOKEN), EventFlags::IN)?;
         epoll::add(&poller, &self.wake_fd, EventData::new_u64(WAKE_TOKEN), EventFlags::IN)?;
+
         let mut events = [MaybeUninit::<epoll::Event>::uninit(); 64];
         let mut alarm_ns = 0;
         while !self.is_stopped.load(Ordering::Acquire) {
-            let ready = match epoll::wait(&poller, &mut events, None) {
+            let (ready, _) = match epoll::wait(&poller, &mut events, None) {
                 Err(rustix::io::Errno::INTR) => continue,
-                ready => ready?.0,
+                result => result?,
             };
             for event in &*ready {
                 match event.data.u64() {
@@ -137,6 +145,7 @@ impl PacketRouter {
                     host => self.read_packets(HostId(host as u16))?,
                 }
             }
+
             let next_ns = self.deliver_due();
             if next_ns != alarm_ns {
                 self.set_alarm(next_ns)?;
@@ -163,10 +172,13 @@ impl PacketRouter {
     /// Updates the links after the active faults have changed.
     pub(crate) fn update_links(&self) {
         let hosts = || (0..self.hosts as u16).map(HostId);
-        for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
-            let state = self.sim_state.with_active_faults(|active| active.link_state(from, to));
-            self.with_link(from, to, |link, now_ns| link.set_state(now_ns, state));
+        for from in hosts() {
+            for to in hosts() {
+                let state = self.sim_state.with_active_faults(|active| active.link_state(from, to));
+                self.with_link(from, to, |link, now_ns| link.set_state(now_ns, state));
+            }
         }
+
         // Wake the routing thread, because released packets may be due before its timer.
         let _ = rustix::io::write(&self.wake_fd, &1u64.to_ne_bytes());
     }
@@ -175,6 +187,7 @@ impl PacketRouter {
     pub(crate) fn stop(&self) -> DeliveryLag {
         self.is_stopped.store(true, Ordering::Release);
         let _ = rustix::io::write(&self.wake_fd, &1u64.to_ne_bytes());
+
         let mut lags_ns = std::mem::take(&mut self.table().lags_ns);
         lags_ns.sort_unstable();
         let percentile = |percent: usize| lags_ns.get(lags_ns.len() * percent / 100).copied().unwrap_or(0).into();
@@ -204,12 +217,18 @@ impl PacketRouter {
 
     /// Puts a packet on its link. Drops packets that are not addressed from `from` to another host of the run.
     fn route(&self, from: HostId, bytes: &[u8]) {
-        let Some((source, to, kind)) = parse_header(bytes) else {
+        let Some(PacketHeader {
+            source,
+            target: to,
+            kind,
+        }) = parse_header(bytes)
+        else {
             return;
         };
         if source != from || to == from || !(1..self.hosts).contains(&to.index()) {
             return;
         }
+
         let outgoing = OutgoingMessage {
             from,
             to,
@@ -223,6 +242,7 @@ impl PacketRouter {
             decision,
             jitter_ns,
         } = self.sim_state.network().record_send(outgoing);
+
         let packet = Packet {
             meta,
             bytes: bytes.into(),
@@ -246,7 +266,11 @@ impl PacketRouter {
             table.schedule(index);
             effects
         };
-        for effect in &effects {
+        self.record_effects(&effects);
+    }
+
+    fn record_effects(&self, effects: &[LinkEffect<Packet>]) {
+        for effect in effects {
             let meta = effect.message().meta;
             self.sim_state.recorder().record(meta.from, meta.effect_event(effect));
         }
@@ -255,34 +279,28 @@ impl PacketRouter {
     /// Delivers the packets that are due. Returns the time of the next event, or 0 if there is none.
     fn deliver_due(&self) -> u64 {
         loop {
-            let (arrived, effects) = {
-                let mut table = self.table();
-                let now_ns = monotonic_ns();
-                let Some(&Reverse((at_ns, index))) = table.due.peek() else {
-                    return 0;
-                };
-                if at_ns > now_ns {
-                    return at_ns;
-                }
-                table.due.pop();
-                if table.scheduled_ns[index] != at_ns {
-                    continue;
-                }
-                table.scheduled_ns[index] = u64::MAX;
-                let effects = table.links[index].depart(now_ns);
-                let arrives_ns = table.links[index].next_arrival_ns(LinkEnd::Receiver);
-                let arrived = table.links[index].take_arrived(now_ns, LinkEnd::Receiver);
-                if arrived.is_some() {
-                    let lag_ns = now_ns.saturating_sub(arrives_ns.unwrap_or(now_ns));
-                    table.lags_ns.push(u32::try_from(lag_ns).unwrap_or(u32::MAX));
-                }
-                table.schedule(index);
-                (arrived, effects)
+            let mut table = self.table();
+            let now_ns = monotonic_ns();
+            let Some(&Reverse(DueLink { at_ns, index })) = table.due.peek() else {
+                return 0;
             };
-            for effect in &effects {
-                let meta = effect.message().meta;
-                self.sim_state.recorder().record(meta.from, meta.effect_event(effect));
+            if at_ns > now_ns {
+                return at_ns;
             }
+
+            table.due.pop();
+            let is_stale = table.scheduled_ns[index] != at_ns;
+            if is_stale {
+                continue;
+            }
+
+            table.scheduled_ns[index] = u64::MAX;
+            let effects = table.links[index].depart(now_ns);
+            let arrived = table.take_arrived(index, now_ns);
+            table.schedule(index);
+            drop(table);
+
+            self.record_effects(&effects);
             if let Some(packet) = arrived {
                 self.write_packet(&packet);
             }
@@ -302,17 +320,27 @@ impl PacketRouter {
 }
 
 impl LinkTable {
+    /// Takes the next packet that has arrived on a link, if any, and records how late it is.
+    fn take_arrived(&mut self, index: usize, now_ns: u64) -> Option<Packet> {
+        let link = &mut self.links[index];
+        let arrives_ns = link.next_arrival_ns(LinkEnd::Receiver);
+        let packet = link.take_arrived(now_ns, LinkEnd::Receiver)?;
+
+        let lag_ns = now_ns.saturating_sub(arrives_ns.unwrap_or(now_ns));
+        self.lags_ns.push(u32::try_from(lag_ns).unwrap_or(u32::MAX));
+        Some(packet)
+    }
+
     /// Schedules the next event of a link.
     fn schedule(&mut self, index: usize) {
         let link = &mut self.links[index];
-        let next = link
-            .next_departure_ns()
-            .into_iter()
-            .chain(link.next_arrival_ns(LinkEnd::Receiver))
-            .min();
-        if let Some(at_ns) = next.filter(|at_ns| *at_ns < self.scheduled_ns[index]) {
+        let departure_ns = link.next_departure_ns().unwrap_or(u64::MAX);
+        let arrival_ns = link.next_arrival_ns(LinkEnd::Receiver).unwrap_or(u64::MAX);
+
+        let at_ns = departure_ns.min(arrival_ns);
+        if at_ns < self.scheduled_ns[index] {
             self.scheduled_ns[index] = at_ns;
-            self.due.push(Reverse((at_ns, index)));
+            self.due.push(Reverse(DueLink { at_ns, index }));
         }
     }
 }
@@ -323,25 +351,37 @@ fn monotonic_ns() -> u64 {
     now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
 }
 
-/// Returns the sender, receiver and kind of an IPv4 packet between two hosts, or `None` for any other packet.
-fn parse_header(bytes: &[u8]) -> Option<(HostId, HostId, MessageKind)> {
-    let header: &[u8; 20] = bytes.first_chunk().filter(|header: &&[u8; 20]| header[0] >> 4 == 4)?;
-    let address = |offset: usize| {
-        Ipv4Addr::new(
-            header[offset],
-            header[offset + 1],
-            header[offset + 2],
-            header[offset + 3],
-        )
-    };
-    let [source, target] = [address(12), address(16)];
+/// The fields of an IPv4 header by which a packet is routed.
+#[derive(Debug, PartialEq, Eq)]
+struct PacketHeader {
+    source: HostId,
+    target: HostId,
+    kind: MessageKind,
+}
+
+/// Parses the header (RFC 791) of an IPv4 packet between two hosts. Returns `None` for any other packet.
+fn parse_header(bytes: &[u8]) -> Option<PacketHeader> {
+    let header: &[u8; 20] = bytes.first_chunk()?;
+    let version = header[0] >> 4;
+    let protocol = header[9];
+    let source = Ipv4Addr::new(header[12], header[13], header[14], header[15]);
+    let target = Ipv4Addr::new(header[16], header[17], header[18], header[19]);
+
     let is_host = |address: Ipv4Addr| address.octets()[..2] == [10, 0];
-    let kind = if header[9] == PROTOCOL_TCP {
+    if version != 4 || !is_host(source) || !is_host(target) {
+        return None;
+    }
+
+    let kind = if protocol == PROTOCOL_TCP {
         MessageKind::Segment
     } else {
         MessageKind::Other
     };
-    (is_host(source) && is_host(target)).then(|| (host_at_address(source), host_at_address(target), kind))
+    Some(PacketHeader {
+        source: host_at_address(source),
+        target: host_at_address(target),
+        kind,
+    })
 }
 
 #[cfg(test)]
@@ -351,7 +391,8 @@ mod tests {
 
     fn packet(from: Ipv4Addr, to: Ipv4Addr, protocol: u8) -> Vec<u8> {
         let mut bytes = vec![0; 28];
-        (bytes[0], bytes[9]) = (0x45, protocol);
+        bytes[0] = 0x45;
+        bytes[9] = protocol;
         bytes[12..16].copy_from_slice(&from.octets());
         bytes[16..20].copy_from_slice(&to.octets());
         bytes
@@ -359,24 +400,25 @@ mod tests {
 
     #[test]
     fn header_identifies_both_hosts() {
-        let [a, b] = [HostId(3), HostId(300)].map(host_address);
-        assert_eq!(
-            parse_header(&packet(a, b, PROTOCOL_TCP)),
-            Some((HostId(3), HostId(300), MessageKind::Segment))
-        );
-        assert_eq!(
-            parse_header(&packet(a, b, 17)),
-            Some((HostId(3), HostId(300), MessageKind::Other))
-        );
+        const PROTOCOL_UDP: u8 = 17;
+        let source = HostId(3);
+        let target = HostId(300);
+
+        for (protocol, kind) in [(PROTOCOL_TCP, MessageKind::Segment), (PROTOCOL_UDP, MessageKind::Other)] {
+            let bytes = packet(host_address(source), host_address(target), protocol);
+            assert_eq!(parse_header(&bytes), Some(PacketHeader { source, target, kind }));
+        }
     }
 
     #[test]
     fn packets_not_between_hosts_are_rejected() {
-        let [a, outside] = [host_address(HostId(1)), Ipv4Addr::new(224, 0, 0, 1)];
+        let a = host_address(HostId(1));
+        let outside = Ipv4Addr::new(224, 0, 0, 1);
         assert_eq!(parse_header(&packet(a, outside, 2)), None);
         assert_eq!(parse_header(&packet(outside, a, 2)), None);
         assert_eq!(parse_header(&packet(a, a, PROTOCOL_TCP)[..19]), None);
         assert_eq!(parse_header(&[]), None);
+
         let mut ipv6 = packet(a, a, PROTOCOL_TCP);
         ipv6[0] = 0x60;
         assert_eq!(parse_header(&ipv6), None);

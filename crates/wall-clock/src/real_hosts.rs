@@ -46,6 +46,7 @@ impl ClientHosts for RealHosts {
                 fs::write(self.adapter_dir.join(format!("{name}.py")), source)?;
             }
         }
+
         let log = self.adapter_dir.join(format!("{}.log", host.0));
         let mut command = Command::new(&config.command[0]);
         command
@@ -57,13 +58,12 @@ impl ClientHosts for RealHosts {
             .stdout(Stdio::piped())
             .stderr(File::create(&log)?);
         let child = self.networks.run_in_namespace(host, || command.spawn())??;
+
+        let stdin = child.stdin.expect("stdin is piped");
+        let stdout = child.stdout.expect("stdout is piped");
         Ok(AdapterPipes {
-            input: Box::new(pipe::Sender::from_owned_fd(
-                child.stdin.expect("stdin is piped").into(),
-            )?),
-            output: Box::new(pipe::Receiver::from_owned_fd(
-                child.stdout.expect("stdout is piped").into(),
-            )?),
+            input: Box::new(pipe::Sender::from_owned_fd(stdin.into())?),
+            output: Box::new(pipe::Receiver::from_owned_fd(stdout.into())?),
             read_stderr: Box::new(move || read_lossy(&log)),
         })
     }
@@ -78,8 +78,10 @@ impl ClientHosts for RealHosts {
             let program = program
                 .expand(node, &self.layout, data_dir)
                 .expect("placeholders were validated");
-            let (dir, deadline) = (PathBuf::from(data_dir(node)), Instant::now() + timeout);
+            let dir = PathBuf::from(data_dir(node));
+            let deadline = Instant::now() + timeout;
             let log = dir.with_extension("setup.log");
+
             let start = || {
                 self.networks
                     .run_in_namespace(node, || spawn(&program, &dir, File::create(&log)?))?

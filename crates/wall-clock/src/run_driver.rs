@@ -28,6 +28,13 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time that a write and a read may take to succeed after that.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The part of a run in which the nodes are checked.
+#[derive(Clone, Copy)]
+enum Phase {
+    Startup,
+    Scenario,
+}
+
 /// The state of a run on real processes.
 pub(crate) struct RunDriver<'a> {
     /// The hosts, links and fault schedule.
@@ -57,14 +64,15 @@ impl RunDriver<'_> {
             self.sim_state.recorder().record(node, EventKind::Start);
             self.monitor.record_role(&self.sim_state, node);
         }
+
+        let mut tasks = Vec::new();
+        for (_, id) in self.spec.topology.client_hosts() {
+            let host = Host::new(id, self.sim_state.clone());
+            let task = host.spawn(clients.client_process(host.clone()));
+            tasks.push(task);
+        }
+
         let monitors = self.spec.topology.node_ids().map(|node| self.monitor_node(node));
-        let hosts = self
-            .spec
-            .topology
-            .client_hosts()
-            .map(|(_, id)| Host::new(id, self.sim_state.clone()));
-        let client_tasks = hosts.map(|host| host.spawn(clients.client_process(host.clone())));
-        let tasks: Vec<_> = client_tasks.collect();
         tokio::select! {
             result = self.main_loop(clients, &tasks) => result,
             () = run_forever(monitors) => unreachable!("node monitors never finish"),
@@ -86,6 +94,7 @@ impl RunDriver<'_> {
             () = run_forever(self.spec.topology.node_ids().map(start)) => unreachable!("it never completes"),
             result = self.wait_until_ready(clients) => result?,
         }
+
         self.sim_state.recorder().start_real_time(std::time::Instant::now());
         Ok(())
     }
@@ -93,40 +102,55 @@ impl RunDriver<'_> {
     /// Waits until all nodes report that they are ready, and the clients have completed their warm-up.
     async fn wait_until_ready(&self, clients: &ClusterSimulation) -> Result<(), RealRunError> {
         let deadline = tokio::time::Instant::now() + STARTUP_TIMEOUT;
-        let (mut warm_up, nodes) = (None, || self.spec.topology.node_ids());
+        let mut warm_up = None;
         loop {
-            self.poll_nodes(false)?;
-            for node in nodes() {
+            self.poll_nodes(Phase::Startup)?;
+            for node in self.spec.topology.node_ids() {
                 self.monitor.poll(&self.sim_state, node).await;
             }
-            let problem = |node: &str| {
-                self.operator
-                    .describe_unready(node)
-                    .or_else(|| self.monitor.describe_unready(node))
+
+            if let Some((node, problem)) = self.find_unready_node() {
+                if tokio::time::Instant::now() >= deadline {
+                    let failure = self.describe_failure(node);
+                    return Err(RealRunError::NotReady(format!("{node}: {problem}\n{failure}")));
+                }
+                tokio::time::sleep(STATUS_INTERVAL).await;
+                continue;
+            }
+
+            let Some(id) = clients.warm_up_host() else {
+                return Ok(());
             };
-            let unready = nodes().find_map(|node| Some((node, problem(&node.to_string())?)));
-            let describe_failure = |node: HostId| self.nodes.borrow()[node.index() - 1].describe_failure();
-            match (unready, clients.warm_up_host()) {
-                (Some((node, problem)), _) if tokio::time::Instant::now() >= deadline => {
-                    return Err(RealRunError::NotReady(format!(
-                        "{node}: {problem}\n{}",
-                        describe_failure(node)
-                    )));
+
+            // The warm-up is started once, and awaited in short steps so that the nodes are still polled.
+            let host = Host::new(id, self.sim_state.clone());
+            let task = warm_up.get_or_insert_with(|| host.spawn(clients.warm_up(&host, WARM_UP_TIMEOUT)));
+            match tokio::time::timeout(STATUS_INTERVAL, task).await {
+                Err(_elapsed) => continue,
+                Ok(Err(_join_error)) => return Err(RealRunError::ClientPanicked),
+                Ok(Ok(Err(reason))) => {
+                    let failure = self.describe_failure(HostId(1));
+                    return Err(RealRunError::Node(format!("{reason}\n{failure}")));
                 }
-                (Some(_), _) => tokio::time::sleep(STATUS_INTERVAL).await,
-                (None, None) => return Ok(()),
-                (None, Some(id)) => {
-                    let host = Host::new(id, self.sim_state.clone());
-                    let task = warm_up.get_or_insert_with(|| host.spawn(clients.warm_up(&host, WARM_UP_TIMEOUT)));
-                    let Ok(result) = tokio::time::timeout(STATUS_INTERVAL, task).await else {
-                        continue;
-                    };
-                    let result = result.map_err(|_| RealRunError::Harness("a client panicked".to_owned()))?;
-                    return result
-                        .map_err(|reason| RealRunError::Node(format!("{reason}\n{}", describe_failure(HostId(1)))));
-                }
+                Ok(Ok(Ok(()))) => return Ok(()),
             }
         }
+    }
+
+    /// Returns the first node that is not ready, and the reason.
+    fn find_unready_node(&self) -> Option<(HostId, String)> {
+        self.spec.topology.node_ids().find_map(|node| {
+            let name = node.to_string();
+            let problem = self
+                .operator
+                .describe_unready(&name)
+                .or_else(|| self.monitor.describe_unready(&name))?;
+            Some((node, problem))
+        })
+    }
+
+    fn describe_failure(&self, node: HostId) -> String {
+        self.nodes.borrow()[node.index() - 1].describe_failure()
     }
 
     /// Applies faults and checks the nodes until the clients finish or their drain timeout expires.
@@ -137,6 +161,7 @@ impl RunDriver<'_> {
     ) -> Result<(), RealRunError> {
         let mut transitions = self.spec.timeline().transitions.into_iter().peekable();
         let quiet_ns = self.spec.quiet_period_start_ns();
+
         loop {
             let limit_ns = quiet_ns + clients.drain_timeout().as_nanos() as u64;
             let now_ns = self.sim_state.recorder().now_ns();
@@ -144,21 +169,24 @@ impl RunDriver<'_> {
             while let Some(transition) = transitions.next_if(|transition| transition.t_ns <= now_ns) {
                 self.apply_transition(&transition);
             }
-            self.poll_nodes(true)?;
-            // A majority can serve the clients before a node that cannot restart has even exited, so wait for it.
-            if now_ns >= limit_ns || now_ns >= quiet_ns && self.restarting_nodes().is_empty() && clients.is_done(now_ns)
-            {
+            self.poll_nodes(Phase::Scenario)?;
+
+            if now_ns >= limit_ns {
                 return Ok(());
             }
+            // A majority can serve the clients before a node that cannot restart has even exited, so wait for it.
+            if now_ns >= quiet_ns && self.restarting_nodes().is_empty() && clients.is_done(now_ns) {
+                return Ok(());
+            }
+
             // A client task finishes this early only if it panicked. The panic message has already been printed.
             if now_ns < quiet_ns && tasks.iter().any(tokio::task::JoinHandle::is_finished) {
-                return Err(RealRunError::Harness("a client panicked".to_owned()));
+                return Err(RealRunError::ClientPanicked);
             }
             if self.sim_state.recorder().event_count() > MAX_EVENTS {
-                return Err(RealRunError::Harness(
-                    "the run exceeded the event limit; shorten the scenario".to_owned(),
-                ));
+                return Err(RealRunError::TooManyEvents);
             }
+
             let until_transition = transitions.peek().map_or(STEP_INTERVAL, |transition| {
                 Duration::from_nanos(transition.t_ns.saturating_sub(now_ns))
             });
@@ -166,17 +194,19 @@ impl RunDriver<'_> {
         }
     }
 
-    /// Starts the processes that are due and checks that all are still running. `has_started` is `false` during
-    /// startup.
+    /// Starts the processes that are due and checks that all are still running.
     ///
     /// # Errors
     /// Returns an error if a process cannot be started or has exited unexpectedly.
-    fn poll_nodes(&self, has_started: bool) -> Result<(), RealRunError> {
+    fn poll_nodes(&self, phase: Phase) -> Result<(), RealRunError> {
         self.monitor.store.check_health()?;
         for (node, host) in self.nodes.borrow_mut().iter_mut().zip(self.spec.topology.node_ids()) {
             match node.poll(&self.networks) {
                 Err(reason) if self.is_starting(host) => {
-                    let verb = if has_started { "restart" } else { "start" };
+                    let verb = match phase {
+                        Phase::Startup => "start",
+                        Phase::Scenario => "restart",
+                    };
                     return Err(RealRunError::Node(format!("{host} could not {verb}: {reason}")));
                 }
                 Err(reason) => return Err(RealRunError::Node(format!("{host}: {reason}"))),
@@ -194,21 +224,17 @@ impl RunDriver<'_> {
     /// Returns the nodes that have yet to respond after a restart. A permanent fault may prevent that, so there are
     /// none in a run with such a fault.
     fn restarting_nodes(&self) -> Vec<HostId> {
+        if !self.spec.schedule.all_faults_end() {
+            return Vec::new();
+        }
+
         let nodes = self.spec.topology.node_ids();
-        nodes
-            .filter(|node| self.is_starting(*node) && self.spec.schedule.all_faults_end())
-            .collect()
+        nodes.filter(|node| self.is_starting(*node)).collect()
     }
 
     /// Returns a message for each node that has not started again. Call this when the run has ended.
     pub(crate) fn describe_restart_failures(&self) -> Vec<String> {
-        let nodes = self.nodes.borrow();
-        let describe = |node: HostId| {
-            format!(
-                "{node} could not restart: {}",
-                nodes[node.index() - 1].describe_failure()
-            )
-        };
+        let describe = |node: HostId| format!("{node} could not restart: {}", self.describe_failure(node));
         self.restarting_nodes().into_iter().map(describe).collect()
     }
 
@@ -220,6 +246,7 @@ impl RunDriver<'_> {
             self.sim_state
                 .with_active_faults(|active| nodes.map(|node| active.process_state(node)).collect())
         };
+
         let before = states();
         self.sim_state
             .with_active_faults(|active| active.apply(transition, role_holders));
@@ -231,27 +258,26 @@ impl RunDriver<'_> {
 
     /// Moves a node's processes from one state to another.
     fn change_process_state(&self, index: usize, old: ProcessState, new: ProcessState) {
-        let host = HostId(index as u16 + 1);
-        let node = &mut self.nodes.borrow_mut()[index];
         if old == new {
             return;
         }
+
+        let host = HostId(index as u16 + 1);
+        let node = &mut self.nodes.borrow_mut()[index];
         if old == ProcessState::Paused {
             node.signal(Signal::SIGCONT);
             self.sim_state.recorder().record(host, EventKind::Resume);
         }
-        match (old.is_down(), new.is_down()) {
-            (false, true) => {
-                node.kill();
-                self.monitor.forget(host);
-                self.sim_state.recorder().record(host, EventKind::Crash);
-            }
-            (true, false) => {
-                node.start();
-                self.sim_state.recorder().record(host, EventKind::Start);
-            }
-            _ => {}
+
+        if !old.is_down() && new.is_down() {
+            node.kill();
+            self.monitor.forget(host);
+            self.sim_state.recorder().record(host, EventKind::Crash);
+        } else if old.is_down() && !new.is_down() {
+            node.start();
+            self.sim_state.recorder().record(host, EventKind::Start);
         }
+
         if new == ProcessState::Paused {
             node.signal(Signal::SIGSTOP);
             self.sim_state.recorder().record(host, EventKind::Pause);

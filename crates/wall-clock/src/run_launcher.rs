@@ -31,14 +31,11 @@ pub(crate) struct NamedStore {
 impl NamedStore {
     /// Returns the store's properties and checker, without any process.
     pub(crate) fn target(&self, settings: &RunSettings) -> RunTarget {
-        run_target_for_service(
-            &self.spec.name,
-            RunningStore {
-                spec: self.spec.clone(),
-                clients: None,
-            },
-            settings,
-        )
+        let store = RunningStore {
+            spec: self.spec.clone(),
+            clients: None,
+        };
+        run_target_for_service(&self.spec.name, store, settings)
     }
 }
 
@@ -71,12 +68,21 @@ pub(crate) fn run_on_real_processes(
     };
     let output = run_supervisor(&request).map_err(with_diagnosis)?;
 
+    check_output(output, run_spec, store, options)
+}
+
+/// Applies the checks of a simulated run to the supervisor's `output`, allowing for an overloaded machine.
+fn check_output(
+    output: SupervisorOutput,
+    run_spec: &RunSpec,
+    store: &NamedStore,
+    options: &RunOptions,
+) -> Result<RealRun, RunError> {
     let plan = plan_run(&store.spec, run_spec);
     let topology = &plan.spec.topology;
-    let (names, nodes) = (topology.host_names.clone(), topology.node_count);
     let mut trace = Trace {
-        names,
-        nodes,
+        names: topology.host_names.clone(),
+        nodes: topology.node_count,
         events: output.events,
         ..Trace::default()
     };
@@ -111,20 +117,17 @@ pub(crate) fn run_on_real_processes(
             message,
         ));
     }
-    let session = store.spec.protocol.lock_session();
-    let lease_ms = session.map_or(run_spec.settings.takeover_timeout_ms(), |session| {
-        session.as_millis() as u64
-    });
-    let SupervisorOutput {
-        delivery_lag,
-        scheduling_delay,
-        ..
-    } = output;
-    overload::excuse_delayed_results(&mut run, &scheduling_delay, lease_ms);
+
+    let lease_ms = match store.spec.protocol.lock_session() {
+        Some(session) => session.as_millis() as u64,
+        None => run_spec.settings.takeover_timeout_ms(),
+    };
+    overload::excuse_delayed_results(&mut run, &output.scheduling_delay, lease_ms);
+
     Ok(RealRun {
         run,
-        delivery_lag,
-        scheduling_delay,
+        delivery_lag: output.delivery_lag,
+        scheduling_delay: output.scheduling_delay,
         skipped_faults,
     })
 }
@@ -169,9 +172,11 @@ fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RunError> {
         .spawn()
         .map_err(|error| RealRunError::Harness(format!("cannot start `setpriv`: {error}")))?;
     let result = communicate(&mut child, request);
+
     // Kill the supervisor even if communication failed, so that it does not outlive this call.
     let _ = child.kill();
     let _ = child.wait();
+
     let (stdout, stderr) = result.map_err(|error| RealRunError::Harness(error.to_string()))?;
     match postcard::from_bytes::<Result<SupervisorOutput, RunError>>(&stdout) {
         Ok(result) => result,
@@ -190,15 +195,18 @@ fn communicate(child: &mut Child, request: &RunRequest) -> io::Result<(Vec<u8>, 
     // exited.
     let mut input = child.stdin.take().ok_or_else(missing)?;
     let mut errors = child.stderr.take().ok_or_else(missing)?;
+
     let stderr_reader = std::thread::spawn(move || {
         let mut text = Vec::new();
         // On a read error, use the output collected so far.
         let _ = errors.read_to_end(&mut text);
         String::from_utf8_lossy(&text).trim().to_owned()
     });
+
     // The write fails if `unshare` has already exited for lack of permission. In that case, its standard error gives
     // the reason.
     let _ = writeln!(input, "{}", serde_json::to_string(request)?).and_then(|()| input.flush());
+
     let mut stdout = Vec::new();
     child.stdout.take().ok_or_else(missing)?.read_to_end(&mut stdout)?;
     Ok((stdout, stderr_reader.join().unwrap_or_default()))

@@ -17,25 +17,47 @@ use std::time::{Duration, Instant};
 
 const SAMPLE_INTERVAL_NS: u64 = 500_000_000;
 
+/// A period that includes every sample.
+pub(crate) const WHOLE_RUN_NS: Range<u64> = 0..u64::MAX;
+
 /// The scheduling delay over the course of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct SchedulingDelay {
-    /// Consecutive intervals of the run, each with the longest time that one thread waited in it, in nanoseconds.
-    pub samples: Vec<(Range<u64>, u64)>,
+    /// Consecutive intervals of the run.
+    pub samples: Vec<DelaySample>,
+}
+
+/// An interval of the run, with the longest time that one thread waited in it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct DelaySample {
+    pub period_ns: Range<u64>,
+    pub delay_ns: u64,
+}
+
+/// The sums over several samples.
+pub(crate) struct TotalDelay {
+    pub delay_ns: u64,
+    pub length_ns: u64,
 }
 
 impl SchedulingDelay {
-    /// Returns the total delay and the total length, in nanoseconds, of the samples that overlap `period_ns`.
-    pub(crate) fn during(&self, period_ns: &Range<u64>) -> (u64, u64) {
-        let overlapping = self
-            .samples
-            .iter()
-            .filter(|(ns, _)| ns.start < period_ns.end && period_ns.start < ns.end);
-        let (delay_ns, length_ns) = overlapping.fold((0, 0), |(delay, length), (ns, waited)| {
-            (delay + waited, length + ns.end - ns.start)
-        });
+    /// Returns the total of the samples that overlap `period_ns`.
+    pub(crate) fn during(&self, period_ns: &Range<u64>) -> TotalDelay {
+        let mut delay_ns = 0;
+        let mut length_ns = 0;
+        for sample in &self.samples {
+            let Range { start, end } = sample.period_ns;
+            if start < period_ns.end && period_ns.start < end {
+                delay_ns += sample.delay_ns;
+                length_ns += end - start;
+            }
+        }
+
         // The kernel reports a wait when it ends, so a sample can include time from earlier intervals.
-        (delay_ns.min(length_ns), length_ns)
+        TotalDelay {
+            delay_ns: delay_ns.min(length_ns),
+            length_ns,
+        }
     }
 }
 
@@ -49,28 +71,7 @@ impl DelaySampler {
     /// Starts the thread. It discards the samples from before the run starts.
     pub(crate) fn start(sim_state: Arc<SimState>) -> DelaySampler {
         let (stop, stopped) = mpsc::channel();
-        let thread = std::thread::spawn(move || {
-            let (mut samples, mut waits_ns, mut sampled_at) = (Vec::new(), read_waits_ns(), Instant::now());
-            loop {
-                let woken = stopped.recv_timeout(Duration::from_nanos(SAMPLE_INTERVAL_NS));
-                let previous = std::mem::replace(&mut waits_ns, read_waits_ns());
-                let waited = |(thread, ns): (_, &u64)| ns.saturating_sub(previous.get(thread).copied().unwrap_or(0));
-                let length_ns = sampled_at.elapsed().as_nanos() as u64;
-                let delay_ns = waits_ns
-                    .iter()
-                    .map(waited)
-                    .fold(length_ns.saturating_sub(SAMPLE_INTERVAL_NS), u64::max);
-                sampled_at += Duration::from_nanos(length_ns);
-                let now_ns = sim_state
-                    .recorder()
-                    .has_started()
-                    .then(|| sim_state.recorder().now_ns());
-                samples.extend(now_ns.map(|now_ns| (now_ns.saturating_sub(length_ns)..now_ns, delay_ns)));
-                if woken != Err(RecvTimeoutError::Timeout) {
-                    return SchedulingDelay { samples };
-                }
-            }
-        });
+        let thread = std::thread::spawn(move || sample_until_stopped(&sim_state, &stopped));
         DelaySampler { stop, thread }
     }
 
@@ -79,6 +80,40 @@ impl DelaySampler {
         drop(self.stop);
         self.thread.join().expect("the sampler should not panic")
     }
+}
+
+fn sample_until_stopped(sim_state: &SimState, stopped: &mpsc::Receiver<()>) -> SchedulingDelay {
+    let mut samples = Vec::new();
+    let mut previous_waits_ns = read_waits_ns();
+    let mut sampled_at = Instant::now();
+    loop {
+        let woken = stopped.recv_timeout(Duration::from_nanos(SAMPLE_INTERVAL_NS));
+
+        let waits_ns = read_waits_ns();
+        let length_ns = sampled_at.elapsed().as_nanos() as u64;
+        let own_lateness_ns = length_ns.saturating_sub(SAMPLE_INTERVAL_NS);
+        let delay_ns = longest_wait_ns(&previous_waits_ns, &waits_ns).max(own_lateness_ns);
+        previous_waits_ns = waits_ns;
+        sampled_at += Duration::from_nanos(length_ns);
+
+        if sim_state.recorder().has_started() {
+            let now_ns = sim_state.recorder().now_ns();
+            let period_ns = now_ns.saturating_sub(length_ns)..now_ns;
+            samples.push(DelaySample { period_ns, delay_ns });
+        }
+        if woken != Err(RecvTimeoutError::Timeout) {
+            return SchedulingDelay { samples };
+        }
+    }
+}
+
+/// Returns the longest time that one thread has waited between two results of [`read_waits_ns`].
+fn longest_wait_ns(before: &BTreeMap<PathBuf, u64>, after: &BTreeMap<PathBuf, u64>) -> u64 {
+    let waits_ns = after.iter().map(|(thread, total_ns)| {
+        let earlier_ns = before.get(thread).copied().unwrap_or(0);
+        total_ns.saturating_sub(earlier_ns)
+    });
+    waits_ns.max().unwrap_or(0)
 }
 
 /// Returns the total time for which each thread has waited for a CPU. Skips threads that exit in the meantime.
@@ -91,13 +126,10 @@ fn read_waits_ns() -> BTreeMap<PathBuf, u64> {
             .map(|entry| entry.path())
     };
     let threads = entries(Path::new("/proc")).flat_map(|process| entries(&process.join("task")));
+
     let read = |thread: PathBuf| {
-        let wait_ns = fs::read_to_string(thread.join("schedstat"))
-            .ok()?
-            .split(' ')
-            .nth(1)?
-            .parse()
-            .ok()?;
+        let statistics = fs::read_to_string(thread.join("schedstat")).ok()?;
+        let wait_ns = statistics.split(' ').nth(1)?.parse().ok()?;
         Some((thread, wait_ns))
     };
     threads.filter_map(read).collect()

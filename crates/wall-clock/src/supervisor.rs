@@ -5,7 +5,7 @@
 
 use super::error::RealRunError;
 use super::network_namespaces::NetworkNamespaces;
-use super::node_processes::{NodeProcesses, data_dir};
+use super::node_processes::{DATA_ROOT, NodeProcesses, data_dir};
 use super::packet_router::{DeliveryLag, PacketRouter};
 use super::real_hosts::RealHosts;
 use super::run_driver::RunDriver;
@@ -39,9 +39,6 @@ use std::sync::Arc;
 
 /// The hidden subcommand that runs the supervisor.
 pub(crate) const SUBCOMMAND: &str = "real-supervisor";
-/// The mount point of a private tmpfs that holds node data and is discarded when the run ends. This path was chosen
-/// because it exists on every Linux system and mounting over it hides no programs.
-pub(crate) const DATA_ROOT: &str = "/dev/shm";
 
 /// The description of a run, which is sent to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
@@ -99,7 +96,9 @@ pub(crate) fn run_supervisor_process() -> io::Result<()> {
         let _ = io::stdin().lock().read(&mut [0]);
         std::process::exit(1);
     });
-    let output = supervise(&serde_json::from_str(&line)?).map_err(RunError::from);
+
+    let request = serde_json::from_str(&line)?;
+    let output = supervise(&request).map_err(RunError::from);
     let bytes = postcard::to_stdvec(&output).map_err(io::Error::other)?;
     io::stdout().lock().write_all(&bytes)?;
     io::stdout().lock().flush()
@@ -121,6 +120,7 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
     let sim_state = &driver.sim_state;
     let sampler = DelaySampler::start(sim_state.clone());
     driver.run(&clients).await?;
+
     let mut output = SupervisorOutput {
         clients: clients.take_report(),
         ended_ns: sim_state.recorder().now_ns(),
@@ -134,10 +134,12 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
         restart_failures: driver.describe_restart_failures(),
         version: String::new(),
     };
+
     // Without this check, an adapter that hangs would look like a store that never recovers.
     for host in all_hosts(&plan.spec.topology) {
         driver.monitor.store.ping(host, RESPONSE_TIMEOUT).await?;
     }
+
     let layout = ClusterLayout::new(settings);
     let program = layout
         .nodes()
@@ -157,7 +159,9 @@ async fn set_up<'a>(
 ) -> Result<(RunDriver<'a>, Arc<dyn Cluster>), RealRunError> {
     mount(Some("tmpfs"), DATA_ROOT, Some("tmpfs"), MsFlags::empty(), None::<&str>)
         .map_err(|error| RealRunError::Harness(format!("cannot mount {DATA_ROOT}: {error}")))?;
-    let (topology, layout) = (&plan.spec.topology, ClusterLayout::new(settings));
+    let topology = &plan.spec.topology;
+    let layout = ClusterLayout::new(settings);
+
     let (networks, devices) = NetworkNamespaces::new(topology.host_count() - 1).map_err(RealRunError::Network)?;
     let networks = Arc::new(networks);
     let sim_state = build_sim_state(&plan.spec)?;
@@ -167,37 +171,40 @@ async fn set_up<'a>(
         // The run is meaningless without the router.
         routing.run().unwrap_or_else(|_| std::process::exit(1))
     });
+
     let adapter_dir = Path::new(DATA_ROOT).join("adapters");
     let hosts = Rc::new(RealHosts {
         networks: networks.clone(),
         adapter_dir,
         layout: layout.clone(),
     });
-    let (clients, operator) = (
-        StoreClients::new(spec, &layout, hosts.clone()),
-        Operator::new(spec, &layout, hosts),
-    );
+    let clients = StoreClients::new(spec, &layout, hosts.clone());
+    let operator = Operator::new(spec, &layout, hosts);
     clients.store.start(&all_hosts(topology)).await?;
     let monitor = RoleMonitor::new(clients.store.clone(), spec.serving_nodes(&layout));
     let store = RunningStore {
         spec: spec.clone(),
         clients: Some(clients),
     };
-    let nodes = topology.node_ids().map(|node| {
-        let result = NodeProcesses::new(node, expand_programs(spec, &layout, node));
-        result.map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))
-    });
-    let nodes = RefCell::new(nodes.collect::<Result<_, _>>()?);
+    let cluster = run_target_for_service(&spec.name, store, settings).cluster;
+
+    let mut nodes = Vec::new();
+    for node in topology.node_ids() {
+        let processes = NodeProcesses::new(node, expand_programs(spec, &layout, node))
+            .map_err(|error| RealRunError::Node(format!("cannot create the data directory of {node}: {error}")))?;
+        nodes.push(processes);
+    }
+
     let driver = RunDriver {
         spec: &plan.spec,
         sim_state,
         networks,
         router,
-        nodes,
+        nodes: RefCell::new(nodes),
         monitor,
         operator,
     };
-    Ok((driver, run_target_for_service(&spec.name, store, settings).cluster))
+    Ok((driver, cluster))
 }
 
 fn expand_programs(spec: &SystemSpec, layout: &ClusterLayout, node: HostId) -> Vec<ExpandedProgram> {
@@ -216,6 +223,7 @@ fn query_version(spec: &SystemSpec, first_program: &ExpandedProgram) -> String {
     } else {
         &spec.version_command
     };
+
     // A server that ignores `--version` would run forever.
     let output = Command::new("timeout")
         .args(["--signal=KILL", "10"])
@@ -224,11 +232,16 @@ fn query_version(spec: &SystemSpec, first_program: &ExpandedProgram) -> String {
         .output();
     let stdout = output.map(|output| output.stdout).unwrap_or_default();
     let stdout = String::from_utf8_lossy(&stdout);
-    let words: Vec<&str> = stdout.lines().next().unwrap_or("unknown").split(' ').collect();
-    let last = words
-        .iter()
-        .position(|word| word.contains(|c: char| c.is_ascii_digit()));
-    words[..last.map_or(words.len(), |last| last + 1)].join(" ")
+
+    let first_line = stdout.lines().next().unwrap_or("unknown");
+    let mut words = Vec::new();
+    for word in first_line.split(' ') {
+        words.push(word);
+        if word.contains(|c: char| c.is_ascii_digit()) {
+            break;
+        }
+    }
+    words.join(" ")
 }
 
 fn all_hosts(topology: &Topology) -> Vec<HostId> {

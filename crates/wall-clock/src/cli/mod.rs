@@ -1,16 +1,13 @@
 //! The subcommands that this crate adds to the command line.
 
 mod real_command;
+mod store_runs;
 
-use crate::{NamedStore, RealRun, supervisor};
+use crate::supervisor;
 use clap::Subcommand;
 use real_command::{RealRunArgs, RealSubcommand};
-use schism::run::{RunOptions, System};
-use schism::scenario::is_program;
-use schism::scenario::{DeclaredSystem, FaultAssumptions, Generator, RunInput, RunSpec};
 use schism_commands::help::example;
 use schism_commands::{ArgsOrSubcommand, CliError, CliExtension, CommandStatus, Terminal};
-use schism_system_file::spec::SystemSpec;
 
 /// The subcommands for runs on real processes.
 #[derive(Subcommand)]
@@ -33,117 +30,5 @@ impl CliExtension for RealCommands {
                 Ok(CommandStatus::Expected)
             }
         }
-    }
-}
-
-/// Loads a system file by name or path.
-fn resolve_system(name: &str) -> Result<NamedStore, CliError> {
-    if name.parse::<System>().is_ok_and(|system| system.program().is_none()) || is_program(name) {
-        return Err(CliError::Usage(format!(
-            "`{name}` runs only in the simulator, because it has no sockets of its own; use `run` or `compare`"
-        )));
-    }
-    Ok(NamedStore {
-        argument: name.to_owned(),
-        spec: SystemSpec::load(name)?,
-    })
-}
-
-/// Returns the run of `seed` for each of `stores`. It is the one that the simulator would execute.
-fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result<Vec<RunSpec>, CliError> {
-    let mut excluded = Vec::new();
-    for store in stores {
-        store.spec.add_expectation(input.settings_mut());
-        excluded.extend(&store.spec.assumptions.excluded_faults);
-    }
-
-    let mut specs = Vec::new();
-    for store in stores {
-        let assumptions = FaultAssumptions {
-            excluded_faults: excluded.clone(),
-            ..store.spec.assumptions.clone()
-        };
-        let declared = DeclaredSystem {
-            assumptions,
-            ..DeclaredSystem::default()
-        };
-        let spec = Generator::without_measurement(input.clone(), declared)?.generate(seed)?;
-
-        ensure_supported(&spec)?;
-        specs.push(spec);
-    }
-    Ok(specs)
-}
-
-/// Returns an error if the run has phases, or a disk fault. Real processes keep their data in plain memory.
-fn ensure_supported(spec: &RunSpec) -> Result<(), CliError> {
-    let name = &spec.settings.name;
-    if !spec.reactions.phases.is_empty() {
-        return Err(CliError::Usage(format!(
-            "only the simulator can enumerate the schedules of {name}; use `sweep`"
-        )));
-    }
-
-    let Some(fault) = spec.faults.iter().find(|fault| fault.kind.is_disk_fault()) else {
-        return Ok(());
-    };
-    Err(CliError::Usage(format!(
-        "seed {} of {name} has the disk fault `{}`, which only the simulator can inject; use `run` or `compare`, or \
-         remove the disk faults from the scenario and its nemesis",
-        spec.seed,
-        fault.kind.name()
-    )))
-}
-
-/// Performs one run in real time, showing a progress indicator.
-fn run_with_progress(
-    options: &RunOptions,
-    spec: &RunSpec,
-    system: &NamedStore,
-    terminal: &Terminal,
-) -> Result<RealRun, CliError> {
-    let seconds = spec.settings.timing.duration_ms / 1000;
-    let bar = terminal.progress_bar(None, &format!("{}: {seconds} s in real time", system.spec.name));
-    bar.enable_steady_tick(std::time::Duration::from_millis(500));
-
-    let result = crate::run_on_real_processes(spec, system, options);
-    bar.finish_and_clear();
-    Ok(result?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use schism::fault::kinds::FaultKindId;
-    use schism::scenario::load;
-
-    #[test]
-    fn swarm_gives_the_run_that_the_simulator_executes() {
-        let mut scenario = load("small-cluster").unwrap();
-        scenario.swarm.as_mut().unwrap().nodes = [5, 5];
-        let nemesis = scenario.nemesis.as_mut().unwrap();
-        nemesis.kinds = vec![FaultKindId::Partition, FaultKindId::Pause];
-        nemesis.patterns.clear();
-
-        let stores = [resolve_system("etcd").unwrap()];
-        schism_system_file::register_systems();
-        let system = System::from_trusted_name("etcd").unwrap();
-
-        for seed in 0..3 {
-            let simulated = schism::run::generate(scenario.clone(), system, seed).unwrap();
-            assert_eq!(simulated.settings.topology().node_count, 5);
-            assert_eq!(generate(scenario.clone().into(), &stores, seed).unwrap(), [simulated]);
-        }
-    }
-
-    #[test]
-    fn adaptive_scenario_is_refused() {
-        let stores = [resolve_system("etcd").unwrap()];
-        let error = generate(load("service").unwrap().into(), &stores, 0).unwrap_err();
-
-        assert!(
-            matches!(&error, CliError::Input(message) if message.contains("must first measure")),
-            "{error:?}"
-        );
     }
 }

@@ -1,7 +1,8 @@
 //! The `real` command, which runs a scenario against real processes.
 
-use super::{generate, resolve_system, run_with_progress};
-use crate::{DeliveryLag, RealRun};
+use super::store_runs::{generate, resolve_system, run_with_progress};
+use crate::run_launcher::{NamedStore, RealRun};
+use crate::scheduling_delay::{TotalDelay, WHOLE_RUN_NS};
 use clap::{Args, Subcommand};
 use schism_commands::help::example;
 use schism_commands::output_file_errors::DeferredWriteErrors;
@@ -72,18 +73,16 @@ pub struct RealCompareArgs {
 
 /// Prints the router's delivery lag, the scheduling delay and the skipped faults.
 fn print_run_notes(real: &RealRun, terminal: &mut Terminal) {
-    let DeliveryLag {
-        packets,
-        median_ns,
-        p99_ns,
-    } = real.delivery_lag;
+    let lag = real.delivery_lag;
     let ms = |ns: u64| ns as f64 / 1e6;
     terminal.print_note(&format!(
-        "routed: {packets} packets, delivered late by {:.3} ms (median) and {:.3} ms (99th percentile)",
-        ms(median_ns),
-        ms(p99_ns)
+        "routed: {} packets, delivered late by {:.3} ms (median) and {:.3} ms (99th percentile)",
+        lag.packets,
+        ms(lag.median_ns),
+        ms(lag.p99_ns)
     ));
-    let (delay_ns, length_ns) = real.scheduling_delay.during(&(0..u64::MAX));
+
+    let TotalDelay { delay_ns, length_ns } = real.scheduling_delay.during(&WHOLE_RUN_NS);
     let percent = delay_ns * 100 / length_ns.max(1);
     terminal.print_note(&format!("load: processes waited for a CPU for {percent} % of the run"));
     print_skipped_faults(real, terminal);
@@ -91,37 +90,39 @@ fn print_run_notes(real: &RealRun, terminal: &mut Terminal) {
 
 /// Prints the faults of the nemesis that were skipped.
 fn print_skipped_faults(real: &RealRun, terminal: &mut Terminal) {
-    real.skipped_faults
-        .iter()
-        .for_each(|message| terminal.print_note(&format!("skipped: {message}")));
+    for message in &real.skipped_faults {
+        terminal.print_note(&format!("skipped: {message}"));
+    }
+}
+
+/// Returns the paths of the system files and of the scenario.
+fn input_files(scenario: &ScenarioArgs, systems: &[NamedStore]) -> Vec<PathBuf> {
+    let mut files: Vec<PathBuf> = systems.iter().filter_map(|system| system.spec.path.clone()).collect();
+    files.push(PathBuf::from(&scenario.scenario));
+    files
 }
 
 impl RealRunArgs {
     pub(super) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let name = self.parameters.apply_to_names(&[&self.system_arg])?.remove(0);
-        let (scenario, system) = (self.scenario.load()?, resolve_system(&name)?);
-        ensure_no_overwrite(
-            system
-                .spec
-                .path
-                .clone()
-                .into_iter()
-                .chain([self.scenario.scenario.clone().into()]),
-            &[("--html", &self.html)],
-        )?;
+        let scenario = self.scenario.load()?;
+        let system = resolve_system(&name)?;
+        let systems = std::slice::from_ref(&system);
+        ensure_no_overwrite(input_files(&self.scenario, systems), &[("--html", &self.html)])?;
+
         let seed = self.seed.resolve(&scenario);
-        let spec = generate(scenario, std::slice::from_ref(&system), seed)?.remove(0);
+        let spec = generate(scenario, systems, seed)?.remove(0);
         let real = run_with_progress(&self.scenario.run_options(), &spec, &system, terminal)?;
         let run = &real.run;
-        let mut write_errors = DeferredWriteErrors::default();
+
         terminal.print_report(&RunReport(run));
         if self.timeline && !terminal.json {
-            terminal.print(&format!(
-                "\n{}",
-                text_timeline::render_timeline(std::slice::from_ref(run), terminal.style)
-            ));
+            let timeline = text_timeline::render_timeline(std::slice::from_ref(run), terminal.style);
+            terminal.print(&format!("\n{timeline}"));
         }
         print_run_notes(&real, terminal);
+
+        let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = &self.html {
             let scenario = recording_files::portable_scenario_arg(&self.scenario.scenario);
             let spec = recording_files::portable_scenario_arg(&name);
@@ -136,32 +137,32 @@ impl RealRunArgs {
 impl RealCompareArgs {
     pub(super) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let scenario = self.scenario.load()?;
-        let names = self
-            .parameters
-            .apply_to_names(&self.systems.iter().map(String::as_str).collect::<Vec<_>>())?;
+        let names: Vec<&str> = self.systems.iter().map(String::as_str).collect();
+        let names = self.parameters.apply_to_names(&names)?;
         let systems = names
             .iter()
             .map(|name| resolve_system(name))
             .collect::<Result<Vec<_>, _>>()?;
-        let files = systems.iter().filter_map(|system| system.spec.path.clone());
-        ensure_no_overwrite(
-            files.chain([self.scenario.scenario.clone().into()]),
-            &[("--html", &self.html)],
-        )?;
-        let (mut runs, seed) = (Vec::new(), self.seed.resolve(&scenario));
-        for (system, spec) in systems.iter().zip(generate(scenario, &systems, seed)?) {
+        ensure_no_overwrite(input_files(&self.scenario, &systems), &[("--html", &self.html)])?;
+
+        let seed = self.seed.resolve(&scenario);
+        let specs = generate(scenario, &systems, seed)?;
+        let mut runs = Vec::new();
+        for (system, spec) in systems.iter().zip(specs) {
             let real = run_with_progress(&self.scenario.run_options(), &spec, system, terminal)?;
             let version = real.run.outcome.system_version.as_deref().unwrap_or_default();
             terminal.print_note(&format!("{}: {version}", system.spec.name));
             print_skipped_faults(&real, terminal);
             runs.push(real.run);
         }
+
         let comparison = compare_runs(runs);
-        let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&ComparisonReport {
             comparison: &comparison,
             verbose: self.verbose,
         });
+
+        let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = &self.html {
             let names: Vec<String> = names
                 .iter()
