@@ -12,6 +12,7 @@ use check_report::{CheckReport, CheckVerdict, max_keys_shown};
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 use consistency_arg::ConsistencyArg;
+use non_register_report::ModelChoice;
 use register_report::RegisterCheck;
 use schism::check::linearizability::explain::TimelineDetail;
 use schism::check::linearizability::{CheckOptions, SearchBudget};
@@ -107,6 +108,34 @@ struct CheckSummary {
     /// The number of files that could not be read.
     refused: usize,
     operations: usize,
+    #[serde(skip)]
+    has_verification_failed: bool,
+}
+
+impl CheckSummary {
+    fn add(&mut self, report: &CheckReport) {
+        self.operations += report.operations;
+        match report.verdict {
+            CheckVerdict::Holds(_) => {}
+            CheckVerdict::Violation => self.violations += 1,
+            CheckVerdict::Unknown => self.unknown += 1,
+        }
+        self.has_verification_failed |= report.verified == Some(false);
+    }
+
+    fn status(&self) -> CommandStatus {
+        if self.has_verification_failed {
+            CommandStatus::Harness
+        } else if self.refused > 0 {
+            CommandStatus::Input
+        } else if self.violations > 0 {
+            CommandStatus::Violation
+        } else if self.unknown > 0 {
+            CommandStatus::Inconclusive
+        } else {
+            CommandStatus::Expected
+        }
+    }
 }
 
 /// The state of the `--svg` output.
@@ -128,13 +157,15 @@ impl CheckArgs {
                 "the model {name} is not supported: check such histories with {tool}"
             )));
         }
+
         let inputs = self.files.iter().map(|file| input_path(file));
         ensure_no_overwrite(inputs, &[("--svg", &self.svg)])?;
+
         let mut summary = CheckSummary {
             files: self.files.len(),
             ..CheckSummary::default()
         };
-        let (mut svg_output, mut verification_failed) = (SvgOutput::default(), false);
+        let mut svg_output = SvgOutput::default();
         for file in &self.files {
             let (report, svg) = match self.check(file, terminal) {
                 Err(error @ CliError::Input(_)) if self.files.len() > 1 => {
@@ -144,28 +175,22 @@ impl CheckArgs {
                 }
                 checked => checked?,
             };
-            summary.operations += report.operations;
-            summary.violations += usize::from(report.verdict == CheckVerdict::Violation);
-            summary.unknown += usize::from(report.verdict == CheckVerdict::Unknown);
-            verification_failed |= report.verified == Some(false);
+
+            summary.add(&report);
             terminal.print_report(&report);
             self.write_svg(svg, report.verdict, &mut svg_output, terminal)?;
         }
+
         if terminal.json && summary.files > 1 {
             terminal.line(&json_lines::to_json_line("checks", &summary));
         }
-        Ok(svg_output.write_errors.final_status(match summary {
-            _ if verification_failed => CommandStatus::Harness,
-            CheckSummary { refused: 1.., .. } => CommandStatus::Input,
-            CheckSummary { violations: 1.., .. } => CommandStatus::Violation,
-            CheckSummary { unknown: 1.., .. } => CommandStatus::Inconclusive,
-            _ => CommandStatus::Expected,
-        }))
+        Ok(svg_output.write_errors.final_status(summary.status()))
     }
 
     /// Reads and checks one file. Also returns its timeline if `--svg` is set.
     fn check(&self, file: &str, terminal: &Terminal) -> Result<(CheckReport, Option<String>), CliError> {
-        let (started, model_name) = (Instant::now(), self.model.as_deref());
+        let started = Instant::now();
+        let model_name = self.model.as_deref();
         let finish = |report: CheckReport, read_s| {
             let keys_omitted = report
                 .keys_violated
@@ -177,7 +202,9 @@ impl CheckArgs {
                 ..report
             }
         };
-        let columns = match (self.input.read(file, terminal)?, model_name) {
+
+        let contents = self.input.read(file, terminal)?;
+        let columns = match (contents, model_name) {
             (HistoryFileContents::Register(columns), None | Some("register")) => Ok(columns),
             (HistoryFileContents::Register(_), Some(name)) => {
                 let reason =
@@ -185,20 +212,23 @@ impl CheckArgs {
                 Err(FormatError { line: 1, reason })
             }
             (HistoryFileContents::Events(history), _) => {
-                let model = model_name.map_or_else(
-                    || infer_model(&history),
-                    |name| MODELS.iter().find(|model| model.name == name),
-                );
+                let model = match model_name {
+                    Some(name) => MODELS.iter().find(|model| model.name == name),
+                    None => infer_model(&history),
+                };
                 if let Some(model) = model {
                     let read_s = started.elapsed().as_secs_f64();
-                    return Ok((finish(self.check_model(file, model, &history)?, read_s), None));
+                    let report = self.check_model(file, model, &history)?;
+                    return Ok((finish(report, read_s), None));
                 }
                 history.into_register(model_name.is_some())
             }
         };
+        let columns = columns.map_err(|error| history_error(file, error))?;
         let read_s = started.elapsed().as_secs_f64();
-        let registers = self.check_registers(file, columns.map_err(|error| history_error(file, error))?, terminal)?;
-        let svg = self.svg.as_ref().and_then(|_| registers.svg());
+
+        let registers = self.check_registers(file, columns, terminal)?;
+        let svg = if self.svg.is_some() { registers.svg() } else { None };
         Ok((finish(registers.report, read_s), svg))
     }
 
@@ -211,12 +241,14 @@ impl CheckArgs {
         if let Some(consistency) = self.consistency {
             consistency.select(ConsistencyModel::LINEARIZABLE, file, "a register")?;
         }
+
         let mut options = self.check_options();
         if columns.len() < MIN_OPERATIONS_FOR_THREADS {
             options.jobs = 1;
         }
         let mut registers = RegisterCheck::check(columns, &self.initial, options, self.timeline_detail())
             .map_err(|error| CliError::input(format!("{file}: --initial: {error}")))?;
+
         if !terminal.json {
             registers.add_violation_figures(terminal.style.unicode);
         }
@@ -242,24 +274,26 @@ impl CheckArgs {
                 model.description
             )));
         }
+
         let consistency = match self.consistency {
             Some(consistency) => consistency.select(model.consistency_models, file, model.description)?,
             None => model.consistency_models[0],
         };
+
         // `--consistency linearizable` rules out an eventually consistent set or counter. No level says whether a lock
         // is a semaphore.
         let rules_out_eventual = self.consistency.is_some()
             && consistency != ConsistencyModel::Eventual
             && model.consistency_models.contains(&ConsistencyModel::Eventual);
-        non_register_report::check(
-            model,
-            consistency,
-            self.model.is_none() && !rules_out_eventual,
-            history,
-            self.check_options().budget,
-            self.timeline_detail(),
-        )
-        .map_err(|error| history_error(file, error))
+        let choice = if self.model.is_some() || rules_out_eventual {
+            ModelChoice::Explicit
+        } else {
+            ModelChoice::Inferred
+        };
+
+        let budget = self.check_options().budget;
+        non_register_report::check(model, consistency, choice, history, budget, self.timeline_detail())
+            .map_err(|error| history_error(file, error))
     }
 
     fn timeline_detail(&self) -> TimelineDetail {
@@ -279,19 +313,25 @@ impl CheckArgs {
         svg_output: &mut SvgOutput,
         terminal: &mut Terminal,
     ) -> Result<(), CliError> {
-        let should_write = svg_output
-            .verdict
-            .is_none_or(|previous| previous != CheckVerdict::Violation && verdict == CheckVerdict::Violation);
-        if let (Some(path), Some(svg), true) = (&self.svg, svg, should_write) {
-            svg_output.verdict = Some(verdict);
-            let written = write_atomic(path, svg).map_err(CliError::from);
-            if svg_output
-                .write_errors
-                .warn_on_error(written, "choose another file with --svg")?
-                .is_some()
-            {
-                terminal.print_note(&format!("timeline: {}", path.display()));
-            }
+        let (Some(path), Some(svg)) = (&self.svg, svg) else {
+            return Ok(());
+        };
+        let should_write = match svg_output.verdict {
+            None => true,
+            Some(CheckVerdict::Violation) => false,
+            Some(_) => verdict == CheckVerdict::Violation,
+        };
+        if !should_write {
+            return Ok(());
+        }
+
+        svg_output.verdict = Some(verdict);
+        let written = write_atomic(path, svg).map_err(CliError::from);
+        let written = svg_output
+            .write_errors
+            .warn_on_error(written, "choose another file with --svg")?;
+        if written.is_some() {
+            terminal.print_note(&format!("timeline: {}", path.display()));
         }
         Ok(())
     }
@@ -301,6 +341,7 @@ impl CheckArgs {
         let mut budget = SearchBudget::default();
         budget.memory_bytes = (self.check_memory as usize).saturating_mul(1 << 20) / jobs;
         budget.steps = self.check_steps.unwrap_or(budget.steps);
+
         CheckOptions {
             budget,
             record_linearizations: self.verify || self.order || self.svg.is_some(),

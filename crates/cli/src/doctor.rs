@@ -20,25 +20,26 @@ impl DoctorArgs {
     /// Prints the status of each requirement, and the remedy for those that are missing.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let diagnosis = Diagnosis::new(self.feature);
-        terminal.line(&if terminal.json {
-            to_json_line("doctor", &diagnosis)
+        if terminal.json {
+            terminal.line(&to_json_line("doctor", &diagnosis));
         } else {
-            diagnosis.to_string()
-        });
+            terminal.line(&diagnosis.to_string());
+        }
         terminal.print_note("Built-in systems, lessons and `nodes:` programs need none of these.");
+
         let Some(is_met) = diagnosis.is_met() else {
             return Ok(CommandStatus::Inconclusive);
         };
-        if is_met && self.feature == Feature::Programs {
+        if !is_met {
+            return Ok(CommandStatus::Harness);
+        }
+
+        if self.feature == Feature::Programs {
             // A real sandbox also reveals restrictions that are not in the table.
             schism_process::Command::new("true")
                 .check()
                 .map_err(|error| CliError::Harness(error.to_string()))?;
         }
-        Ok(if is_met {
-            CommandStatus::Expected
-        } else {
-            CommandStatus::Harness
-        })
+        Ok(CommandStatus::Expected)
     }
 }

@@ -4,8 +4,8 @@ use super::history_input::{HistoryInputArgs, history_error, input_path};
 use clap::{Args, ValueEnum};
 use schism::history::ColumnarHistory;
 use schism::history::formats::{self, FormatError, HistoryFileContents};
-use schism::run::RunOptions;
-use schism::run::{System, execute, generate};
+use schism::run::{CompletedRun, RunOptions, System, execute, generate};
+use schism::scenario::RunInput;
 use schism_commands::Terminal;
 use schism_commands::help::with_system_names;
 use schism_commands::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
@@ -69,46 +69,16 @@ impl ExportArgs {
             system: self.system,
             parameters: self.parameters.clone(),
         };
-        let scenario = match system_arg.selected()? {
-            Some(_) => Some(load_input(&self.source)?),
-            None if self.source.ends_with(".toml") => {
-                Some(load_input(&self.source)?).filter(|input| input.recording().is_some())
-            }
+        let scenario = self.load_scenario(&system_arg)?;
+        ensure_no_overwrite([input_path(&self.source)], &[("--out", &self.out)])?;
+        let simulated = match scenario {
+            Some(scenario) => Some(self.simulate(scenario, &system_arg)?),
             None => None,
         };
-        let outputs = [("--out", &self.out)];
-        ensure_no_overwrite([input_path(&self.source)], &outputs)?;
-        let simulated = scenario.map(|scenario| {
-            let (system, seed) = (system_arg.resolve(&scenario)?, self.seed.resolve(&scenario));
-            ensure_no_overwrite(scenario_inputs(&self.source, &scenario, &[system]), &outputs)?;
-            let scenario = self.sim.apply(scenario, &[system])?;
-            // For systems other than key-value stores, the recorded reads and writes are only placeholders for the
-            // actual operations.
-            if self.to.is_history() && system.instantiate(scenario.settings()).checker.is_some() {
-                return Err(CliError::Usage(format!(
-                    "{system} is not a key-value store, so its history cannot be exported; use `run` to check \
-                     it, or --to perfetto to export the entire run"
-                )));
-            }
-            Ok::<_, CliError>(execute(
-                &generate(scenario, system, seed)?,
-                system,
-                &RunOptions::default(),
-            )?)
-        });
-        let simulated = simulated.transpose()?;
+
         let columns = || match &simulated {
             Some(run) => Ok(ColumnarHistory::from(&run.history)),
-            // The history is only converted, not checked.
-            None => match self.input.read(&self.source, terminal)? {
-                HistoryFileContents::Register(columns) => Ok(columns),
-                HistoryFileContents::Events(history) => {
-                    history.into_register(true).map_err(|FormatError { line, reason }| {
-                        let reason = format!("{reason}; only register histories can be converted");
-                        history_error(&self.source, FormatError { line, reason })
-                    })
-                }
-            },
+            None => self.read_history(terminal),
         };
         let text = match self.to {
             ExportFormat::Jepsen => formats::write_jepsen(&columns()?),
@@ -121,10 +91,56 @@ impl ExportArgs {
                 )
             })?,
         };
+
         match &self.out {
             Some(path) => write_atomic(path, text)?,
             None => terminal.print(&text),
         }
         Ok(CommandStatus::Expected)
+    }
+
+    /// Loads the source as a scenario or a recording. Returns `None` if it is to be read as a history.
+    fn load_scenario(&self, system_arg: &SystemArg) -> Result<Option<RunInput>, CliError> {
+        let has_system = system_arg.selected()?.is_some();
+        if !has_system && !self.source.ends_with(".toml") {
+            return Ok(None);
+        }
+
+        let input = load_input(&self.source)?;
+        let can_run = has_system || input.recording().is_some();
+        Ok(can_run.then_some(input))
+    }
+
+    fn simulate(&self, scenario: RunInput, system_arg: &SystemArg) -> Result<CompletedRun, CliError> {
+        let system = system_arg.resolve(&scenario)?;
+        let seed = self.seed.resolve(&scenario);
+        let inputs = scenario_inputs(&self.source, &scenario, &[system]);
+        ensure_no_overwrite(inputs, &[("--out", &self.out)])?;
+        let scenario = self.sim.apply(scenario, &[system])?;
+
+        // For systems other than key-value stores, the recorded reads and writes are only placeholders for the
+        // actual operations.
+        if self.to.is_history() && system.instantiate(scenario.settings()).checker.is_some() {
+            return Err(CliError::Usage(format!(
+                "{system} is not a key-value store, so its history cannot be exported; use `run` to check \
+                 it, or --to perfetto to export the entire run"
+            )));
+        }
+
+        let spec = generate(scenario, system, seed)?;
+        Ok(execute(&spec, system, &RunOptions::default())?)
+    }
+
+    fn read_history(&self, terminal: &Terminal) -> Result<ColumnarHistory, CliError> {
+        match self.input.read(&self.source, terminal)? {
+            HistoryFileContents::Register(columns) => Ok(columns),
+            // The history is only converted, not checked.
+            HistoryFileContents::Events(history) => {
+                history.into_register(true).map_err(|FormatError { line, reason }| {
+                    let reason = format!("{reason}; only register histories can be converted");
+                    history_error(&self.source, FormatError { line, reason })
+                })
+            }
+        }
     }
 }

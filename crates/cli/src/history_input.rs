@@ -81,17 +81,8 @@ fn read_bytes(
         (Box::new(opened), length)
     };
     let bar = terminal.progress_bar(length, &format!("reading {file}"));
-    let mut source = BufReader::new(bar.wrap_read(source));
-    // Use `read_to_end`, because a pipe may deliver one byte at a time.
-    let mut magic = Vec::new();
-    source.by_ref().take(2).read_to_end(&mut magic).map_err(unreadable)?;
-    let is_gzip = magic == GZIP_MAGIC;
-    let input = Cursor::new(magic).chain(source);
-    let mut text: Box<dyn Read> = if is_gzip {
-        Box::new(MultiGzDecoder::new(input))
-    } else {
-        Box::new(input)
-    };
+    let mut text = decompress_if_gzip(BufReader::new(bar.wrap_read(source))).map_err(unreadable)?;
+
     let mut bytes = Vec::new();
     loop {
         let read = text
@@ -102,13 +93,17 @@ fn read_bytes(
         if read == 0 {
             break;
         }
-        if bytes.len() as u64 == CHUNK_SIZE && format.is_none() && formats::detect_format(&bytes).is_none() {
+
+        let is_first_chunk = bytes.len() as u64 == CHUNK_SIZE;
+        if is_first_chunk && format.is_none() && formats::detect_format(&bytes).is_none() {
             if bytes.trim_ascii().is_empty() {
                 let blank = format!("{file}: the first {} MiB are blank; remove them", CHUNK_SIZE >> 20);
                 return Err(CliError::input(blank));
             }
+            // The parser reports that the format is unknown.
             break;
         }
+
         if bytes.len() as u64 > u64::from(limit_mib) << 20 {
             return Err(CliError::input(format!(
                 "{file}: the history is larger than {limit_mib} MiB; raise --input-limit, or split the history \
@@ -116,8 +111,23 @@ fn read_bytes(
             )));
         }
     }
+
     bar.finish_and_clear();
     Ok(bytes)
+}
+
+fn decompress_if_gzip<'a>(mut source: impl Read + 'a) -> std::io::Result<Box<dyn Read + 'a>> {
+    // Use `read_to_end`, because a pipe may deliver one byte at a time.
+    let mut magic = Vec::new();
+    source.by_ref().take(2).read_to_end(&mut magic)?;
+    let is_gzip = magic == GZIP_MAGIC;
+
+    let input = Cursor::new(magic).chain(source);
+    if is_gzip {
+        Ok(Box::new(MultiGzDecoder::new(input)))
+    } else {
+        Ok(Box::new(input))
+    }
 }
 
 /// The magic number of gzip data.

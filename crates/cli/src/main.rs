@@ -63,19 +63,22 @@ fn main() -> ExitCode {
     if let Some(status) = schism_course::enter_helper_process() {
         return status;
     }
+
+    register_systems();
+    schism_commands::main::<Command>()
+}
+
+fn register_systems() {
     schism_engines::systems::register_systems();
     schism_node_protocol::register_program_systems();
     schism_system_file::register_systems();
-    schism_commands::main::<Command>()
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
     fn help_examples_parse() {
-        schism_engines::systems::register_systems();
-        schism_node_protocol::register_program_systems();
-        schism_system_file::register_systems();
+        super::register_systems();
         schism_commands::help::assert_examples_parse::<super::Command>();
     }
 }

@@ -10,6 +10,7 @@ use comparison_table::{ComparisonTable, SystemRow, TableSpec, adapt_scenario};
 use metrics::RunMetrics;
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
 use schism::run::{RunOptions, System, run};
+use schism::scenario::Scenario;
 use schism_commands::overwrite_guard::{ensure_no_overwrite, scenario_inputs};
 use schism_commands::warn::warn_about_latency;
 use schism_commands::{CliError, CommandStatus, JobsArg, ParameterArgs, Terminal, ensure_program_starts, parse_system};
@@ -43,6 +44,25 @@ pub(crate) struct TableArgs {
     markdown: Option<PathBuf>,
 }
 
+/// The cell and the seed of one run.
+struct TableRun {
+    row: usize,
+    column: usize,
+    seed: u64,
+}
+
+impl TableRun {
+    /// Runs are numbered by system, scenario and seed; the seed changes fastest.
+    fn from_number(number: u64, seeds: SeedRange, columns: usize) -> TableRun {
+        let cell = (number / seeds.count()) as usize;
+        TableRun {
+            row: cell / columns,
+            column: cell % columns,
+            seed: seeds.iter().start + number % seeds.count(),
+        }
+    }
+}
+
 impl TableArgs {
     /// Returns the seeds to run in each cell.
     fn seeds(&self, spec: &TableSpec) -> Result<SeedRange, CliError> {
@@ -71,6 +91,7 @@ impl TableArgs {
                 .collect();
             self.systems.clone()
         };
+
         self.parameters
             .apply(&systems)?
             .into_iter()
@@ -80,14 +101,12 @@ impl TableArgs {
 
     /// Returns the command that writes the same table to `output`.
     fn markdown_command(&self, systems: &[System], seeds: SeedRange, output: &Path) -> String {
-        let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
-        let option = (!self.systems.is_empty()).then(|| format!(" --systems {}", shell_quote(&names.join(","))));
-        let (input, option, seeds) = (self.file.display(), option.unwrap_or_default(), seeds.iter());
-        format!(
-            "{} table {input}{option} --seeds {seeds:?} --markdown {}",
-            command_name(),
-            output.display()
-        )
+        let mut command = format!("{} table {}", command_name(), self.file.display());
+        if !self.systems.is_empty() {
+            let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
+            command += &format!(" --systems {}", shell_quote(&names.join(",")));
+        }
+        format!("{command} --seeds {:?} --markdown {}", seeds.iter(), output.display())
     }
 
     /// Runs every cell and prints the table.
@@ -95,63 +114,26 @@ impl TableArgs {
         let invalid = |error| CliError::input(format!("{}: {error}", self.file.display()));
         let (mut spec, scenarios) = TableSpec::read(&self.file).map_err(invalid)?;
         let systems = self.systems(&mut spec)?;
-        let inputs = spec
-            .scenarios
-            .iter()
-            .flat_map(|column| [self.file.with_file_name(&column.name), (&column.name).into()]);
-        ensure_no_overwrite(
-            inputs.chain(scenario_inputs(
-                &self.file.display().to_string(),
-                &scenarios[0].clone().into(),
-                &systems,
-            )),
-            &[("--markdown", &self.markdown)],
-        )?;
+
+        let mut inputs = Vec::new();
+        for column in &spec.scenarios {
+            inputs.push(self.file.with_file_name(&column.name));
+            inputs.push(PathBuf::from(&column.name));
+        }
+        let table_file = self.file.display().to_string();
+        inputs.extend(scenario_inputs(&table_file, &scenarios[0].clone().into(), &systems));
+        ensure_no_overwrite(inputs, &[("--markdown", &self.markdown)])?;
+
         let seeds = self.seeds(&spec)?;
         for scenario in &scenarios {
-            systems
-                .iter()
-                .for_each(|system| warn_about_latency(&scenario.settings, *system));
+            for system in &systems {
+                warn_about_latency(&scenario.settings, *system);
+            }
         }
-        let names: Vec<String> = scenarios
-            .iter()
-            .map(|scenario| scenario.settings.name.clone())
-            .collect();
+
         let mut table = ComparisonTable::new(spec, &systems, &scenarios, seeds.count());
-        // Runs are numbered by system, scenario and seed; the seed changes fastest.
-        let (first, seeds_per_cell, columns) = (seeds.iter().start, seeds.count(), scenarios.len());
-        let coordinates = move |number: u64| {
-            (
-                (number / seeds_per_cell) as usize / columns,
-                (number / seeds_per_cell) as usize % columns,
-                first + number % seeds_per_cell,
-            )
-        };
-        let rows = systems.clone();
-        let job = move |number| {
-            let (row, column, seed) = coordinates(number);
-            let scenario = adapt_scenario(&scenarios[column], rows[row]);
-            run(&scenario, rows[row], seed, &RunOptions::default()).map(|run| RunMetrics::from_run(&run))
-        };
-        let run_count = seeds_per_cell * table.cells().len() as u64;
-        let (bar, mut results) = (terminal.progress_bar(run_count, "table"), BTreeMap::new());
-        sweep(
-            0..run_count,
-            self.jobs.count(),
-            job,
-            &|| SweepControl::Continue,
-            |number, result| {
-                bar.inc(1);
-                results.insert(number, result.and_then(|run| run.map_err(|error| error.to_string())));
-                SweepControl::Continue
-            },
-        );
-        bar.finish_and_clear();
-        for (number, result) in results {
-            let (row, column, seed) = coordinates(number);
-            let failed = |problem| format!("{} under {}, seed {seed}: {problem}", systems[row], names[column]);
-            table.add(row, column, result.map_err(failed).map_err(CliError::Harness)?);
-        }
+        self.run_cells(&mut table, &systems, &scenarios, seeds, terminal)?;
+
         if let Some(file) = &self.markdown {
             write_atomic(file, table.to_markdown(&self.markdown_command(&systems, seeds, file)))?;
         }
@@ -162,10 +144,59 @@ impl TableArgs {
         } else {
             terminal.print(&table.to_text(terminal.style));
         }
+
         Ok(if table.is_as_expected() {
             CommandStatus::Expected
         } else {
             CommandStatus::Violation
         })
+    }
+
+    /// Performs all runs in parallel, and adds them to `table` in a fixed order.
+    fn run_cells(
+        &self,
+        table: &mut ComparisonTable,
+        systems: &[System],
+        scenarios: &[Scenario],
+        seeds: SeedRange,
+        terminal: &Terminal,
+    ) -> Result<(), CliError> {
+        let rows = systems.to_vec();
+        let columns = scenarios.to_vec();
+        let job = move |number| {
+            let TableRun { row, column, seed } = TableRun::from_number(number, seeds, columns.len());
+            let scenario = adapt_scenario(&columns[column], rows[row]);
+            run(&scenario, rows[row], seed, &RunOptions::default()).map(|run| RunMetrics::from_run(&run))
+        };
+
+        let run_count = seeds.count() * table.cells().len() as u64;
+        let bar = terminal.progress_bar(run_count, "table");
+        let mut results = BTreeMap::new();
+        sweep(
+            0..run_count,
+            self.jobs.count(),
+            job,
+            &|| SweepControl::Continue,
+            |number, result| {
+                bar.inc(1);
+                results.insert(number, result);
+                SweepControl::Continue
+            },
+        );
+        bar.finish_and_clear();
+
+        for (number, result) in results {
+            let TableRun { row, column, seed } = TableRun::from_number(number, seeds, scenarios.len());
+            let failed = |problem: &dyn std::fmt::Display| {
+                let scenario = &scenarios[column].settings.name;
+                CliError::Harness(format!("{} under {scenario}, seed {seed}: {problem}", systems[row]))
+            };
+            match result {
+                Ok(Ok(metrics)) => table.add(row, column, metrics),
+                Ok(Err(run_error)) => return Err(failed(&run_error)),
+                Err(panic) => return Err(failed(&panic)),
+            }
+        }
+        Ok(())
     }
 }

@@ -99,40 +99,48 @@ impl Report for CheckReport {
         // values in an ASCII locale.
         let indented = |sentence: &str| wrap_with_prefix("  ", sentence, 2);
         text.line(wrap_with_prefix("", &format!("{}: {}", self.file, self.headline), 2));
+
         for figure in &self.figures {
             text.line("");
             text.line(indented(&figure.caption));
             text.line("");
-            figure.body.lines().for_each(|line| text.line(format!("  {line}")));
+            for line in figure.body.lines() {
+                text.line(format!("  {line}"));
+            }
             if figure.is_abridged {
                 text.line("  (use --all to show the omitted operations)");
             }
         }
         if self.keys_omitted > 0 {
-            text.line(format!(
-                "\n  and {} (use --all to show them)",
-                pluralize(self.keys_omitted as u64, "more key")
-            ));
+            let keys = pluralize(self.keys_omitted as u64, "more key");
+            text.line(format!("\n  and {keys} (use --all to show them)"));
         }
         if !self.figures.is_empty() {
             text.line("");
         }
-        self.notes.iter().for_each(|note| text.line(indented(note)));
-        let (operations, keys) = (
+
+        for note in &self.notes {
+            text.line(indented(note));
+        }
+        text.prefixed_paragraph(None, "  ", self.format_statistics(), 2);
+    }
+}
+
+impl CheckReport {
+    fn format_statistics(&self) -> String {
+        let mut statistics = format!(
+            "{} on {}; read in {}, checked in {}",
             pluralize(self.operations as u64, "operation"),
             pluralize(self.keys as u64, "key"),
+            format_duration(self.read_s),
+            format_duration(self.check_s)
         );
-        let (read, checked) = (format_duration(self.read_s), format_duration(self.check_s));
-        let steps = self
-            .steps
-            .filter(|steps| *steps > 0)
-            .map_or(String::new(), |steps| format!(", {steps} search steps"));
-        text.prefixed_paragraph(
-            None,
-            "  ",
-            format!("{operations} on {keys}; read in {read}, checked in {checked}{steps}"),
-            2,
-        );
+        if let Some(steps) = self.steps
+            && steps > 0
+        {
+            statistics += &format!(", {steps} search steps");
+        }
+        statistics
     }
 }
 

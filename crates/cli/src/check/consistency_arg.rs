@@ -30,6 +30,7 @@ impl ConsistencyArg {
         if supported.contains(&selected) {
             return Ok(selected);
         }
+
         let names: Vec<String> = supported.iter().map(ToString::to_string).collect();
         Err(CliError::Usage(format!(
             "--consistency {selected} cannot be decided for {file}, which is checked as {description}; use one of: {}",

@@ -13,13 +13,38 @@ use std::time::Instant;
 /// The maximum number of characters of a value to print.
 const MAX_VALUE_WIDTH: usize = 36;
 
-/// Checks `history` against `model` and `consistency`. `is_inferred` indicates that the options leave the model open.
-/// In that case, a violation that another model would accept is returned as an error, because the inferred model may be
-/// the wrong one.
+/// The way in which the model of a history was chosen.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ModelChoice {
+    /// The options determine the model.
+    Explicit,
+    /// The model was inferred from the operations, and may be the wrong one.
+    Inferred,
+}
+
+/// A violation, with the key that it concerns if the history has keys.
+struct KeyViolation {
+    key: Option<String>,
+    evidence: ViolationEvidence,
+}
+
+impl KeyViolation {
+    fn to_report(&self, history: &RawHistory) -> ModelViolation {
+        let line = |index: &usize| history.operations[*index].line;
+        ModelViolation {
+            key: self.key.clone(),
+            sentence: self.evidence.message.clone(),
+            lines: self.evidence.operations.iter().map(line).collect(),
+        }
+    }
+}
+
+/// Checks `history` against `model` and `consistency`. If the model was inferred, a violation that another model would
+/// accept is returned as an error.
 pub(crate) fn check(
     model: &NamedModel,
     consistency: ConsistencyModel,
-    is_inferred: bool,
+    choice: ModelChoice,
     history: &RawHistory,
     budget: SearchBudget,
     detail: TimelineDetail,
@@ -37,20 +62,22 @@ pub(crate) fn check(
         keys: findings.len(),
         ..CheckReport::default()
     };
-    let (mut violations_found, mut unknown) = (Vec::new(), None);
+
+    let mut violations = Vec::new();
+    let mut unknown = None;
     for finding in findings {
         match finding.verdict {
             ModelVerdict::Valid => {}
-            ModelVerdict::Invalid(evidence) => {
-                if report.keys_violated < max_keys_shown(detail) {
-                    report.figures.extend(
-                        evidence
-                            .iter()
-                            .map(|item| violation_figure(history, finding.key.as_deref(), item, detail)),
-                    );
-                }
+            ModelVerdict::Invalid(all_evidence) => {
                 report.keys_violated += 1;
-                violations_found.extend(evidence.into_iter().map(|item| (finding.key.clone(), item)));
+                for evidence in all_evidence {
+                    let key = finding.key.clone();
+                    if report.keys_violated <= max_keys_shown(detail) {
+                        let figure = violation_figure(history, key.as_deref(), &evidence, detail);
+                        report.figures.push(figure);
+                    }
+                    violations.push(KeyViolation { key, evidence });
+                }
             }
             ModelVerdict::Inconclusive(unknown_reason) => {
                 report.keys_unknown += 1;
@@ -58,67 +85,65 @@ pub(crate) fn check(
             }
         }
     }
-    let (NamedModel { name, description, .. }, consistency) = (model, consistency.adjective());
-    let line = |index: &usize| history.operations[*index].line;
-    if let Some((
-        _,
-        first @ ViolationEvidence {
-            explained_by: Some(other),
-            ..
-        },
-    )) = violations_found.first()
-        && is_inferred
-        && violations_found
-            .iter()
-            .all(|(_, evidence)| evidence.explained_by.is_some())
-    {
-        let reason = format!(
-            "this history is invalid as {description} ({}), but valid as {other}; pass --model {name} to check it as \
-             {description}",
-            first.message
-        );
-        return Err(history.locate_error(FormatError {
-            line: first.operations.first().map_or(1, line),
-            reason,
-        }));
+
+    if choice == ModelChoice::Inferred {
+        reject_ambiguous_model(model, history, &violations)?;
     }
-    let unknown_reason = unknown
-        .as_deref()
-        .or((report.keys == 0).then_some("the history contains no client operations"));
-    (report.verdict, report.headline) = match unknown_reason {
-        _ if report.keys_violated > 0 => (
-            CheckVerdict::Violation,
-            format!("NOT {consistency} (checked as {description})"),
-        ),
-        Some(unknown_reason) => (
-            CheckVerdict::Unknown,
-            format!("unknown (checked as {description}): {unknown_reason}"),
-        ),
-        None => (
-            CheckVerdict::Holds(consistency),
-            format!("{consistency} (checked as {description})"),
-        ),
-    };
-    let violations = violations_found.into_iter().map(
-        |(
-            key,
-            ViolationEvidence {
-                message, operations, ..
-            },
-        )| {
-            ModelViolation {
-                key,
-                sentence: message,
-                lines: operations.iter().map(line).collect(),
-            }
-        },
-    );
+
+    set_verdict(&mut report, model, consistency, unknown.as_deref());
     report.model_fields = Some(ModelFields {
-        model: name,
-        violations: violations.collect(),
+        model: model.name,
+        violations: violations.iter().map(|found| found.to_report(history)).collect(),
         unknown,
     });
     Ok(report)
+}
+
+/// Returns an error if there are violations, and each of them would be valid under another model.
+fn reject_ambiguous_model(
+    model: &NamedModel,
+    history: &RawHistory,
+    violations: &[KeyViolation],
+) -> Result<(), FormatError> {
+    let Some(KeyViolation { evidence: first, .. }) = violations.first() else {
+        return Ok(());
+    };
+    let Some(other) = &first.explained_by else {
+        return Ok(());
+    };
+    if violations.iter().any(|found| found.evidence.explained_by.is_none()) {
+        return Ok(());
+    }
+
+    let NamedModel { name, description, .. } = model;
+    let reason = format!(
+        "this history is invalid as {description} ({}), but valid as {other}; pass --model {name} to check it as \
+         {description}",
+        first.message
+    );
+    let line = first
+        .operations
+        .first()
+        .map_or(1, |index| history.operations[*index].line);
+    Err(history.locate_error(FormatError { line, reason }))
+}
+
+/// Sets the verdict and the headline from the counts of keys. `unknown` is the reason why a key could not be decided.
+fn set_verdict(report: &mut CheckReport, model: &NamedModel, consistency: ConsistencyModel, unknown: Option<&str>) {
+    let description = model.description;
+    let consistency = consistency.adjective();
+
+    if report.keys_violated > 0 {
+        report.verdict = CheckVerdict::Violation;
+        report.headline = format!("NOT {consistency} (checked as {description})");
+    } else if unknown.is_some() || report.keys == 0 {
+        let reason = unknown.unwrap_or("the history contains no client operations");
+        report.verdict = CheckVerdict::Unknown;
+        report.headline = format!("unknown (checked as {description}): {reason}");
+    } else {
+        report.verdict = CheckVerdict::Holds(consistency);
+        report.headline = format!("{consistency} (checked as {description})");
+    }
 }
 
 /// Returns the description of a violation with a table of the operations involved.
@@ -135,12 +160,14 @@ fn violation_figure(
     };
     let mut shown: Vec<usize> = evidence.operations.iter().copied().take(limit).collect();
     shown.sort_unstable();
+
     let rows = shown
         .iter()
         .map(|index| operation_row(history, &history.operations[*index]));
     let lines = format_rows(&[Column::Left], rows, TerminalStyle::PLAIN)
         .into_iter()
         .map(|line| line + "\n");
+
     let key = key.map_or(String::new(), |key| format!("{key}: "));
     Figure {
         caption: format!("{key}{}.", evidence.message),
@@ -152,43 +179,30 @@ fn violation_figure(
 /// Returns the table cells for an operation: the line number, the client, the request and its response, and the start
 /// and end times.
 fn operation_row(history: &RawHistory, operation: &RawOperation) -> [String; 4] {
-    let RawOperation {
-        line,
-        process,
-        f,
-        argument,
-        result,
-        completion,
-        start_ns,
-        end_ns,
-        ..
-    } = operation;
-    let client = history
-        .processes
-        .get(process)
-        .map_or(process.to_string(), ToString::to_string);
-    let response = if *completion == CompletionType::Ok && result != argument {
-        result
-    } else {
-        &Edn::Nil
+    let location = format!("{} {}", history.location_unit(), operation.line);
+    let client = match history.processes.get(&operation.process) {
+        Some(name) => format!("client {name}"),
+        None => format!("client {}", operation.process),
     };
-    let mut call = f.to_string();
-    for (separator, value) in [(" ", argument), (" -> ", response)] {
-        if *value != Edn::Nil {
-            call += &format!("{separator}{}", truncated(&value.to_edn_string()));
-        }
+
+    let RawOperation { argument, result, .. } = operation;
+    let mut call = operation.f.to_string();
+    if *argument != Edn::Nil {
+        call += &format!(" {}", truncated(&argument.to_edn_string()));
     }
-    let times = match (completion, *end_ns) {
-        (CompletionType::Fail, _) => format!("{}, failed", format_time_ns(*start_ns)),
-        (_, NEVER_NS) => format!("{}, unknown", format_time_ns(*start_ns)),
-        (_, end_ns) => format!("{} to {}", format_time_ns(*start_ns), format_time_ns(end_ns)),
+    let has_response = operation.completion == CompletionType::Ok && result != argument && *result != Edn::Nil;
+    if has_response {
+        call += &format!(" -> {}", truncated(&result.to_edn_string()));
+    }
+
+    let start = format_time_ns(operation.start_ns);
+    let times = match (operation.completion, operation.end_ns) {
+        (CompletionType::Fail, _) => format!("{start}, failed"),
+        (_, NEVER_NS) => format!("{start}, unknown"),
+        (_, end_ns) => format!("{start} to {}", format_time_ns(end_ns)),
     };
-    [
-        format!("{} {line}", history.location_unit()),
-        format!("client {client}"),
-        call,
-        times,
-    ]
+
+    [location, client, call, times]
 }
 
 fn truncated(value: &str) -> String {

@@ -3,7 +3,9 @@
 use super::check_report::{CheckReport, CheckVerdict, Figure, max_keys_shown};
 use schism::check::linearizability::explain::{self, LinearizationPoint, TimelineDetail};
 use schism::check::linearizability::verify::{self, VerifyError};
-use schism::check::linearizability::{self, CheckOptions, KeyVerdict, SearchBudget, WitnessReason, check_columns};
+use schism::check::linearizability::{
+    self, CheckOptions, KeyVerdict, SearchBudget, Witness, WitnessReason, check_columns,
+};
 use schism::history::ColumnarHistory;
 use schism::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
 use schism::history::formats::{InitialValue, InitialValueError};
@@ -34,68 +36,40 @@ impl RegisterCheck {
         options: CheckOptions,
         detail: TimelineDetail,
     ) -> Result<RegisterCheck, InitialValueError> {
-        let (operations, answered) = (
-            columns.len(),
-            columns
-                .rows()
-                .filter(|row| row.completion == CompletionType::Ok)
-                .count(),
-        );
-        let is_observed = is_observed(&columns);
+        // These describe the user's history, before the writes of the initial values are added to it.
+        let operations = columns.len();
+        let answered = columns
+            .rows()
+            .filter(|row| row.completion == CompletionType::Ok)
+            .count();
+        let missing_evidence = describe_missing_evidence(&columns);
+
         InitialValue::apply(initial, &mut columns)?;
         let started = Instant::now();
         let result = check_columns(&columns, options);
         let check_s = started.elapsed().as_secs_f64();
-        let keys_violated = result.witnesses().count();
-        let keys_unknown = result
-            .keys
-            .iter()
-            .filter(|key| key.verdict == KeyVerdict::Unknown)
-            .count();
-        let unknown = |reason: &str| (CheckVerdict::Unknown, format!("unknown: {reason}"));
-        let (verdict, headline) = match result.is_linearizable() {
-            Some(true) if operations == 0 => unknown("the history contains no client operations"),
-            Some(true) if answered == 0 => unknown("no operation succeeded, so there is nothing to check"),
-            Some(true) if !is_observed => unknown("no read was acknowledged, so a lost write would go unnoticed"),
-            Some(true) => (CheckVerdict::Holds("linearizable"), "linearizable".to_owned()),
-            Some(false) => (
-                CheckVerdict::Violation,
-                format!(
-                    "NOT linearizable: violations on {}",
-                    pluralize(keys_violated as u64, "key")
-                ),
-            ),
-            None => unknown(&format!(
-                "the search budget ran out for {} (raise --check-steps or --check-memory)",
-                pluralize(keys_unknown as u64, "key")
-            )),
-        };
         let mut report = CheckReport {
-            verdict,
-            headline,
             operations,
             answered,
             check_s,
-            keys: result.keys.len(),
-            keys_violated,
-            keys_unknown,
-            keys_searched: Some(result.keys.iter().filter(|key| key.steps > 0).count()),
-            steps: Some(result.keys.iter().map(|key| key.steps).sum()),
-            ..CheckReport::default()
+            ..summarize(&result, missing_evidence)
         };
-        if let linearizability::LinearizabilityVerdict::Violation { witness } = &result.verdict {
-            report.witness = Some((**witness).clone());
-        }
+
         if initial.is_empty()
-            && let Some(value) = infer_initial_value(&columns, &result, options).map(|value| value.to_string())
+            && let Some(value) = infer_initial_value(&columns, &result, options)
         {
+            let value = value.to_string();
             let option = shell_quote(&value);
             report.notes.push(format!(
                 "the history is linearizable with --initial {option}, which sets the initial value of every key"
             ));
             report.initial = Some(value);
         }
-        let order = explain::merged_linearization(&columns, &result).filter(|_| is_observed);
+
+        let order = match missing_evidence {
+            None => explain::merged_linearization(&columns, &result),
+            Some(_) => None,
+        };
         Ok(RegisterCheck {
             columns,
             result,
@@ -107,18 +81,15 @@ impl RegisterCheck {
 
     /// Adds a figure for each violated key, up to [`max_keys_shown`].
     pub(crate) fn add_violation_figures(&mut self, unicode: bool) {
-        let (columns, detail) = (&self.columns, self.detail);
-        self.report.figures.extend(
-            self.result
-                .witnesses()
-                .take(max_keys_shown(detail))
-                .map(|witness| Figure {
-                    caption: format!("{}: {}", columns.format_key(witness.key.0), witness.explanation),
-                    body: explain::witness_timeline(columns, witness, LINE_WIDTH - 2, unicode, detail),
-                    is_abridged: explain::timeline_operation_ids(columns, witness, detail).len()
-                        < witness.operations.len(),
-                }),
-        );
+        let columns = &self.columns;
+        for witness in self.result.witnesses().take(max_keys_shown(self.detail)) {
+            let shown_operations = explain::timeline_operation_ids(columns, witness, self.detail);
+            self.report.figures.push(Figure {
+                caption: format!("{}: {}", columns.format_key(witness.key.0), witness.explanation),
+                body: explain::witness_timeline(columns, witness, LINE_WIDTH - 2, unicode, self.detail),
+                is_abridged: shown_operations.len() < witness.operations.len(),
+            });
+        }
     }
 
     /// Adds the linearization, if there is one.
@@ -135,19 +106,28 @@ impl RegisterCheck {
 
     /// Independently verifies each key's verdict and adds the result.
     pub(crate) fn verify(&mut self) {
-        let (verified, verification, note) = match verify::verify_report(&self.columns, &self.result) {
-            Ok(()) => (Some(true), "confirmed", "every verdict was verified".to_owned()),
-            Err(VerifyError::Invalid(reason)) => (Some(false), "wrong", format!("VERIFICATION FAILED: {reason}")),
-            Err(VerifyError::BudgetExhausted(reason)) => (
-                None,
-                "budget",
-                format!("not verified (this does not contradict the verdict): {reason}"),
-            ),
-        };
-        (self.report.verified, self.report.verification) = (verified, Some(verification));
-        self.report
-            .notes
-            .extend((self.report.verdict != CheckVerdict::Unknown || verified != Some(true)).then_some(note));
+        let report = &mut self.report;
+        match verify::verify_report(&self.columns, &self.result) {
+            Ok(()) => {
+                report.verified = Some(true);
+                report.verification = Some("confirmed");
+                if report.verdict != CheckVerdict::Unknown {
+                    report.notes.push("every verdict was verified".to_owned());
+                }
+            }
+            Err(VerifyError::Invalid(reason)) => {
+                report.verified = Some(false);
+                report.verification = Some("wrong");
+                report.notes.push(format!("VERIFICATION FAILED: {reason}"));
+            }
+            Err(VerifyError::BudgetExhausted(reason)) => {
+                report.verified = None;
+                report.verification = Some("budget");
+                report
+                    .notes
+                    .push(format!("not verified (this does not contradict the verdict): {reason}"));
+            }
+        }
     }
 
     /// Renders the first violation, or else the linearization, as SVG.
@@ -156,6 +136,61 @@ impl RegisterCheck {
             (Some(witness), _) => Some(explain::witness_svg(&self.columns, witness, self.detail)),
             (None, order) => Some(explain::linearization_svg(&self.columns, order.as_ref()?, self.detail)),
         }
+    }
+}
+
+/// Returns a report with the verdict, the counts of keys and the witness. `missing_evidence` prevents a pass.
+fn summarize(result: &linearizability::LinearizabilityReport, missing_evidence: Option<&str>) -> CheckReport {
+    let keys_violated = result.witnesses().count();
+    let keys_unknown = result
+        .keys
+        .iter()
+        .filter(|key| key.verdict == KeyVerdict::Unknown)
+        .count();
+
+    let unknown = |reason: &str| (CheckVerdict::Unknown, format!("unknown: {reason}"));
+    let (verdict, headline) = match (result.is_linearizable(), missing_evidence) {
+        (Some(true), None) => (CheckVerdict::Holds("linearizable"), "linearizable".to_owned()),
+        (Some(true), Some(reason)) => unknown(reason),
+        (Some(false), _) => {
+            let keys = pluralize(keys_violated as u64, "key");
+            (
+                CheckVerdict::Violation,
+                format!("NOT linearizable: violations on {keys}"),
+            )
+        }
+        (None, _) => unknown(&format!(
+            "the search budget ran out for {} (raise --check-steps or --check-memory)",
+            pluralize(keys_unknown as u64, "key")
+        )),
+    };
+
+    let mut report = CheckReport {
+        verdict,
+        headline,
+        keys: result.keys.len(),
+        keys_violated,
+        keys_unknown,
+        keys_searched: Some(result.keys.iter().filter(|key| key.steps > 0).count()),
+        steps: Some(result.keys.iter().map(|key| key.steps).sum()),
+        ..CheckReport::default()
+    };
+    if let linearizability::LinearizabilityVerdict::Violation { witness } = &result.verdict {
+        report.witness = Some((**witness).clone());
+    }
+    report
+}
+
+/// Returns the reason why it would mean nothing that the history is linearizable, if there is one.
+fn describe_missing_evidence(columns: &ColumnarHistory) -> Option<&'static str> {
+    if columns.is_empty() {
+        Some("the history contains no client operations")
+    } else if columns.rows().all(|row| row.completion != CompletionType::Ok) {
+        Some("no operation succeeded, so there is nothing to check")
+    } else if !is_observed(columns) {
+        Some("no read was acknowledged, so a lost write would go unnoticed")
+    } else {
+        None
     }
 }
 
@@ -182,6 +217,7 @@ fn infer_initial_value(
     options: CheckOptions,
 ) -> Option<InitialValue> {
     let witness = report.witnesses().next()?;
+
     // A proof that starts at a read holds for every initial value.
     if report
         .witnesses()
@@ -189,6 +225,28 @@ fn infer_initial_value(
     {
         return None;
     }
+
+    let initial = guess_initial_value(columns, witness)?;
+    // Suggest only values that can be passed to `--initial`, which excludes collections.
+    InitialValue::parse(&initial.to_string()).ok()?;
+
+    let mut initialized = columns.clone();
+    InitialValue::apply(std::slice::from_ref(&initial), &mut initialized).ok()?;
+    let budget = SearchBudget {
+        steps: INITIAL_VALUE_SEARCH_STEPS,
+        ..options.budget
+    };
+    let options = CheckOptions {
+        record_linearizations: false,
+        budget,
+        ..options
+    };
+    let is_linearizable = check_columns(&initialized, options).is_linearizable()?;
+    is_linearizable.then_some(initial)
+}
+
+/// Returns the initial value that is most likely to explain `witness`.
+fn guess_initial_value(columns: &ColumnarHistory, witness: &Witness) -> Option<InitialValue> {
     let observed = |row: &OperationRow| match row.call {
         _ if row.completion != CompletionType::Ok => None,
         RegisterCall::Get(observed)
@@ -198,6 +256,7 @@ fn infer_initial_value(
         } => observed,
         _ => None,
     };
+
     // If a read returned a value that was never written, try that value. Otherwise, try the first value read from the
     // key.
     let unwritten_read = match witness.reason {
@@ -211,6 +270,7 @@ fn infer_initial_value(
     };
     let first = unwritten_read.or_else(|| reads().min_by_key(|row| row.end_ns))?;
     let value = observed(&first)?;
+
     // Reading the value of a failed write is a real violation. An initial value must not be suggested to explain it.
     let is_failed_write = |row: OperationRow| {
         let wrote = matches!(row.call, RegisterCall::Put(new) | RegisterCall::Cas { new, .. } if new == value);
@@ -219,28 +279,10 @@ fn infer_initial_value(
     if columns.rows().any(is_failed_write) {
         return None;
     }
+
     let interned = columns.interned.values.get(&value).cloned();
-    let initial = InitialValue {
+    Some(InitialValue {
         key: None,
         value: interned.unwrap_or_else(|| InternedValue::Other(value.to_string())),
-    };
-    // Suggest only values that can be passed to `--initial`, which excludes collections.
-    InitialValue::parse(&initial.to_string()).ok()?;
-    let mut initialized = columns.clone();
-    InitialValue::apply(std::slice::from_ref(&initial), &mut initialized).ok()?;
-    let budget = SearchBudget {
-        steps: INITIAL_VALUE_SEARCH_STEPS,
-        ..options.budget
-    };
-    let explains = check_columns(
-        &initialized,
-        CheckOptions {
-            record_linearizations: false,
-            budget,
-            ..options
-        },
-    )
-    .is_linearizable()
-        == Some(true);
-    explains.then_some(initial)
+    })
 }

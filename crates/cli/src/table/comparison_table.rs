@@ -83,9 +83,10 @@ impl ScenarioColumn {
             self.name.clone()
         };
         let mut scenario = scenario::load(&name)?.prefer_fast();
+
         if self.plain_writes {
-            let workload = &mut scenario.workload;
-            workload.put += std::mem::take(&mut workload.cas);
+            scenario.workload.put += scenario.workload.cas;
+            scenario.workload.cas = 0;
         }
         if let Some(kind) = &self.only {
             let nemesis = scenario.nemesis.as_mut().ok_or(TableSpecError::NoNemesis(name))?;
@@ -94,6 +95,7 @@ impl ScenarioColumn {
             scenario.coverage.clear();
             scenario.settings.name = format!("{}-{}", scenario.settings.name, kind.name().replace('_', "-"));
         }
+
         scenario.validate()?;
         Ok(scenario)
     }
@@ -111,12 +113,12 @@ impl TableSpec {
     /// # Errors
     /// Returns an error if the file cannot be read, is invalid, or names an unknown system or scenario.
     pub(crate) fn read(file: &Path) -> Result<(TableSpec, Vec<Scenario>), TableSpecError> {
-        let spec: TableSpec = toml::from_str(&schism_core::scenario::normalize_line_endings(
-            &std::fs::read_to_string(file)?,
-        ))?;
+        let text = std::fs::read_to_string(file)?;
+        let spec: TableSpec = toml::from_str(&schism_core::scenario::normalize_line_endings(&text))?;
         if spec.systems.is_empty() || spec.scenarios.is_empty() || spec.metrics.is_empty() {
             return Err(TableSpecError::Empty);
         }
+
         let dir = file.parent().unwrap_or(Path::new(""));
         let scenarios = spec
             .scenarios
@@ -139,14 +141,11 @@ impl TableSpec {
                 name.into()
             }
         };
+
         let text = std::fs::read_to_string(file)?;
         let load = |SystemRow { name, .. }: &SystemRow| {
-            let line = text
-                .bytes()
-                .take(name.span().start)
-                .filter(|byte| *byte == b'\n')
-                .count()
-                + 1;
+            let preceding = text.bytes().take(name.span().start);
+            let line = preceding.filter(|byte| *byte == b'\n').count() + 1;
             System::from_trusted_name(&locate(name.get_ref())).map_err(|error| TableSpecError::System { line, error })
         };
         self.systems.iter().map(load).collect()
@@ -157,15 +156,12 @@ impl TableSpec {
 pub(crate) fn adapt_scenario(scenario: &Scenario, system: System) -> Scenario {
     let mut adapted = scenario.clone();
     system.add_expectation(&mut adapted.settings);
-    if !system
-        .instantiate(&scenario.settings)
-        .cluster
-        .properties()
-        .capabilities
-        .leader
-    {
-        let single_target = adapted.faults.iter_mut().filter(|fault| fault.kind.target().is_some());
-        single_target.for_each(|fault| fault.kind = fault.kind.with_role(TargetRole::Leader, "n1"));
+
+    let properties = system.instantiate(&scenario.settings).cluster.properties();
+    if !properties.capabilities.leader {
+        for fault in adapted.faults.iter_mut().filter(|fault| fault.kind.target().is_some()) {
+            fault.kind = fault.kind.with_role(TargetRole::Leader, "n1");
+        }
     }
     adapted
 }
@@ -181,16 +177,13 @@ pub(crate) struct ComparisonTable {
 impl ComparisonTable {
     /// Creates an empty table that expects `seeds` runs per cell.
     pub(crate) fn new(spec: TableSpec, systems: &[System], scenarios: &[Scenario], seeds: u64) -> ComparisonTable {
-        let cell = |system: System, scenario: &Scenario, column: &ScenarioColumn| {
-            TableCell::new(system, &adapt_scenario(scenario, system), column.label())
-        };
-        let row = |system: &System| {
-            let columns = scenarios.iter().zip(&spec.scenarios);
-            columns
-                .map(|(scenario, column)| cell(*system, scenario, column))
-                .collect::<Vec<TableCell>>()
-        };
-        let cells = systems.iter().flat_map(row).collect();
+        let mut cells = Vec::new();
+        for &system in systems {
+            for (scenario, column) in scenarios.iter().zip(&spec.scenarios) {
+                let adapted = adapt_scenario(scenario, system);
+                cells.push(TableCell::new(system, &adapted, column.label()));
+            }
+        }
         ComparisonTable { spec, seeds, cells }
     }
 

@@ -16,7 +16,50 @@ const MARKDOWN_WIDTH: usize = 120;
 /// scenarios than systems.
 struct Grid<'a> {
     columns: Vec<&'a str>,
-    rows: Vec<(&'a str, Vec<&'a TableCell>)>,
+    rows: Vec<GridRow<'a>>,
+}
+
+struct GridRow<'a> {
+    name: &'a str,
+    cells: Vec<&'a TableCell>,
+}
+
+impl Grid<'_> {
+    /// Formats the table of one metric for the terminal.
+    fn to_text(&self, metric: Metric, style: TerminalStyle) -> String {
+        let width = (LINE_WIDTH - LABEL_WIDTH) / self.columns.len().max(1);
+        let mut header = vec![heading_cell("", width)];
+        header.extend(self.columns.iter().map(|name| heading_cell(name, width)));
+
+        let mut rows = vec![header];
+        for GridRow { name, cells } in &self.rows {
+            let label = TextCell {
+                lines: wrap_name(name, LABEL_WIDTH - 1),
+                highlight: None,
+            };
+            let mut row = vec![label];
+            row.extend(cells.iter().map(|cell| terminal_cell(cell, metric)));
+            rows.push(row);
+        }
+
+        let columns = [LABEL_WIDTH, width].map(Column::Fixed);
+        format_rows(&columns, rows, style).join("\n")
+    }
+
+    /// Formats the table of one metric as Markdown.
+    fn to_markdown(&self, metric: Metric) -> String {
+        let headings: String = self.columns.iter().map(|name| format!(" `{name}` |")).collect();
+        let mut table = format!("| |{headings}\n|{}\n", "---|".repeat(self.columns.len() + 1));
+
+        for GridRow { name, cells } in &self.rows {
+            let cells: String = cells
+                .iter()
+                .map(|cell| format!(" {} |", markdown_cell(cell, metric)))
+                .collect();
+            let _ = writeln!(table, "| `{name}` |{cells}");
+        }
+        table
+    }
 }
 
 impl ComparisonTable {
@@ -29,22 +72,20 @@ impl ComparisonTable {
             .collect();
         let scenarios: Vec<&str> = self.spec.scenarios.iter().map(|column| column.label()).collect();
         let cell = |system: usize, scenario: usize| &self.cells[system * scenarios.len() + scenario];
+
+        let mut rows = Vec::new();
         if scenarios.len() > systems.len() {
-            let rows = scenarios.iter().enumerate();
-            let rows = rows
-                .map(|(index, name)| (*name, (0..systems.len()).map(|system| cell(system, index)).collect()))
-                .collect();
+            for (scenario, name) in scenarios.iter().enumerate() {
+                let cells = (0..systems.len()).map(|system| cell(system, scenario)).collect();
+                rows.push(GridRow { name, cells });
+            }
             return Grid { columns: systems, rows };
         }
-        let rows = systems.iter().enumerate();
-        let rows = rows
-            .map(|(index, name)| {
-                (
-                    *name,
-                    (0..scenarios.len()).map(|scenario| cell(index, scenario)).collect(),
-                )
-            })
-            .collect();
+
+        for (system, name) in systems.iter().enumerate() {
+            let cells = (0..scenarios.len()).map(|scenario| cell(system, scenario)).collect();
+            rows.push(GridRow { name, cells });
+        }
         Grid {
             columns: scenarios,
             rows,
@@ -66,59 +107,26 @@ impl ComparisonTable {
     /// Formats the table for the terminal.
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
         let grid = self.grid();
-        let width = (LINE_WIDTH - LABEL_WIDTH) / grid.columns.len().max(1);
-        let columns = [LABEL_WIDTH, width].map(Column::Fixed);
-        let heading = |name: &str| {
-            // Drop the trailing hyphen if the name fills its column.
-            let fit = |part: &String| {
-                if part.len() < width {
-                    part
-                } else {
-                    part.trim_end_matches('-')
-                }
-                .to_owned()
-            };
-            TextCell {
-                lines: wrap_name(name, width - 1).iter().map(fit).collect(),
-                highlight: None,
-            }
-        };
-        let header: Vec<TextCell> = [""].iter().chain(&grid.columns).map(|name| heading(name)).collect();
         let mut text = format!(
             "{}, {}\n",
             style.paint(Highlight::Strong, &self.spec.title),
             pluralize(self.seeds, "seed")
         );
+
         for metric in &self.spec.metrics {
             let (name, description) = metric.name_and_description();
-            let _ = writeln!(
-                text,
-                "\n{}\n",
-                wrap_text(&format!("{name}: {description}."), LINE_WIDTH, 2)
-            );
-            let rows = grid.rows.iter().map(|(name, cells)| {
-                let label = TextCell {
-                    lines: wrap_name(name, LABEL_WIDTH - 1),
-                    highlight: None,
-                };
-                [label]
-                    .into_iter()
-                    .chain(cells.iter().map(|cell| terminal_cell(cell, *metric)))
-                    .collect()
-            });
-            let _ = writeln!(
-                text,
-                "{}",
-                format_rows(&columns, [header.clone()].into_iter().chain(rows), style).join("\n")
-            );
+            let caption = wrap_text(&format!("{name}: {description}."), LINE_WIDTH, 2);
+            let _ = writeln!(text, "\n{caption}\n\n{}", grid.to_text(*metric, style));
         }
+
         text += &self.sample_note(LINE_WIDTH);
         style.replace_unsupported_chars(&text)
     }
 
     /// Formats the table as a Markdown page. `command` is the command that regenerates it.
     pub(crate) fn to_markdown(&self, command: &str) -> String {
-        let (spec, grid) = (&self.spec, self.grid());
+        let spec = &self.spec;
+        let grid = self.grid();
         let mut page = format!(
             "# {}\n\n{}\n\nGenerated with {} per cell by:\n\n```sh\n{command}  # long-running\n```\n",
             spec.title,
@@ -126,30 +134,47 @@ impl ComparisonTable {
             pluralize(self.seeds, "seed")
         );
         page += &self.sample_note(MARKDOWN_WIDTH);
+
         for metric in &spec.metrics {
             let (name, description) = metric.name_and_description();
-            let names: Vec<String> = grid.columns.iter().map(|name| format!(" `{name}` |")).collect();
             let description = wrap_text(&format!("{}.", capitalize(description)), MARKDOWN_WIDTH, 0);
             let _ = writeln!(page, "\n## {}\n\n{description}\n", capitalize(name));
-            let _ = writeln!(page, "| |{}\n|{}", names.concat(), "---|".repeat(names.len() + 1));
-            for (name, cells) in &grid.rows {
-                let cells: String = cells
-                    .iter()
-                    .map(|cell| format!(" {} |", markdown_cell(cell, *metric)))
-                    .collect();
-                let _ = writeln!(page, "| `{name}` |{cells}");
+            page += &grid.to_markdown(*metric);
+        }
+
+        let notes = self.markdown_notes();
+        if !notes.is_empty() {
+            page += &format!("\n## Notes\n\n{notes}");
+        }
+        page
+    }
+
+    /// Formats the notes on the systems and scenarios as a list.
+    fn markdown_notes(&self) -> String {
+        let spec = &self.spec;
+        let on_systems = spec.systems.iter().map(|row| (row.name.get_ref().as_str(), &row.note));
+        let on_scenarios = spec.scenarios.iter().map(|column| (column.label(), &column.note));
+
+        let mut list = String::new();
+        for (name, note) in on_systems.chain(on_scenarios) {
+            if let Some(note) = note {
+                list += &wrap_text(&format!("* `{name}`: {note}"), MARKDOWN_WIDTH, 2);
+                list.push('\n');
             }
         }
-        let notes = spec.systems.iter().map(|row| (row.name.get_ref().as_str(), &row.note));
-        let notes = notes.chain(spec.scenarios.iter().map(|column| (column.label(), &column.note)));
-        let notes = notes.filter_map(|(name, note)| Some(format!("* `{name}`: {}", note.as_ref()?)));
-        let notes: String = notes.map(|note| wrap_text(&note, MARKDOWN_WIDTH, 2) + "\n").collect();
-        if notes.is_empty() {
-            page
-        } else {
-            format!("{page}\n## Notes\n\n{notes}")
+        list
+    }
+}
+
+fn heading_cell(name: &str, width: usize) -> TextCell {
+    let mut lines = wrap_name(name, width - 1);
+    for line in &mut lines {
+        // Drop the trailing hyphen if the name fills its column.
+        if line.len() >= width {
+            *line = line.trim_end_matches('-').to_owned();
         }
     }
+    TextCell { lines, highlight: None }
 }
 
 fn capitalize(text: &str) -> String {

@@ -1,6 +1,6 @@
 //! Per-run metrics and their aggregation into table cells.
 
-use super::statistics::median_and_max;
+use super::statistics::{MedianAndMax, median_and_max};
 use schism::check::CheckName;
 use schism::kv::{Op, RequestId, Response};
 use schism::run::{CompletedRun, System, UnmetRequirement, Verdict};
@@ -95,15 +95,18 @@ impl Anomaly {
     /// Returns the most severe anomaly in `run`, or `None` if no check failed.
     pub(crate) fn from_run(run: &CompletedRun) -> Option<Anomaly> {
         let outcome = &run.outcome;
-        match () {
-            () if involves_unreplicated_write(run, CheckName::SplitBrain) => Some(Anomaly::SplitBrain),
-            () if involves_unreplicated_write(run, CheckName::LostWrite) || has_duplicate_swap(run) => {
-                Some(Anomaly::LostWrite)
-            }
-            () if outcome.linearizable == Some(false) => Some(Anomaly::StaleRead),
-            () if outcome.violations.iter().any(|violation| violation.check.is_safety()) => Some(Anomaly::OtherSafety),
-            () if outcome.verdict == Verdict::Violation => Some(Anomaly::Liveness),
-            () => None,
+        if involves_unreplicated_write(run, CheckName::SplitBrain) {
+            Some(Anomaly::SplitBrain)
+        } else if involves_unreplicated_write(run, CheckName::LostWrite) || has_duplicate_swap(run) {
+            Some(Anomaly::LostWrite)
+        } else if outcome.linearizable == Some(false) {
+            Some(Anomaly::StaleRead)
+        } else if outcome.violations.iter().any(|violation| violation.check.is_safety()) {
+            Some(Anomaly::OtherSafety)
+        } else if outcome.verdict == Verdict::Violation {
+            Some(Anomaly::Liveness)
+        } else {
+            None
         }
     }
 }
@@ -119,12 +122,14 @@ fn involves_unreplicated_write(run: &CompletedRun, check: CheckName) -> bool {
         .violations
         .iter()
         .filter(|violation| violation.check == check);
+
     // The second operation in a lost-write certificate is the read that exposes the loss.
     let relevant_count = if check == CheckName::LostWrite { 1 } else { usize::MAX };
     let ids: BTreeSet<u32> = violations
         .flat_map(|violation| violation.certificate.operations.iter().take(relevant_count))
         .copied()
         .collect();
+
     let mut operations = run
         .history
         .operations
@@ -137,20 +142,18 @@ fn involves_unreplicated_write(run: &CompletedRun, check: CheckName) -> bool {
 /// only once, so one of the two must have been wrongly acknowledged.
 fn has_duplicate_swap(run: &CompletedRun) -> bool {
     let mut swapped = BTreeSet::new();
-    run.history
-        .operations
-        .iter()
-        .any(|operation| match (operation.op, operation.outcome()) {
-            (
-                Op::Cas {
-                    key,
-                    expected: Some(value),
-                    ..
-                },
-                Some(Response::Swapped),
-            ) => !swapped.insert((key, value)),
-            _ => false,
-        })
+    for operation in &run.history.operations {
+        if let Op::Cas { key, expected, .. } = operation.op
+            && let Some(value) = expected
+            && operation.outcome() == Some(Response::Swapped)
+        {
+            let is_first = swapped.insert((key, value));
+            if !is_first {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 fn is_applied_by_majority(trace: &Trace, wanted: RequestId) -> bool {
@@ -184,18 +187,23 @@ impl RunMetrics {
         let outcome = &run.outcome;
         let has_faults = outcome.availability.iter().any(|entry| entry.during == "faults");
         let served = outcome.operation_counts(if has_faults { "faults" } else { "run" });
+
         let is_node = |host: HostId| (1..=run.trace.nodes).contains(&host.index());
-        let count = |predicate: &dyn Fn(HostId, &EventKind) -> bool| {
-            run.trace
-                .events
-                .iter()
-                .filter(|event| predicate(event.host, &event.kind))
-                .count() as u64
-        };
+        let mut messages = 0;
+        let mut syncs = 0;
+        for event in &run.trace.events {
+            match event.kind {
+                EventKind::Send { to, .. } if is_node(event.host) && is_node(to) => messages += 1,
+                EventKind::Sync { .. } => syncs += 1,
+                _ => {}
+            }
+        }
         let per_operation = |number: u64| (outcome.acked > 0).then(|| number as f64 / outcome.acked as f64);
+
         let anomaly = Anomaly::from_run(run);
         // In the history alone, a stale read can look like a lost write.
         let has_lost_writes = matches!(anomaly, Some(Anomaly::SplitBrain | Anomaly::LostWrite));
+
         RunMetrics {
             anomaly,
             is_measured: has_described_situation(run),
@@ -209,11 +217,9 @@ impl RunMetrics {
             } else {
                 0
             },
-            messages: per_operation(count(
-                &|host, kind| matches!(kind, EventKind::Send { to, .. } if is_node(host) && is_node(*to)),
-            )),
+            messages: per_operation(messages),
             bytes: per_operation(run.bytes_between_nodes),
-            syncs: per_operation(count(&|_, kind| matches!(kind, EventKind::Sync { .. }))),
+            syncs: per_operation(syncs),
         }
     }
 }
@@ -238,23 +244,39 @@ fn has_described_situation(run: &CompletedRun) -> bool {
 /// Returns the longest time from the start of an operation, or from an acknowledgement while others were pending, until
 /// the next acknowledgement. If there is none, the time counts until the last operation ends.
 fn longest_outage_ms(run: &CompletedRun) -> u64 {
+    /// The start or the end of an operation.
+    enum Edge {
+        Start,
+        Acknowledgement,
+        OtherEnd,
+    }
+
     let last_ns = run.trace.events.last().map_or(0, |event| event.t_ns);
-    let operations = run.history.operations.iter();
-    // Each edge has a time, the change in the number of pending operations, and whether it is an acknowledgement.
-    let edges = operations.flat_map(|op| {
-        [
-            (op.start_ns, 1, false),
-            (op.end_ns.min(last_ns), -1, op.outcome().is_some()),
-        ]
-    });
-    let mut edges: Vec<(u64, i64, bool)> = edges.collect();
-    edges.sort_by_key(|(t_ns, ..)| *t_ns);
-    let (mut pending, mut waiting_since_ns, mut longest_ns) = (0, None, 0);
-    for (t_ns, change, is_acknowledgement) in edges {
-        pending += change;
-        longest_ns = longest_ns.max(t_ns - *waiting_since_ns.get_or_insert(t_ns));
-        if is_acknowledgement {
-            waiting_since_ns = (pending > 0).then_some(t_ns);
+    let mut edges = Vec::new();
+    for operation in &run.history.operations {
+        let end = match operation.outcome() {
+            Some(_) => Edge::Acknowledgement,
+            None => Edge::OtherEnd,
+        };
+        edges.push((operation.start_ns, Edge::Start));
+        edges.push((operation.end_ns.min(last_ns), end));
+    }
+    edges.sort_by_key(|(t_ns, _)| *t_ns);
+
+    let mut pending: i64 = 0;
+    let mut waiting_since_ns = None;
+    let mut longest_ns = 0;
+    for (t_ns, edge) in edges {
+        let since_ns = *waiting_since_ns.get_or_insert(t_ns);
+        longest_ns = longest_ns.max(t_ns - since_ns);
+
+        match edge {
+            Edge::Start => pending += 1,
+            Edge::OtherEnd => pending -= 1,
+            Edge::Acknowledgement => {
+                pending -= 1;
+                waiting_since_ns = (pending > 0).then_some(t_ns);
+            }
         }
     }
     longest_ns / 1_000_000
@@ -282,9 +304,9 @@ pub(crate) struct TableCell {
     /// See [`Metric::LostWrites`].
     pub lost_writes: u64,
     /// The median and maximum of [`Metric::LongestOutage`].
-    pub longest_outage_ms: (Option<u64>, Option<u64>),
+    pub longest_outage_ms: MedianAndMax<u64>,
     /// The median and maximum of [`Metric::RecoveryTime`].
-    pub recovery_ms: (Option<u64>, Option<u64>),
+    pub recovery_ms: MedianAndMax<u64>,
     /// The number of runs in which some site was never served again.
     pub unrecovered: u64,
     /// See [`Metric::Messages`].
@@ -317,24 +339,33 @@ impl TableCell {
     /// Adds a run.
     pub(crate) fn add(&mut self, metrics: RunMetrics) {
         self.seeds += 1;
-        self.inconclusive += u64::from(metrics.anomaly.is_none() && (metrics.is_inconclusive || !metrics.is_measured));
-        metrics
-            .anomaly
-            .into_iter()
-            .for_each(|anomaly| *self.anomalies.entry(anomaly).or_default() += 1);
+        if let Some(anomaly) = metrics.anomaly {
+            *self.anomalies.entry(anomaly).or_default() += 1;
+        } else if metrics.is_inconclusive || !metrics.is_measured {
+            self.inconclusive += 1;
+        }
         self.lost_writes += metrics.lost_writes;
         if !metrics.is_measured {
             return;
         }
+
         self.runs.push(metrics);
         self.measured += 1;
-        self.unrecovered += u64::from(metrics.recovery_ms.is_none());
+        if metrics.recovery_ms.is_none() {
+            self.unrecovered += 1;
+        }
+        self.update_statistics();
+    }
+
+    fn update_statistics(&mut self) {
         let sum = |metric: fn(&RunMetrics) -> u64| self.runs.iter().map(metric).sum::<u64>() as f64;
         let offered = sum(|run| run.offered);
         self.availability_percent = (offered > 0.0).then(|| 100.0 * sum(|run| run.served_in_time) / offered);
+
         self.recovery_ms = median_and_max(self.runs.iter().map(|run| run.recovery_ms));
         self.longest_outage_ms = median_and_max(self.runs.iter().map(|run| Some(run.longest_outage_ms)));
-        let median = |metric: fn(&RunMetrics) -> Option<f64>| median_and_max(self.runs.iter().map(metric)).0;
+
+        let median = |metric: fn(&RunMetrics) -> Option<f64>| median_and_max(self.runs.iter().map(metric)).median;
         self.messages_per_op = median(|run| run.messages);
         self.bytes_per_op = median(|run| run.bytes);
         self.syncs_per_op = median(|run| run.syncs);
@@ -347,7 +378,7 @@ impl TableCell {
 
     /// Formats the value of `metric` as one or more items.
     pub(crate) fn format_metric(&self, metric: Metric) -> Vec<String> {
-        let pair = |(median, longest): (Option<u64>, Option<u64>)| Some(format!("{} / {}", median?, longest?));
+        let pair = |sample: MedianAndMax<u64>| Some(format!("{} / {}", sample.median?, sample.max?));
         let value = match metric {
             Metric::Anomalies => return self.format_anomalies(),
             Metric::LostWrites => return vec![self.lost_writes.to_string()],
@@ -359,8 +390,12 @@ impl TableCell {
             Metric::Bytes => self.bytes_per_op.map(|bytes| format!("{bytes:.0}")),
             Metric::Syncs => self.syncs_per_op.map(|syncs| format!("{syncs:.2}")),
         };
-        let sample = (self.measured < self.seeds).then(|| format!("{} of {}", self.measured, self.seeds));
-        [value.unwrap_or("n/a".into())].into_iter().chain(sample).collect()
+
+        let mut items = vec![value.unwrap_or("n/a".into())];
+        if self.measured < self.seeds {
+            items.push(format!("{} of {}", self.measured, self.seeds));
+        }
+        items
     }
 
     fn format_anomalies(&self) -> Vec<String> {
@@ -376,6 +411,7 @@ impl TableCell {
         if safe == self.seeds {
             return vec!["safe".into()];
         }
+
         let counts = anomalies.chain([("safe", safe), ("inconclusive", self.inconclusive)]);
         counts
             .filter(|(_, seeds)| *seeds > 0)
@@ -416,12 +452,16 @@ mod tests {
     #[test]
     fn outage_that_never_ends_lasts_until_the_end_of_the_run() {
         let total = cell_of("latency = { wan_ms = 800 }");
-        assert!(total.longest_outage_ms.0 >= Some(5000), "{total:?}");
-        assert_eq!((total.recovery_ms, total.messages_per_op), ((None, None), None));
+        assert!(total.longest_outage_ms.median >= Some(5000), "{total:?}");
+        assert_eq!(total.recovery_ms.median, None);
+        assert_eq!(total.recovery_ms.max, None);
+        assert_eq!(total.messages_per_op, None);
+
         let trailing =
             cell_of(r#"faults = [{ fault = "partition", groups = [["n1"], ["n2"], ["n3"]], at_ms = 3000 }]"#);
-        assert!(trailing.longest_outage_ms.0 >= Some(3000), "{trailing:?}");
-        assert!(cell_of("").longest_outage_ms.0.is_some_and(|ms| ms < 500));
+        assert!(trailing.longest_outage_ms.median >= Some(3000), "{trailing:?}");
+
+        assert!(cell_of("").longest_outage_ms.median.is_some_and(|ms| ms < 500));
     }
 
     #[test]
@@ -430,6 +470,7 @@ mod tests {
             |target, at_ms| format!(r#"{{ fault = "crash", target = "{target}", at_ms = {at_ms}, for_ms = 900 }}"#);
         let other_leader = format!("required_leader = \"n2\"\nfaults = [{}]", crash("n2", 2000));
         let no_leader = format!("faults = [{}, {}]", crash("@leader", 1), crash("n2", 2000));
+
         for fields in [other_leader, no_leader] {
             let cell = cell_of(&fields);
             assert_eq!(cell.format_metric(Metric::LongestOutage), ["n/a", "0 of 1"], "{fields}");
