@@ -9,8 +9,9 @@ mod recordings;
 mod service;
 
 use schism::check::CheckName::{self, *};
-use schism::run::{PropertyTable, RunOptions, RunTarget, Verdict, execute_target};
+use schism::run::{PropertyTable, RunError, RunOptions, RunTarget, Verdict, execute_target};
 use serde_json::Value as Json;
+use std::process::ExitStatus;
 
 /// The number of seeds that a cell may use, starting with the default. In some seeds, the faults do not expose a defect.
 const SEEDS: u64 = 8;
@@ -20,7 +21,7 @@ const GARBAGE: u64 = 987_654_321;
 const PERIOD: u64 = 5;
 
 /// `store.py` describes each defect, and uses the same names.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, strum::VariantArray)]
 enum Defect {
     None,
     StaleRead,
@@ -51,63 +52,14 @@ enum Model {
     Lock,
 }
 
-/// Each defect, the models to which it applies, and the properties of which it must violate at least one.
-///
-/// The other cells are inapplicable. A set may return stale reads, and a queue or a lock has no pure reads. In a queue or
-/// a set, a lost write is a dropped item. A lock holds no values, and a grant that it loses is a double grant.
-const DEFECTS: [(Defect, &[Model], &[CheckName]); 11] = {
-    use Model::{KeyValue, Lock, Queue, Set};
-    const ALL: &[Model] = &[KeyValue, Queue, Set, Lock];
-    [
-        (Defect::None, ALL, &[]),
-        (Defect::StaleRead, &[KeyValue], &[Linearizability]),
-        (Defect::LostWrite, &[KeyValue], &[Linearizability]),
-        (
-            Defect::Garbage,
-            &[KeyValue, Queue, Set],
-            &[Linearizability, ValidResponse, Service],
-        ),
-        (
-            Defect::AppliedTwice,
-            &[KeyValue, Queue, Set],
-            &[Linearizability, Service],
-        ),
-        (Defect::DoubleGrant, &[Lock], &[Linearizability, LeaseExclusivity]),
-        (Defect::DroppedItem, &[Queue, Set], &[Linearizability, Service]),
-        (Defect::DeadNode, ALL, &[Liveness, CatchUp, Convergence]),
-        (
-            Defect::Divergence,
-            ALL,
-            &[Linearizability, LeaseExclusivity, Service, Convergence],
-        ),
-        (Defect::Crash, ALL, &[Panic]),
-        (
-            Defect::EmptyDisk,
-            ALL,
-            &[Linearizability, LeaseExclusivity, Service, LogDurability],
-        ),
-    ]
-};
+impl Model {
+    const ALL: [Model; 4] = [Model::KeyValue, Model::Queue, Model::Lock, Model::Set];
 
-#[test]
-fn sample_of_defects_is_detected() {
-    assert_cells([
-        (Kind::SystemFile("http"), Model::KeyValue, Defect::DeadNode),
-        (Kind::NodeProgram("g-set"), Model::Set, Defect::DroppedItem),
-        (Kind::InProcess, Model::Lock, Defect::None),
-        (Kind::InProcess, Model::Lock, Defect::DoubleGrant),
-        (Kind::Raft, Model::KeyValue, Defect::StaleRead),
-    ]);
-}
-
-#[test]
-#[ignore = "slow; run by `.ci/full canaries`"]
-fn every_system_passes_only_without_a_defect() {
-    use {Kind::*, Model::*};
-    let systems: [(Model, &[Kind]); 4] = [
-        (
-            KeyValue,
-            &[
+    /// Returns the systems that implement this model.
+    fn systems(self) -> &'static [Kind] {
+        use Kind::*;
+        match self {
+            Model::KeyValue => &[
                 SystemFile("http"),
                 SystemFile("redis"),
                 SystemFile("kv"),
@@ -115,24 +67,104 @@ fn every_system_passes_only_without_a_defect() {
                 InProcess,
                 Raft,
             ],
-        ),
-        (Queue, &[SystemFile("queue"), InProcess]),
-        (Lock, &[SystemFile("lock"), InProcess]),
-        (Set, &[NodeProgram("g-set")]),
-    ];
+            Model::Queue => &[SystemFile("queue"), InProcess],
+            Model::Lock => &[SystemFile("lock"), InProcess],
+            Model::Set => &[NodeProgram("g-set")],
+        }
+    }
+}
+
+impl Defect {
+    /// Returns the models to which this defect applies.
+    ///
+    /// A set may return stale reads, and a queue or a lock has no pure reads. In a queue or a set, a lost write is a
+    /// dropped item. A lock holds no values, and a grant that it loses is a double grant.
+    fn models(self) -> &'static [Model] {
+        match self {
+            Defect::None | Defect::DeadNode | Defect::Divergence | Defect::Crash | Defect::EmptyDisk => &Model::ALL,
+            Defect::StaleRead | Defect::LostWrite => &[Model::KeyValue],
+            Defect::Garbage | Defect::AppliedTwice => &[Model::KeyValue, Model::Queue, Model::Set],
+            Defect::DoubleGrant => &[Model::Lock],
+            Defect::DroppedItem => &[Model::Queue, Model::Set],
+        }
+    }
+
+    /// Returns the properties of which this defect must violate at least one.
+    fn expected_violations(self) -> &'static [CheckName] {
+        match self {
+            Defect::None => &[],
+            Defect::StaleRead | Defect::LostWrite => &[Linearizability],
+            Defect::Garbage => &[Linearizability, ValidResponse, Service],
+            Defect::AppliedTwice | Defect::DroppedItem => &[Linearizability, Service],
+            Defect::DoubleGrant => &[Linearizability, LeaseExclusivity],
+            Defect::DeadNode => &[Liveness, CatchUp, Convergence],
+            Defect::Divergence => &[Linearizability, LeaseExclusivity, Service, Convergence],
+            Defect::Crash => &[Panic],
+            Defect::EmptyDisk => &[Linearizability, LeaseExclusivity, Service, LogDurability],
+        }
+    }
+}
+
+/// One defect in one system.
+#[derive(Debug, Clone, Copy)]
+struct Cell {
+    kind: Kind,
+    model: Model,
+    defect: Defect,
+}
+
+impl Cell {
+    fn new(kind: Kind, model: Model, defect: Defect) -> Cell {
+        Cell { kind, model, defect }
+    }
+}
+
+/// The reason why a cell has the wrong result.
+#[derive(Debug, thiserror::Error)]
+enum CellError {
+    #[error("the expected violations are {expected:?}, but got {table:?}")]
+    WrongProperties {
+        expected: &'static [CheckName],
+        table: PropertyTable,
+    },
+    #[error("{status}\n{output}")]
+    WrongExitCode { status: ExitStatus, output: String },
+    #[error(transparent)]
+    Run(#[from] RunError),
+}
+
+#[test]
+fn sample_of_defects_is_detected() {
+    assert_cells([
+        Cell::new(Kind::SystemFile("http"), Model::KeyValue, Defect::DeadNode),
+        Cell::new(Kind::NodeProgram("g-set"), Model::Set, Defect::DroppedItem),
+        Cell::new(Kind::InProcess, Model::Lock, Defect::None),
+        Cell::new(Kind::InProcess, Model::Lock, Defect::DoubleGrant),
+        Cell::new(Kind::Raft, Model::KeyValue, Defect::StaleRead),
+    ]);
+}
+
+#[test]
+#[ignore = "slow; run by `.ci/full canaries`"]
+fn every_system_passes_only_without_a_defect() {
     let mut cells = Vec::new();
-    for (defect, models, _) in DEFECTS {
-        for (model, kinds) in systems.into_iter().filter(|(model, _)| models.contains(model)) {
-            cells.extend(kinds.iter().map(|kind| (*kind, model, defect)));
+    for &defect in <Defect as strum::VariantArray>::VARIANTS {
+        for &model in defect.models() {
+            cells.extend(model.systems().iter().map(|&kind| Cell::new(kind, model, defect)));
         }
     }
     assert_cells(cells);
 }
 
 /// Runs the cells, and reports all that have the wrong result.
-fn assert_cells(cells: impl IntoIterator<Item = (Kind, Model, Defect)>) {
-    let failure = |cell: (Kind, Model, Defect)| check_cell(cell).err().map(|problem| format!("{cell:?}: {problem}"));
-    let failures: Vec<String> = cells.into_iter().filter_map(failure).collect();
+fn assert_cells(cells: impl IntoIterator<Item = Cell>) {
+    let mut failures = Vec::new();
+    for cell in cells {
+        if let Err(problem) = check_cell(cell) {
+            failures.push(format!("{cell:?}: {problem}"));
+        }
+    }
+
     assert!(
         failures.is_empty(),
         "{} cells have the wrong result:\n\n{}",
@@ -142,32 +174,30 @@ fn assert_cells(cells: impl IntoIterator<Item = (Kind, Model, Defect)>) {
 }
 
 /// Runs seeds until one has the right result. A violation without a defect is wrong in any seed.
-fn check_cell(cell @ (.., defect): (Kind, Model, Defect)) -> Result<(), String> {
-    let expected = DEFECTS.into_iter().find(|row| row.0 == defect).unwrap().2;
+fn check_cell(cell: Cell) -> Result<(), CellError> {
+    let expected = cell.defect.expected_violations();
     let mut table = PropertyTable::default();
     for seed in 0..SEEDS {
         table = run_cell(cell, seed)?;
-        match (defect, table.verdict()) {
+        match (cell.defect, table.verdict()) {
             (Defect::None, Verdict::Pass) => return Ok(()),
             (Defect::None, Verdict::Violation) => break,
             _ if expected.iter().any(|check| table.has_held(*check) == Some(false)) => return Ok(()),
             _ => {}
         }
     }
-    Err(format!("the expected violations are {expected:?}, but got {table:?}"))
+    Err(CellError::WrongProperties { expected, table })
 }
 
-fn run_cell((kind, model, defect): (Kind, Model, Defect), seed: u64) -> Result<PropertyTable, String> {
+fn run_cell(Cell { kind, model, defect }: Cell, seed: u64) -> Result<PropertyTable, CellError> {
     let mut scenario = schism::scenario::load("service").unwrap();
     // A target serves only one run, so it cannot be measured first.
     scenario.swarm = None;
     let spec = scenario.generate(seed).unwrap();
 
     let run = |target: RunTarget| {
-        let result = execute_target(&spec, &target, &RunOptions::default());
-        result
-            .map(|run| run.outcome.properties)
-            .map_err(|error| error.to_string())
+        let run = execute_target(&spec, &target, &RunOptions::default())?;
+        Ok(run.outcome.properties)
     };
     match kind {
         Kind::SystemFile(name) => run_command(&format!("{name}.toml:defect={defect:?}"), seed),
@@ -178,7 +208,7 @@ fn run_cell((kind, model, defect): (Kind, Model, Defect), seed: u64) -> Result<P
 }
 
 /// Runs `system` with the complete executable. Returns its properties, if they agree with the exit code.
-fn run_command(system: &str, seed: u64) -> Result<PropertyTable, String> {
+fn run_command(system: &str, seed: u64) -> Result<PropertyTable, CellError> {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_schism"));
     command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/canaries"));
     command.args(["run", "service", "--system", system, "--no-record", "--format", "json"]);
@@ -187,14 +217,17 @@ fn run_command(system: &str, seed: u64) -> Result<PropertyTable, String> {
         .env_remove("SCHISM_LOG")
         .output()
         .unwrap();
-    let (stdout, stderr) = (
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr),
-    );
+
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     let outcome: Json = serde_json::from_str(stdout.lines().next().unwrap_or_default()).unwrap_or_default();
     let table = serde_json::from_value::<PropertyTable>(outcome["properties"].clone()).unwrap_or_default();
+
     match (table.verdict(), output.status.code()) {
         (Verdict::Pass, Some(0)) | (Verdict::Violation, Some(1)) | (Verdict::Inconclusive, Some(2)) => Ok(table),
-        _ => Err(format!("{}\n{stdout}{stderr}", output.status)),
+        _ => Err(CellError::WrongExitCode {
+            status: output.status,
+            output: format!("{stdout}{stderr}"),
+        }),
     }
 }

@@ -17,21 +17,16 @@ use std::time::Duration;
 
 #[allow(clippy::arc_with_non_send_sync, reason = "`RunTarget` requires an `Arc`")]
 pub(crate) fn create(settings: &RunSettings, defect: Defect) -> RunTarget {
-    let RunTarget {
-        name,
-        cluster: raft,
-        checker,
-    } = RAFT.instantiate(settings);
+    let target = RAFT.instantiate(settings);
     let canary = Canary {
-        raft,
+        raft: target.cluster,
         defect,
         started: RefCell::default(),
         first_puts: RefCell::default(),
     };
     RunTarget {
-        name,
         cluster: Arc::new(canary),
-        checker,
+        ..target
     }
 }
 
@@ -49,13 +44,15 @@ impl Cluster for Canary {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let is_restart = !self.started.borrow_mut().insert(host.id());
-        let (defect, raft) = (self.defect, self.raft.clone());
+        let is_first_start = self.started.borrow_mut().insert(host.id());
+        let defect = self.defect;
+        let raft = self.raft.clone();
+
         Box::pin(async move {
-            match (defect, host.id(), is_restart) {
-                (Defect::DeadNode, HostId(3), true) => return std::future::pending().await,
-                (Defect::EmptyDisk, _, true) => host.disk().set_len(0).unwrap(),
-                (Defect::Crash, HostId(2), false) => {
+            match defect {
+                Defect::DeadNode if host.id() == HostId(3) && !is_first_start => return std::future::pending().await,
+                Defect::EmptyDisk if !is_first_start => host.disk().set_len(0).unwrap(),
+                Defect::Crash if host.id() == HostId(2) && is_first_start => {
                     let _ = tokio::time::timeout(Duration::from_millis(400), raft.node_process(host)).await;
                     panic!("the planted crash");
                 }
@@ -75,13 +72,15 @@ impl Cluster for Canary {
 
     fn attempt<'a>(&'a self, mut attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
-            let (op, key) = (attempt.command.op, attempt.command.op.key());
+            let op = attempt.command.op;
+            let key = op.key();
             let first_put = self.first_puts.borrow().get(&key).copied();
             let defect = if u64::from(attempt.operation).is_multiple_of(PERIOD) {
                 self.defect
             } else {
                 Defect::None
             };
+
             match (defect, op, first_put) {
                 (Defect::LostWrite, Op::Put { .. }, _) => attempt.command.op = Op::Get { key },
                 (Defect::AppliedTwice, Op::Get { .. }, Some(value)) => {
@@ -98,6 +97,7 @@ impl Cluster for Canary {
                 }
                 _ => {}
             }
+
             let mut reply = self.raft.attempt(attempt).await.reply;
             if let ClientReply::Ok { outcome, .. } = &mut reply {
                 match (defect, op) {

@@ -49,6 +49,7 @@ fn scenarios() -> impl Strategy<Value = String> {
         0..=2,
     );
     let simulator = prop_oneof![Just("fast"), Just("turmoil")];
+
     (subsequence(KINDS, 1..=4), patterns, simulator, 1..4).prop_map(|(kinds, patterns, simulator, faults)| {
         format!(
             r#"version = 1
@@ -84,6 +85,7 @@ fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: 
         failure_persistence: None,
         ..contextualize_config(config)
     };
+
     let result = TestRunner::new(config).run(&(scenarios, 0..1_000_000u64), |(text, seed)| {
         let run = |spec: &RunSpec| execute_target(spec, &create(&spec.settings), &RunOptions::default()).unwrap();
         let scenario = Scenario::parse("generated", &text).unwrap();
@@ -91,15 +93,10 @@ fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: 
 
         let recording = Recording::parse("recorded", &original.to_recording().to_toml()).unwrap();
         let replayed = run(&recording.spec);
-        prop_assert_eq!(
-            original
-                .trace
-                .events
-                .iter()
-                .zip(&replayed.trace.events)
-                .find(|(a, b)| a != b),
-            None
-        );
+
+        let mut event_pairs = original.trace.events.iter().zip(&replayed.trace.events);
+        let first_difference = event_pairs.find(|(a, b)| a != b);
+        prop_assert_eq!(first_difference, None);
         prop_assert_eq!(original.outcome.digest, replayed.outcome.digest);
         Ok(())
     });
@@ -114,6 +111,7 @@ fn system(name: &str) -> impl Fn(&RunSettings) -> RunTarget {
         schism_node_protocol::register_program_systems();
         schism_system_file::register_systems();
     });
+
     let system = System::from_trusted_name(name).unwrap();
     move |settings| system.instantiate(settings)
 }

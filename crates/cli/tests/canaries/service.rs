@@ -16,33 +16,17 @@ const PORT: u16 = 7000;
 const LEASE: Duration = Duration::from_millis(1000);
 
 pub(crate) fn create(settings: &RunSettings, model: crate::Model, defect: Defect) -> RunTarget {
-    let stores = Arc::default();
     match model {
         crate::Model::KeyValue => {
-            let canary = Canary {
-                model: KeyValue,
-                execute: Store::execute_on_key,
-                defect,
-                stores,
-            };
+            let canary = Canary::new(KeyValue, Store::execute_on_key, defect);
             run_target_for_service("canary", canary, settings)
         }
         crate::Model::Queue => {
-            let canary = Canary {
-                model: Queue,
-                execute: Store::execute_on_queue,
-                defect,
-                stores,
-            };
+            let canary = Canary::new(Queue, Store::execute_on_queue, defect);
             run_target_for_service("canary", canary, settings)
         }
         crate::Model::Lock => {
-            let canary = Canary {
-                model: Lock { lease: Some(LEASE) },
-                execute: Store::execute_on_lock,
-                defect,
-                stores,
-            };
+            let canary = Canary::new(Lock { lease: Some(LEASE) }, Store::execute_on_lock, defect);
             run_target_for_service("canary", canary, settings)
         }
         crate::Model::Set => unreachable!("only `node.py` implements the set"),
@@ -63,9 +47,14 @@ struct Store {
 }
 
 impl Store {
+    /// Counts an opportunity for `defect`, and returns `true` if the defect occurs this time.
     fn triggers(&mut self, defect: Defect) -> bool {
-        self.opportunities += u64::from(self.defect == Some(defect));
-        self.defect == Some(defect) && self.opportunities.is_multiple_of(PERIOD)
+        if self.defect != Some(defect) {
+            return false;
+        }
+
+        self.opportunities += 1;
+        self.opportunities.is_multiple_of(PERIOD)
     }
 
     fn execute_on_key(&mut self, op: Op) -> Response {
@@ -79,6 +68,7 @@ impl Store {
             Op::Cas { new, .. } => (Some(new), Response::Swapped),
             Op::Put { .. } | Op::Delete { .. } => (op.written_value(), Response::Done),
         };
+
         if !self.triggers(Defect::LostWrite) {
             self.values.insert(op.key(), (value, found));
         }
@@ -101,7 +91,8 @@ impl Store {
         match op {
             LockOp::Acquire if is_held && !self.triggers(Defect::DoubleGrant) => LockResponse::Busy,
             LockOp::Acquire => {
-                (self.token, self.held_until_ns) = (self.token + 1, self.now_ns + LEASE.as_nanos() as u64);
+                self.token += 1;
+                self.held_until_ns = self.now_ns + LEASE.as_nanos() as u64;
                 LockResponse::Granted { token: self.token }
             }
             LockOp::Release { token } if is_held && token == self.token => {
@@ -121,6 +112,17 @@ struct Canary<M: Model> {
     stores: Arc<Mutex<BTreeMap<String, Store>>>,
 }
 
+impl<M: Model> Canary<M> {
+    fn new(model: M, execute: fn(&mut Store, M::Op) -> M::Ret, defect: Defect) -> Canary<M> {
+        Canary {
+            model,
+            execute,
+            defect,
+            stores: Arc::default(),
+        }
+    }
+}
+
 impl<M: WorkloadModel + Copy> Service for Canary<M>
 where
     M::Op: Serialize + DeserializeOwned,
@@ -133,40 +135,47 @@ where
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let (name, defect, execute) = (host.name().to_owned(), self.defect, self.execute);
+        let name = host.name().to_owned();
+        let defect = self.defect;
+        let execute = self.execute;
+
         let is_restart = lock(&self.stores).contains_key(&name);
         if !is_restart || defect == Defect::EmptyDisk {
-            lock(&self.stores).insert(
-                name.clone(),
-                Store {
-                    defect: Some(defect),
-                    ..Store::default()
-                },
-            );
+            let store = Store {
+                defect: Some(defect),
+                ..Store::default()
+            };
+            lock(&self.stores).insert(name.clone(), store);
         }
         if defect == Defect::DeadNode && name == "n3" && is_restart {
             return;
         }
-        let is_owner = name == "n1" || defect == Defect::Divergence && name == "n3";
+
+        let is_owner = name == "n1" || (defect == Defect::Divergence && name == "n3");
         let listener = host.listen(PORT).unwrap();
         for connections in 1..=u32::MAX {
-            let (mut stream, stores, node) = (listener.accept().await, self.stores.clone(), host.clone());
-            assert!(
-                defect != Defect::Crash || name != "n2" || connections < 2,
-                "the planted crash"
-            );
+            let mut stream = listener.accept().await;
+            if defect == Defect::Crash && name == "n2" && connections >= 2 {
+                panic!("the planted crash");
+            }
+
+            let stores = self.stores.clone();
+            let node = host.clone();
             host.spawn(async move {
                 let Some(request) = read_line(&mut stream).await else {
                     return;
                 };
+
                 // `None` redirects the client.
-                let response = serde_json::to_string(&is_owner.then(|| {
+                let mut response = None;
+                if is_owner {
                     let mut stores = lock(&stores);
                     let store = stores.get_mut(node.name()).unwrap();
                     store.now_ns = node.now_ns();
-                    execute(store, serde_json::from_str(&request).unwrap())
-                }));
-                let line = response.unwrap() + "\n";
+                    response = Some(execute(store, serde_json::from_str(&request).unwrap()));
+                }
+
+                let line = serde_json::to_string(&response).unwrap() + "\n";
                 stream.write_all(line.as_bytes()).await.unwrap_or_default();
             });
         }
@@ -176,18 +185,20 @@ where
         let Ok(mut stream) = client.connect(call.node, PORT).await else {
             return CallResult::refused();
         };
+
         let request = serde_json::to_string(call.op).unwrap() + "\n";
         stream.write_all(request.as_bytes()).await.unwrap_or_default();
         let Some(response) = read_line(&mut stream).await else {
             return CallResult::Unknown;
         };
+
         let response: Option<M::Ret> = serde_json::from_str(&response).unwrap();
-        response.map_or(
-            CallResult::Refused {
+        match response {
+            Some(response) => CallResult::Ok(response),
+            None => CallResult::Refused {
                 leader_hint: Some("n1".to_owned()),
             },
-            CallResult::Ok,
-        )
+        }
     }
 }
 

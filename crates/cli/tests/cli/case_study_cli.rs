@@ -1,54 +1,41 @@
 //! Tests that solve diagnostic cases through the command line, as a student would.
 
-use super::test_dir::{TestDir, assert_mentions};
-use schism_classroom::lessons::case_study::{CaseStudy, find_case};
+use super::test_dir::{TestDir, assert_contains, assert_mentions, assert_omits};
+use schism_classroom::lessons::case_study::find_case;
 use schism_classroom::lessons::question::find_choice_letter;
 use serde_json::json;
-
-fn cause_letter(case: &CaseStudy, is_correct: bool) -> String {
-    find_choice_letter(&case.causes, |cause| cause.correct == is_correct)
-}
 
 #[test]
 fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
     let dir = TestDir::installed();
     let intro = dir.run_expecting(0, "lesson service-is-slow");
-    assert!(
-        intro.out.contains("You have 30 minutes") && !intro.out.contains("      > "),
-        "{}",
-        intro.out
-    );
-    assert!(
-        !intro.out.contains("bulkhead") && !intro.out.contains("audit records slow"),
-        "{}",
-        intro.out
-    );
+    assert_contains(&intro.out, "You are on call");
+    assert_contains(&intro.out, "You have 30 minutes");
+    assert_omits(&intro.out, "      > ");
+    assert_omits(&intro.out, "bulkhead");
+    assert_omits(&intro.out, "audit records slow");
+
     let evidence = dir.run("lesson service-is-slow --ask 2,3");
     assert_eq!(evidence.out.matches("      > ").count(), 2, "{}", evidence.out);
-    assert_eq!(
-        [&intro, &evidence].map(|output| output.out.contains("You are on call")),
-        [true, false]
-    );
+    assert_omits(&evidence.out, "You are on call");
     assert!(
         evidence
             .out
             .ends_with("Choose a cause with:\n  schism lesson service-is-slow --seed 0 --ask 2,3 --cause a\n")
     );
+
     let case = find_case("service-is-slow").unwrap().shuffled(0);
-    let (wrong_cause, correct_cause) = (cause_letter(&case, false), cause_letter(&case, true));
+    let wrong_cause = find_choice_letter(&case.causes, |cause| !cause.correct);
+    let correct_cause = find_choice_letter(&case.causes, |cause| cause.correct);
     let wrong = dir.run(&format!("lesson service-is-slow --ask 2,3 --cause {wrong_cause}"));
-    assert!(
-        wrong.out.contains(&format!(
-            "Cause {wrong_cause}: incorrect. The answer is {correct_cause}.\n   {wrong_cause}) "
-        )) && wrong.out.contains("20 of 30 minutes"),
-        "{}",
-        wrong.out
+    assert_contains(
+        &wrong.out,
+        &format!("Cause {wrong_cause}: incorrect. The answer is {correct_cause}.\n   {wrong_cause}) "),
     );
-    assert!(
-        wrong.out.contains("How do you get") && !wrong.out.contains("Simulation result"),
-        "{}",
-        wrong.out
-    );
+    assert_contains(&wrong.out, "20 of 30 minutes");
+    assert_contains(&wrong.out, "How do you get");
+    assert_omits(&wrong.out, "Simulation result");
+
     let fix = find_choice_letter(&case.fix.choices, |choice| choice.correct);
     let solved = dir.run(&format!(
         "lesson service-is-slow --ask 2 --cause {correct_cause} --fix {fix}"
@@ -64,16 +51,16 @@ fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
 fn json_output_has_one_line_per_step() {
     let dir = TestDir::new();
     let shuffled = find_case("dns-is-slow").unwrap().shuffled(4);
-    let (wrong_cause, correct_fix) = (
-        cause_letter(&shuffled, false),
-        find_choice_letter(&shuffled.fix.choices, |choice| choice.correct),
-    );
+    let wrong_cause = find_choice_letter(&shuffled.causes, |cause| !cause.correct);
+    let correct_fix = find_choice_letter(&shuffled.fix.choices, |choice| choice.correct);
     let firewall = find_choice_letter(&shuffled.fix.choices, |choice| choice.not_simulated.is_some());
+
     let args = format!("lesson dns-is-slow --seed 4 --ask 3 --cause {wrong_cause} --fix {firewall} --format json");
     let output = dir.run(&args);
     let [case, cause, fix] = &output.lines()[..] else {
         panic!("{}", output.out)
     };
+
     let has_finding: Vec<bool> = case["inquiries"]
         .as_array()
         .unwrap()
@@ -81,46 +68,42 @@ fn json_output_has_one_line_per_step() {
         .map(|inquiry| inquiry["finds"].is_string())
         .collect();
     assert_eq!(has_finding, [false, false, true, false, false, false]);
-    assert_eq!(
-        (&cause["cause"]["is_correct"], &cause["minutes"]),
-        (&json!(false), &json!(10))
-    );
-    assert_eq!(
-        (&fix["fix"]["solution"], &fix["tried"]),
-        (&json!(correct_fix), &json!(null))
-    );
-    assert_eq!(
-        dir.run(&args.replace("--ask 3", "--ask 1")).last()["digest"],
-        fix["digest"]
-    );
+    assert_eq!(cause["cause"]["is_correct"], false);
+    assert_eq!(cause["minutes"], 10);
+    assert_eq!(fix["fix"]["solution"], json!(correct_fix));
+    assert_eq!(fix["tried"], json!(null));
+
+    let with_other_evidence = dir.run(&args.replace("--ask 3", "--ask 1"));
+    assert_eq!(with_other_evidence.last()["digest"], fix["digest"]);
 }
 
 #[test]
 fn invalid_arguments_report_allowed_values() {
     let dir = TestDir::new();
-    for (code, arguments, expected) in [
-        (65, "dns-is-slo", "`dns-is-slow`?"),
-        (
-            64,
-            "dns-is-slow --ask 1,2,3,4,5",
-            "the requested evidence takes 40 minutes; only 30 minutes are available",
-        ),
-        (64, "dns-is-slow --ask 9", "allowed: 1 to 6"),
-        (64, "dns-is-slow --ask x", "invalid digit"),
-        (64, "dns-is-slow --cause z", "allowed: a, b, c"),
-        (
-            64,
-            "dns-is-slow --cause a",
-            "no evidence was requested; request evidence before",
-        ),
-        (64, "dns-is-slow --fix a", "--cause"),
-        (
-            64,
-            "dns-is-slow --answer 1",
-            "`dns-is-slow` is a case and does not accept --answer; use --ask",
-        ),
-    ] {
+    let assert_rejected = |code: i32, arguments: &str, expected: &str| {
         let output = dir.run_expecting(code, &format!("lesson {arguments}"));
         assert!(output.err.contains(expected), "{arguments}: {}", output.err);
-    }
+    };
+
+    assert_rejected(65, "dns-is-slo", "`dns-is-slow`?");
+    assert_rejected(
+        64,
+        "dns-is-slow --ask 1,2,3,4,5",
+        "the requested evidence takes 40 minutes; only 30 minutes are available",
+    );
+    assert_rejected(64, "dns-is-slow --ask 9", "allowed: 1 to 6");
+    assert_rejected(64, "dns-is-slow --ask x", "invalid digit");
+
+    assert_rejected(64, "dns-is-slow --cause z", "allowed: a, b, c");
+    assert_rejected(
+        64,
+        "dns-is-slow --cause a",
+        "no evidence was requested; request evidence before",
+    );
+    assert_rejected(64, "dns-is-slow --fix a", "--cause");
+    assert_rejected(
+        64,
+        "dns-is-slow --answer 1",
+        "`dns-is-slow` is a case and does not accept --answer; use --ask",
+    );
 }

@@ -1,6 +1,6 @@
 //! Tests of `schism check` and `schism export` with external history formats.
 
-use super::test_dir::{TestDir, assert_mentions, missing_fields};
+use super::test_dir::{CommandOutput, TestDir, assert_contains, assert_mentions, assert_omits, missing_fields};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::Write;
@@ -23,37 +23,34 @@ fn verdict_is_reported_by_exit_code_and_json() {
     let dir = TestDir::new();
     dir.write("valid.jsonl", VALID);
     dir.write("stale.jsonl", &stale_read_history());
+
     for (file, code, verdict) in [("valid.jsonl", 0, "linearizable"), ("stale.jsonl", 1, "violation")] {
         let output = dir.run_expecting(code, &format!("check {file} --verify --format json"));
         let line = output.last();
-        assert_eq!(
-            (line["kind"].as_str(), line["verdict"].as_str()),
-            (Some("check"), Some(verdict))
-        );
-        assert_eq!(
-            (line["file"].as_str(), line["operations"].as_u64()),
-            (Some(file), Some(3))
-        );
-        assert!(
-            line["read_s"].is_f64() && line["check_s"].is_f64() && line["verified"] == true,
-            "{line}"
-        );
+        assert_eq!(line["kind"], "check");
+        assert_eq!(line["verdict"], verdict);
+        assert_eq!(line["file"], file);
+        assert_eq!(line["operations"], 3);
+        assert!(line["read_s"].is_f64(), "{line}");
+        assert!(line["check_s"].is_f64(), "{line}");
+        assert_eq!(line["verified"], true, "{line}");
     }
+
     let both = dir.run("check valid.jsonl stale.jsonl --format json");
-    assert_eq!((both.code, both.last()["violations"].as_u64()), (1, Some(1)));
+    assert_eq!(both.code, 1);
+    assert_eq!(both.last()["violations"], 1);
 }
 
 #[test]
 fn violation_is_explained_in_text_and_svg() {
     let dir = TestDir::new();
     dir.write("stale.jsonl", &stale_read_history());
+
     let output = dir.run("check stale.jsonl --ascii --svg stale.svg");
+
     assert_mentions(&output.out, STALE_READ_EXPLANATION);
-    assert!(
-        output.out.contains("|--") && output.out.contains("get k7 -> 17"),
-        "{}",
-        output.out
-    );
+    assert_contains(&output.out, "|--");
+    assert_contains(&output.out, "get k7 -> 17");
     assert!(output.out.is_ascii(), "{}", output.out);
     assert!(dir.read("stale.svg").contains("</svg>"));
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
@@ -62,11 +59,8 @@ fn violation_is_explained_in_text_and_svg() {
 #[test]
 fn format_that_needs_a_run_is_refused_for_a_history() {
     let output = TestDir::new().run("export history.jsonl --to perfetto");
-    assert!(
-        output.code == 64 && output.err.contains("requires a simulated run"),
-        "{}",
-        output.err
-    );
+    assert_eq!(output.code, 64, "{}", output.err);
+    assert_contains(&output.err, "requires a simulated run");
 }
 
 #[test]
@@ -79,8 +73,10 @@ fn exhausted_budget_is_inconclusive() {
             .replace("\"out\":21", "\"out\":17"),
     );
     dir.run_expecting(0, "check twice.jsonl");
+
     let output = dir.run("check twice.jsonl --check-steps 1 --format json");
-    assert_eq!((output.code, output.last()["verdict"].as_str()), (2, Some("unknown")));
+    assert_eq!(output.code, 2);
+    assert_eq!(output.last()["verdict"], "unknown");
 }
 
 #[test]
@@ -90,16 +86,16 @@ fn invalid_history_is_rejected_with_file_line_and_reason() {
     let output = dir.run_expecting(65, "check bad.jsonl");
     assert_mentions(&output.err, "bad.jsonl, line 2: `end` 3 is before `start` 6");
     dir.run_expecting(65, "check missing.jsonl");
+
     // The other files are still checked.
     dir.write("stale.jsonl", &stale_read_history());
     for files in ["bad.jsonl stale.jsonl", "stale.jsonl bad.jsonl"] {
         let output = dir.run_expecting(65, &format!("check {files} --format json"));
         assert_mentions(&output.err, "bad.jsonl, line 2");
-        assert_eq!(
-            (output.last()["violations"].as_u64(), output.last()["refused"].as_u64()),
-            (Some(1), Some(1))
-        );
+        assert_eq!(output.last()["violations"], 1);
+        assert_eq!(output.last()["refused"], 1);
     }
+
     dir.run_expecting(64, "check");
 }
 
@@ -110,6 +106,7 @@ fn gzip_and_standard_input_are_read() {
     encoder.write_all(stale_read_history().as_bytes()).unwrap();
     std::fs::write(dir.path("stale.jsonl.gz"), encoder.finish().unwrap()).unwrap();
     dir.run_expecting(1, "check stale.jsonl.gz");
+
     let mut child = dir
         .command("check -")
         .stdin(Stdio::piped())
@@ -139,13 +136,10 @@ fn exported_history_has_same_verdict_in_every_format() {
             assert_eq!(dir.run(&format!("check {out}")).code, code, "{out}");
         }
     }
+
     let output = dir.run("export dual-primary.jepsen --to porcupine");
-    assert!(
-        serde_json::from_str::<Vec<serde_json::Value>>(&output.out)
-            .unwrap()
-            .len()
-            > 100
-    );
+    let operations: Vec<serde_json::Value> = serde_json::from_str(&output.out).unwrap();
+    assert!(operations.len() > 100);
 }
 
 #[test]
@@ -153,6 +147,7 @@ fn unsupported_export_suggests_alternative() {
     let dir = TestDir::new();
     let event = |kind: &str| format!("{{:type :{kind}, :process 0, :f :enqueue, :value 1}}\n");
     dir.write("queue.edn", &(event("invoke") + &event("ok")));
+
     let output = dir.run_expecting(65, "export queue.edn --to json");
     let expected = ":f :enqueue is an operation of a queue, not of a register; use schism check with --model queue; \
                 only register histories can be converted";
@@ -169,6 +164,7 @@ fn numbers_and_strings_are_distinct_in_every_format() {
     let output = dir.run_expecting(1, "check text.jsonl");
     assert_mentions(&output.out, "client 3 read \"21\"");
     assert_mentions(&output.out, "but no client ever wrote \"21\" to k7");
+
     let edn = |seen: &str| {
         format!(
             "{{:type :invoke, :f :write, :value 5, :process 0}} {{:type :ok, :f :write, :value 5, :process 0}} \
@@ -189,27 +185,24 @@ fn initial_option_sets_initial_values() {
     };
     dir.write("zero.jsonl", &(line("1", "0", 0) + &line("2", "0", 5)));
     dir.run_expecting(1, "check zero.jsonl");
+
     let output = dir.run("check zero.jsonl --initial 0 --verify --format json");
-    assert_eq!(
-        (output.code, output.last()["operations"].as_u64()),
-        (0, Some(2)),
-        "{}",
-        output.out
-    );
+    assert_eq!(output.code, 0, "{}", output.out);
+    assert_eq!(output.last()["operations"], 2, "{}", output.out);
     dir.run_expecting(0, "check zero.jsonl --initial 1=0 --initial 2=0");
+
     // A value given for one key takes precedence over one for all keys.
     dir.run_expecting(0, "check zero.jsonl --initial 3 --initial 1=0 --initial 2=0");
     dir.run_expecting(1, "check zero.jsonl --initial 0 --initial 2=7 --verify");
+
     let put = "{\"key\":1,\"op\":\"put\",\"val\":5,\"start\":0,\"end\":1,\"status\":\"ok\"}\n";
     dir.write("replaced.jsonl", &(put.to_owned() + &line("1", "0", 3)));
     let output = dir.run_expecting(1, "check replaced.jsonl --initial 0 --verify");
-    assert!(
-        output.out.contains("initially") && output.out.contains("k1 holds 0"),
-        "{}",
-        output.out
-    );
+    assert_contains(&output.out, "initially");
+    assert_contains(&output.out, "k1 holds 0");
     assert_mentions(&output.out, "5 had replaced 0");
     assert_mentions(&output.out, "every verdict was verified");
+
     // Strings must be quoted, because their type would otherwise be ambiguous.
     assert_mentions(
         &dir.run_expecting(64, "check zero.jsonl --initial zero").err,
@@ -228,6 +221,7 @@ fn history_without_acknowledged_read_is_inconclusive() {
     let swapped = "0\t:invoke\t:cas\t[nil 1]\n0\t:ok\t:cas\t[nil 1]\n";
     dir.write("swapped.txt", swapped);
     assert_eq!(dir.run("check swapped.txt").code, 0, "a cas observes the register");
+
     for (name, text, reason) in [
         ("empty.edn", "[]".to_owned(), "no client operations"),
         ("nemesis.edn", nemesis.repeat(2), "no client operations"),
@@ -261,11 +255,8 @@ fn history_without_acknowledged_read_is_inconclusive() {
         dir.write(name, &text);
         let output = dir.run_expecting(2, &format!("check {name} --verify --order"));
         assert_mentions(&output.out, reason);
-        assert!(
-            !output.out.contains("was verified") && !output.out.contains(": linearizable"),
-            "{name}: {}",
-            output.out
-        );
+        assert!(!output.out.contains("was verified"), "{name}: {}", output.out);
+        assert!(!output.out.contains(": linearizable"), "{name}: {}", output.out);
         assert_eq!(
             dir.run(&format!("check {name} --format json")).last()["verdict"],
             "unknown",
@@ -281,6 +272,7 @@ fn ambiguous_history_requires_model_option() {
         "reads.edn",
         "{:type :invoke, :f :read, :process 0} {:type :ok, :f :read, :process 0, :value 5}",
     );
+
     let output = dir.run_expecting(65, "check reads.edn");
     assert_mentions(&output.err, "--model");
     dir.run_expecting(1, "check reads.edn --model register");
@@ -293,18 +285,17 @@ fn initial_value_that_explains_history_is_suggested() {
     let event = |kind: &str, f: &str, value: &str| format!("{{:type :{kind}, :f :{f}, :value {value}, :process 0}}\n");
     let cas = event("invoke", "cas", "[0 1]") + &event("ok", "cas", "[0 1]");
     let read = |seen: &str| event("invoke", "read", "nil") + &event("ok", "read", seen);
+
     dir.write("zero.edn", &(read("0") + &cas));
     let output = dir.run_expecting(1, "check zero.edn");
     assert_mentions(&output.out, "with --initial 0, which sets the initial value");
     dir.run_expecting(0, "check zero.edn --initial 0");
+
     // No initial value explains this history.
     dir.write("two.edn", &(read("0") + &read("7") + &cas));
     let output = dir.run("check two.edn");
-    assert!(
-        output.code == 1 && !output.out.contains("with --initial"),
-        "{}",
-        output.out
-    );
+    assert_eq!(output.code, 1, "{}", output.out);
+    assert_omits(&output.out, "with --initial");
 }
 
 #[test]
@@ -319,19 +310,22 @@ fn linearization_is_shown_in_text_and_svg() {
         + &event("1", "ok", "read", "5")
         + &event("2", "ok", "write", "5");
     dir.write("both.edn", &text);
+
     let output = dir.run("check both.edn --order --svg both.svg --ascii");
-    let (write, read) = (output.out.find("put k0=5"), output.out.find("get k0 -> 5"));
-    assert!(output.code == 0 && write.is_some() && write < read, "{}", output.out);
-    assert!(output.out.contains("nemesis   cut :majority"), "{}", output.out);
+    assert_eq!(output.code, 0, "{}", output.out);
+    let write_position = output.out.find("put k0=5").expect(&output.out);
+    let read_position = output.out.find("get k0 -> 5").expect(&output.out);
+    assert!(write_position < read_position, "{}", output.out);
+    assert_contains(&output.out, "nemesis   cut :majority");
+
     let svg = dir.read("both.svg");
-    assert!(
-        svg.matches("<circle").count() == 2 && svg.contains("nemesis: cut :majority"),
-        "{svg}"
-    );
+    assert_eq!(svg.matches("<circle").count(), 2, "{svg}");
+    assert!(svg.contains("nemesis: cut :majority"), "{svg}");
     assert_eq!(
         dir.run("check both.edn --order --format json").last()["order"],
         serde_json::json!([1, 0])
     );
+
     // Without `--order` no linearization is printed, and the SVG prefers a violation.
     assert!(!dir.run("check both.edn").out.contains("put k0=5"));
     dir.write("stale.jsonl", &stale_read_history());
@@ -347,19 +341,21 @@ fn verification_out_of_budget_keeps_verdict() {
     let line = |client: u32, rest: &str, start: u32, end: u32| {
         format!("{{\"client\":{client},\"key\":0,{rest},\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n")
     };
+
     let mut text = line(0, r#""op":"put","val":3"#, 0, 1);
     text += &line(1, r#""op":"cas","old":9,"val":9,"ok":false"#, 2, 3);
-    (2..62).for_each(|writer| text += &line(writer, &format!(r#""op":"put","val":{}"#, writer % 2), 10, 100));
+    for writer in 2..62 {
+        text += &line(writer, &format!(r#""op":"put","val":{}"#, writer % 2), 10, 100);
+    }
     text += &line(62, r#""op":"get","out":3"#, 200, 210);
     dir.write("wide.jsonl", &text);
+
     let output = dir.run("check wide.jsonl --verify --format json");
     let line = output.last();
-    assert_eq!(
-        (output.code, line["verification"].as_str()),
-        (1, Some("budget")),
-        "{line}"
-    );
+    assert_eq!(output.code, 1, "{line}");
+    assert_eq!(line["verification"], "budget", "{line}");
     assert!(line["verified"].is_null(), "{line}");
+
     let output = dir.run_expecting(1, "check wide.jsonl --verify");
     assert_mentions(&output.out, "not verified (this does not contradict the verdict)");
     assert!(
@@ -367,14 +363,13 @@ fn verification_out_of_budget_keeps_verdict() {
         "{}",
         output.out
     );
+
     // A long witness is abridged, and `--all` shows it in full.
     assert_mentions(&output.out, "client 62");
     assert_mentions(&output.out, "use --all to show the omitted operations");
     let all = dir.run("check wide.jsonl --all --svg all.svg").out;
-    assert!(
-        !all.contains("more operation") && all.matches("put k0=").count() >= 60,
-        "{all}"
-    );
+    assert!(!all.contains("more operation"), "{all}");
+    assert!(all.matches("put k0=").count() >= 60, "{all}");
     assert!(dir.read("all.svg").matches("put k0=").count() >= 60);
 }
 
@@ -389,48 +384,44 @@ fn published_histories_script_detects_wrong_verdict() {
             .arg(env!("CARGO_BIN_EXE_schism"))
             .output()
             .unwrap();
-        (
-            output.status.code(),
-            String::from_utf8_lossy(&output.stdout).into_owned(),
-        )
+        CommandOutput::from(output)
     };
+
     let dir = dir.path("published");
     for side in ["good", "bad"] {
         std::fs::create_dir_all(dir.join("data/cas-register").join(side)).unwrap();
     }
-    assert_eq!(run_script(&dir).0, Some(2));
+    assert_eq!(run_script(&dir).code, 2);
+
     let stale = "{:process 0, :type :invoke, :f :write, :value 1} {:process 0, :type :ok, :f :write, :value 1} \
                  {:process 1, :type :invoke, :f :read, :value nil} {:process 1, :type :ok, :f :read, :value nil}";
     std::fs::write(dir.join("data/cas-register/bad/stale.edn"), stale).unwrap();
-    assert_eq!(
-        run_script(&dir),
-        (Some(0), "1 checked, 0 wrong, 0 correct but not verified\n".to_owned())
-    );
+    let correct = run_script(&dir);
+    assert_eq!(correct.code, 0);
+    assert_eq!(correct.out, "1 checked, 0 wrong, 0 correct but not verified\n");
+
     std::fs::write(dir.join("data/cas-register/good/stale.edn"), stale).unwrap();
-    let (code, stdout) = run_script(&dir);
-    assert_eq!(code, Some(1));
-    assert!(stdout.contains("good/stale.edn: exit code 1 instead of 0"), "{stdout}");
+    let wrong = run_script(&dir);
+    assert_eq!(wrong.code, 1);
+    assert_contains(&wrong.out, "good/stale.edn: exit code 1 instead of 0");
 }
 
 #[test]
 fn json_lines_have_documented_fields_and_summary_is_last() {
     let dir = TestDir::new();
     dir.write("one.jsonl", VALID);
+
     for (files, kinds) in [
         ("one.jsonl", &["check"][..]),
         ("one.jsonl one.jsonl", &["check", "check", "checks"]),
     ] {
         let lines = dir.run(&format!("check {files} --format json")).lines();
-        assert_eq!(
-            Vec::from_iter(lines.iter().map(|line| line["kind"].as_str().unwrap())),
-            kinds
-        );
+        let printed_kinds: Vec<&str> = lines.iter().map(|line| line["kind"].as_str().unwrap()).collect();
+        assert_eq!(printed_kinds, kinds);
+
         for line in &lines {
-            assert_eq!(
-                (&line["schema"], missing_fields(line)),
-                (&1.into(), Vec::new()),
-                "{line}"
-            );
+            assert_eq!(line["schema"], 1, "{line}");
+            assert_eq!(missing_fields(line), Vec::<String>::new(), "{line}");
         }
     }
 }

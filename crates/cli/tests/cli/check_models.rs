@@ -1,6 +1,6 @@
 //! Tests of `schism check` with models other than registers.
 
-use super::test_dir::{TestDir, assert_mentions, collapse_whitespace};
+use super::test_dir::{TestDir, assert_contains, assert_mentions, collapse_whitespace};
 
 /// A queue history in which one value is lost.
 const LOST: &str = "{:type :invoke, :process 0, :f :enqueue, :value 1}
@@ -9,11 +9,31 @@ const LOST: &str = "{:type :invoke, :process 0, :f :enqueue, :value 1}
 {:type :ok, :process 1, :f :drain, :value []}
 ";
 
+/// Returns the invocation and the completion of an operation. Both have the additional `fields`.
+fn completed(process: u32, f: &str, fields: &str) -> String {
+    let event = |kind: &str| format!("{{:type :{kind}, :process {process}, :f :{f}{fields}}}\n");
+    event("invoke") + &event("ok")
+}
+
+/// Returns an operation of process 1 that has no argument and returns `value`.
+fn returned(f: &str, value: &str) -> String {
+    format!("{{:type :invoke, :process 1, :f :{f}}}\n{{:type :ok, :process 1, :f :{f}, :value {value}}}\n")
+}
+
+fn acquire(process: u32) -> String {
+    completed(process, "acquire", "")
+}
+
+fn release(process: u32) -> String {
+    completed(process, "release", "")
+}
+
 #[test]
 fn model_is_inferred_or_given() {
     let dir = TestDir::new();
     dir.write("lost.edn", LOST);
     dir.write("sound.edn", &LOST.replace("[]", "[1]"));
+
     let output = dir.run_expecting(1, "check lost.edn");
     assert_mentions(&output.out, "NOT linearizable (checked as a first-in, first-out queue)");
     assert_mentions(
@@ -22,6 +42,7 @@ fn model_is_inferred_or_given() {
     );
     assert_mentions(&output.out, "line 3 client 1 drain -> []");
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
+
     dir.run_expecting(0, "check sound.edn --model queue");
     dir.run_expecting(65, "check sound.edn --model set");
 }
@@ -31,18 +52,10 @@ fn model_is_inferred_or_given() {
 #[test]
 fn ambiguous_violation_requires_model_option() {
     let dir = TestDir::new();
-    let completed = |process: u32, f: &str, value: &str| {
-        ["invoke", "ok"]
-            .map(|kind| format!("{{:type :{kind}, :process {process}, :f :{f}{value}}}\n"))
-            .concat()
-    };
-    let returned = |f: &str, value: &str| {
-        format!("{{:type :invoke, :process 1, :f :{f}}}\n{{:type :ok, :process 1, :f :{f}, :value {value}}}\n")
-    };
-    let [acquire, release] = ["acquire", "release"].map(|f| move |process| completed(process, f, ""));
     let fenced = |process, fence: u32| completed(process, "acquire", &format!(", :value {{:fence {fence}}}"));
     let enqueued = completed(0, "enqueue", ", :value 1") + &completed(0, "enqueue", ", :value 2");
     let added = completed(0, "add", ", :value 1") + &completed(0, "add", ", :value 1");
+
     let cases = [
         ("mutex", acquire(0) + &acquire(0) + &release(0) + &release(0)),
         ("mutex", acquire(0) + &acquire(1) + &release(0) + &release(1)),
@@ -63,17 +76,20 @@ fn ambiguous_violation_requires_model_option() {
         ),
         ("mutex", fenced(0, 4) + &release(0) + &fenced(1, 3)),
     ];
+
     for (model, text) in cases {
         dir.write("doubt.edn", &text);
         let output = dir.run("check doubt.edn");
         let stderr = collapse_whitespace(&output.err);
+        assert_eq!(output.code, 65, "{text}{}{stderr}", output.out);
         assert!(
-            output.code == 65 && stderr.contains(&format!("--model {model}")),
+            stderr.contains(&format!("--model {model}")),
             "{text}{}{stderr}",
             output.out
         );
         assert_eq!(dir.run(&format!("check doubt.edn --model {model}")).code, 1, "{text}");
     }
+
     // A history that no kind of queue allows is a violation even without `--model`.
     dir.write("never.edn", &(enqueued + &returned("dequeue", "3")));
     dir.run_expecting(1, "check never.edn");
@@ -85,10 +101,18 @@ fn ambiguous_violation_requires_model_option() {
 fn mutex_violation_shows_offending_operation() {
     let dir = TestDir::new();
     let event = |kind: &str, process: u32, f: &str| format!("{{:type :{kind}, :process {process}, :f :{f}}}\n");
-    let completed = |process: u32, f: &str| event("invoke", process, f) + &event("ok", process, f);
-    let mut text = (completed(5, "acquire") + &completed(5, "release")).repeat(15) + &completed(1, "acquire");
-    text += &(event("invoke", 3, "acquire") + &event("invoke", 1, "release") + &event("ok", 3, "acquire"));
-    text += &(event("ok", 1, "release") + &completed(0, "acquire"));
+    let text = [
+        (acquire(5) + &release(5)).repeat(15),
+        acquire(1),
+        event("invoke", 3, "acquire"),
+        event("invoke", 1, "release"),
+        event("ok", 3, "acquire"),
+        event("ok", 1, "release"),
+        // Process 3 still holds the lock.
+        acquire(0),
+    ]
+    .concat();
+
     for (text, unit) in [(text.clone(), "line"), (text.replace('\n', " "), "event")] {
         dir.write("held.edn", &text);
         let stdout = collapse_whitespace(&dir.run_expecting(1, "check held.edn --model mutex").out);
@@ -104,18 +128,18 @@ fn mutex_violation_shows_offending_operation() {
 fn other_models_have_json_output_and_reject_register_options() {
     let dir = TestDir::new();
     dir.write("lost.edn", LOST);
+
     let output = dir.run("check lost.edn --format json");
     let line = output.last();
-    assert_eq!(
-        (line["kind"].as_str(), line["verdict"].as_str()),
-        (Some("check"), Some("violation"))
-    );
+    assert_eq!(line["kind"], "check");
+    assert_eq!(line["verdict"], "violation");
     assert_eq!(line["model"].as_str(), Some("queue"));
     assert_eq!(
         line["violations"][0]["lines"],
         serde_json::json!([3, 1]),
         "lines should be in the order of the description"
     );
+
     let output = dir.run_expecting(64, "check lost.edn --initial 0");
     assert_mentions(&output.err, "--initial");
 }
@@ -131,6 +155,7 @@ fn unsupported_workload_suggests_another_checker() {
     ] {
         let event = |kind| format!("{{:type :{kind}, :process 0, :f :{f}, :value {value}}}\n");
         dir.write("other.edn", &(event("invoke") + &event("ok")));
+
         let named = format!("--model {model}");
         for option in ["", "--model queue", "--model register", &named] {
             assert_mentions(
@@ -155,17 +180,8 @@ fn balances_without_transfers_are_not_checked_as_another_model() {
 #[test]
 fn consistency_option_does_not_select_the_model() {
     let dir = TestDir::new();
-    let completed = |(process, f): (u32, &str)| {
-        ["invoke", "ok"]
-            .map(|kind| format!("{{:type :{kind}, :process {process}, :f :{f}}}\n"))
-            .concat()
-    };
-    dir.write(
-        "held.edn",
-        &[(0, "acquire"), (1, "acquire"), (0, "release"), (1, "release")]
-            .map(completed)
-            .concat(),
-    );
+    dir.write("held.edn", &[acquire(0), acquire(1), release(0), release(1)].concat());
+
     dir.run_expecting(65, "check held.edn --consistency linearizable");
     dir.run_expecting(1, "check held.edn --consistency linearizable --model mutex");
 }
@@ -175,6 +191,7 @@ fn unknown_or_undecidable_consistency_is_a_usage_error() {
     let dir = TestDir::new();
     dir.write("queue.edn", LOST);
     dir.write("register.txt", "0 :invoke :read nil\n0 :ok :read nil\n");
+
     for (file, level, code) in [
         ("queue.edn", "causal", 64),
         ("queue.edn", "eventual", 64),
@@ -182,8 +199,9 @@ fn unknown_or_undecidable_consistency_is_a_usage_error() {
         ("register.txt", "eventual", 64),
         ("register.txt", "strict-serializable", 0),
     ] {
-        let output = dir.run(&format!("check {file} --consistency {level}"));
-        assert_eq!(output.code, code, "{file} {level}: {}{}", output.out, output.err);
-        assert!(code != 64 || output.err.contains("linearizable"), "{}", output.err);
+        let output = dir.run_expecting(code, &format!("check {file} --consistency {level}"));
+        if code == 64 {
+            assert_contains(&output.err, "linearizable");
+        }
     }
 }

@@ -11,19 +11,15 @@ fn systems_are_deterministic_under_every_condition() {
             &format!("run brief.toml --system {system} --check-determinism --no-record --format json"),
         );
         let lines = output.lines();
-        let conditions = lines.iter().filter(|line| line["kind"] == "determinism");
-        let conditions: Vec<_> = conditions
-            .map(|line| (line["circumstance"].as_str(), &line["identical"]))
-            .collect();
-        for expected in ["in a fresh process", "from its recording"] {
-            assert!(
-                conditions.iter().any(|(name, _)| *name == Some(expected)),
-                "{conditions:?}"
-            );
+
+        let mut conditions = Vec::new();
+        for line in lines.iter().filter(|line| line["kind"] == "determinism") {
+            assert_eq!(line["identical"], true, "{line}");
+            conditions.push(line["circumstance"].as_str().unwrap());
         }
-        assert!(
-            conditions.len() >= 4 && conditions.iter().all(|(_, same)| **same == true),
-            "{conditions:?}"
-        );
+
+        assert!(conditions.len() >= 4, "{conditions:?}");
+        assert!(conditions.contains(&"in a fresh process"), "{conditions:?}");
+        assert!(conditions.contains(&"from its recording"), "{conditions:?}");
     }
 }

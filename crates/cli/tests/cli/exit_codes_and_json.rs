@@ -1,6 +1,6 @@
 //! Tests that exit codes and JSON lines match `docs/reference/command-line.md`.
 
-use super::test_dir::{BRIEF, CommandOutput, TestDir, missing_fields};
+use super::test_dir::{BRIEF, CommandOutput, TestDir, assert_contains, assert_omits, missing_fields};
 use super::transcript::assert_transcript;
 
 #[test]
@@ -18,6 +18,7 @@ fn json_lines_have_schema_and_documented_fields_and_summary_is_last() {
             .map(|line| line["kind"].as_str().unwrap().to_string())
             .collect::<Vec<_>>()
     };
+
     assert_eq!(kinds("list --format json").pop().unwrap(), "list");
     assert_eq!(kinds("list --faults --format json").pop().unwrap(), "faults");
     assert_eq!(kinds("run brief.toml --format json"), ["outcome"]);
@@ -25,10 +26,12 @@ fn json_lines_have_schema_and_documented_fields_and_summary_is_last() {
         kinds("compare brief.toml --format json"),
         ["outcome", "outcome", "comparison"]
     );
+
     let swept = kinds("sweep brief.toml --system dual-primary --seeds 2 --format json --out log.jsonl");
     assert_eq!(swept, ["failure", "failure", "sweep"]);
     let logged = kinds("sweep merge log.jsonl --format json");
     assert_eq!(logged, ["outcome", "failure", "outcome", "failure", "sweep"]);
+
     let recorded = dir.recorded("target/schism/brief-dual-primary-0");
     assert_eq!(
         kinds(&format!("replay {recorded} --format json")),
@@ -55,6 +58,7 @@ fn exit_code_reflects_result() {
     let unexpected = BRIEF.replace("safety = \"split_brain\"", "safety = \"holds\"");
     dir.write("unexpected.toml", &unexpected);
     assert_transcript(&dir, "errors");
+
     for (code, arguments) in [
         (0, "--version"),
         (0, "run brief.toml"),
@@ -76,8 +80,10 @@ fn seed_option_overrides_environment_variable() {
         let output = dir.command(arguments).env("SCHISM_SEED", "0x11").output().unwrap();
         CommandOutput::from(output).last()["seed"].clone()
     };
+
     assert_eq!(seed("run brief.toml --format json"), 17);
     assert_eq!(seed("run brief.toml --format json --seed 3"), 3);
+
     let output = dir
         .command("run brief.toml")
         .env("SCHISM_SEED", "many")
@@ -90,14 +96,17 @@ fn seed_option_overrides_environment_variable() {
 fn piped_output_has_no_colour_and_honours_ascii() {
     let dir = TestDir::new();
     let output = dir.run("compare brief.toml --ascii");
-    assert!(output.out.is_ascii() && !output.out.contains('\x1b'), "{}", output.out);
+    assert!(output.out.is_ascii(), "{}", output.out);
+    assert!(!output.out.contains('\x1b'), "{}", output.out);
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
+
     let table = output.out.lines().take_while(|line| !line.starts_with("time")).count() - 1;
     assert!(
         table <= 16,
         "the table should fit in 16 lines for the README: {}",
         output.out
     );
+
     assert_transcript(&dir, "compare");
 }
 
@@ -107,6 +116,7 @@ fn save_is_rejected_in_ci() {
     let output = dir.command("run brief.toml --save").env("CI", "1").output().unwrap();
     assert_eq!(output.status.code(), Some(64));
     assert!(!dir.path("sims").exists());
+
     dir.run_expecting(0, "run brief.toml --save");
     let saved = dir.recorded("sims/regressions/brief-raft-0");
     assert!(dir.path(&saved.replace(".toml", ".trace")).exists());
@@ -117,6 +127,7 @@ fn logs_go_to_stderr_only_when_enabled() {
     let dir = TestDir::new();
     let quiet = dir.run("run brief.toml --format json");
     assert_eq!(quiet.err, "");
+
     let output = dir
         .command("run brief.toml --format json")
         .env("SCHISM_LOG", "openraft=info")
@@ -144,11 +155,17 @@ fn latency_that_prevents_replication_is_reported_before_the_run() {
             workload = {{ operations = 10, keys = 2 }}"#
         );
         dir.write("far.toml", &scenario);
-        let output = dir.run(&format!("run far.toml --system {system} --sim fast --no-record"));
-        (output.code, output.err.contains("`heartbeat_ms`"))
+        dir.run(&format!("run far.toml --system {system} --sim fast --no-record"))
     };
-    assert_eq!(run(80, 35, "raft"), (1, true));
-    assert_eq!(run(80, 320, "raft"), (0, false), "the suggested interval should work");
-    assert_eq!(run(80, 200, "raft"), (0, false));
-    assert_eq!(run(80, 35, "lease"), (0, false));
+
+    let too_slow = run(80, 35, "raft");
+    assert_eq!(too_slow.code, 1);
+    assert_contains(&too_slow.err, "`heartbeat_ms`");
+
+    // The warning suggests 320 ms.
+    for (heartbeat_ms, system) in [(320, "raft"), (200, "raft"), (35, "lease")] {
+        let output = run(80, heartbeat_ms, system);
+        assert_eq!(output.code, 0, "{system} with {heartbeat_ms} ms");
+        assert_omits(&output.err, "`heartbeat_ms`");
+    }
 }

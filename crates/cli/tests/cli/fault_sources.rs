@@ -148,6 +148,7 @@ fn generated_kinds(scenario: &Scenario, excluded: &[FaultKindId]) -> Result<BTre
         faults.extend(runner(RAFT).execute(&spec)?.spec.faults);
         faults.extend(spec.faults);
     }
+
     Ok(faults
         .iter()
         .filter(|fault| fault.origin != Origin::Listed)
@@ -219,15 +220,12 @@ fn listed_fault_that_never_starts_prevents_a_pass() {
         event: TriggerEvent::FileRenamed,
         delay_ms: 0,
     };
+    let crash = Crash {
+        target: "@there".into(),
+    };
     let untriggered = Fault {
         when: Some(trigger),
-        ..Fault::new(
-            1000,
-            Some(500),
-            Crash {
-                target: "@there".into(),
-            },
-        )
+        ..Fault::new(1000, Some(500), crash)
     };
 
     for (source, seed) in SOURCES {

@@ -8,15 +8,15 @@ fn fuzz_is_a_sweep_of_service_on_the_fast_simulator() {
     let dir = TestDir::new();
     let options = "--system primary-backup-async --seeds 1..3 --determinism-samples 0 --format json";
     let lines = dir.run(&format!("fuzz {options} --out fuzz.jsonl")).lines();
-    lines
-        .iter()
-        .for_each(|line| assert_eq!(missing_fields(line), Vec::<String>::new(), "{line}"));
-    assert_eq!(
-        [&lines[0]["kind"], &lines[lines.len() - 1]["kind"]],
-        ["profile", "sweep"]
-    );
+    for line in &lines {
+        assert_eq!(missing_fields(line), Vec::<String>::new(), "{line}");
+    }
+    assert_eq!(lines[0]["kind"], "profile");
+    assert_eq!(lines.last().unwrap()["kind"], "sweep");
+
     dir.run(&format!("sweep service --sim fast {options} --out sweep.jsonl"));
     assert_eq!(dir.read("fuzz.jsonl"), dir.read("sweep.jsonl"));
+
     let alone = dir
         .run("run service --sim fast --system primary-backup-async --seed 2 --format json")
         .last();
@@ -30,22 +30,14 @@ fn fuzz_is_a_sweep_of_service_on_the_fast_simulator() {
 fn search_starts_at_its_first_seed_and_stops_at_a_limit() {
     let dir = TestDir::new();
     let output = dir.run("fuzz small.toml --system dual-primary --first-seed 70 --until-failure --jobs 1");
-    assert!(
-        output.code == 1 && output.out.starts_with("seed 70: "),
-        "{}{}",
-        output.out,
-        output.err
-    );
-    assert_eq!(
-        dir.run("fuzz brief.toml --system dual-primary --runs 2 --format json")
-            .last()["seeds"],
-        2
-    );
-    assert_eq!(
-        dir.run("fuzz small.toml --time-limit 0s --jobs 1 --first-seed 0xffffffffffffffff")
-            .err,
-        ""
-    );
+    assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    assert!(output.out.starts_with("seed 70: "), "{}{}", output.out, output.err);
+
+    let counted = dir.run("fuzz brief.toml --system dual-primary --runs 2 --format json");
+    assert_eq!(counted.last()["seeds"], 2);
+
+    let from_last_seed = dir.run("fuzz small.toml --time-limit 0s --jobs 1 --first-seed 0xffffffffffffffff");
+    assert_eq!(from_last_seed.err, "");
 }
 
 #[test]
@@ -53,17 +45,12 @@ fn first_seed_with_a_symptom_is_shown_and_the_smallest_is_recorded() {
     let dir = TestDir::new();
     let output = dir.run("fuzz brief.toml --system dual-primary --seeds 6 --jobs 1 --out log.jsonl");
     let (progress, summary) = output.out.split_once("under dual-primary").unwrap();
-    assert!(
-        progress.matches("schism replay ").count() < 3 && summary.contains("split_brain (6 seeds)"),
-        "{}",
-        output.out
-    );
-    let outcomes = dir
-        .run("sweep merge log.jsonl --format json")
-        .lines()
-        .into_iter()
-        .filter(|line| line["kind"] == "outcome");
-    let size = |outcome: &Value| {
+    assert!(progress.matches("schism replay ").count() < 3, "{}", output.out);
+    assert!(summary.contains("split_brain (6 seeds)"), "{}", output.out);
+
+    let merged = dir.run("sweep merge log.jsonl --format json").lines();
+    let outcomes = merged.iter().filter(|line| line["kind"] == "outcome");
+    let size = |outcome: &&Value| {
         ["acked", "failed", "unknown"]
             .iter()
             .map(|count| outcome[count].as_u64())
@@ -74,15 +61,9 @@ fn first_seed_with_a_symptom_is_shown_and_the_smallest_is_recorded() {
         summary.contains(&format!("replay target/schism/brief-dual-primary-{smallest}-")),
         "{summary}"
     );
-    let is_failure = |line: &Value| line["kind"] == "failure";
-    assert_eq!(
-        dir.run("sweep merge log.jsonl --format json")
-            .lines()
-            .into_iter()
-            .filter(is_failure)
-            .count(),
-        6
-    );
+
+    let failures = merged.iter().filter(|line| line["kind"] == "failure");
+    assert_eq!(failures.count(), 6);
 }
 
 #[test]
@@ -91,14 +72,14 @@ fn random_sequences_change_a_run_and_the_printed_command_repeats_it() {
     let sweep = "fuzz small.toml --seeds 1 --random-sequences --expect violation --out log.jsonl --format json";
     let failure = dir.run(sweep).lines().remove(0);
     let command = failure["replay"].as_str().unwrap().strip_prefix("schism ").unwrap();
+
     let is_logged = |command: &str| {
         let outcome = dir.run(&format!("{command} --out recorded.toml --format json")).last();
         dir.read("log.jsonl").contains(outcome["digest"].as_str().unwrap())
     };
-    assert!(
-        is_logged(command) && !is_logged(&command.replace("--random-sequences", "")),
-        "{command}"
-    );
+    assert!(is_logged(command), "{command}");
+    assert!(!is_logged(&command.replace("--random-sequences", "")), "{command}");
+
     let refused = dir.run_expecting(64, "fuzz recorded.toml --random-sequences");
     assert_mentions(&refused.err, "it is a recording");
 }
@@ -107,9 +88,16 @@ fn random_sequences_change_a_run_and_the_printed_command_repeats_it() {
 fn comparison_shows_nothing_of_a_system_after_its_early_end() {
     let dir = TestDir::new();
     let text = dir.run("compare service --seed 7 --html page.html").out;
-    let rows = |label: &str| Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix(label)).map(str::trim));
+    let rows = |label: &str| -> Vec<&str> {
+        text.lines()
+            .filter_map(|line| line.strip_prefix(label))
+            .map(str::trim)
+            .collect()
+    };
+
     let ended = rows("ended early, having failed");
-    assert!(ended[0].starts_with("no ") && ended[0].contains(" at "), "{text}");
+    assert!(ended[0].starts_with("no "), "{text}");
+    assert!(ended[0].contains(" at "), "{text}");
     assert!(rows(" n1 east")[1].len() < rows(" n1 east")[0].len() / 2, "{text}");
     assert_eq!(rows("  east (4 nodes)")[0].matches("100 %").count(), 2, "{text}");
     assert_eq!(dir.read("page.html").matches("The run ended early, at ").count(), 1);

@@ -11,6 +11,7 @@ fn phones_can_connect_only_to_the_given_address() {
     let dir = TestDir::new();
     let mut command = dir.command("playground --port 0 --class --address 127.0.0.2 --format json");
     let mut server = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
+
     let line = BufReader::new(server.stdout.take().unwrap())
         .lines()
         .next()
@@ -20,11 +21,15 @@ fn phones_can_connect_only_to_the_given_address() {
         .split_once("http://127.0.0.2:")
         .and_then(|(_, rest)| rest.split_once('/'))
         .map(|(port, _)| port);
+
     let accepts = |host| port.is_some_and(|port| std::net::TcpStream::connect(format!("{host}:{port}")).is_ok());
-    let accepted = ["127.0.0.2", "127.0.0.3"].map(accepts);
+    let accepts_given = accepts("127.0.0.2");
+    let accepts_other = accepts("127.0.0.3");
     server.kill().unwrap();
     server.wait().unwrap();
-    assert_eq!(accepted, [true, false], "{line}");
+
+    assert!(accepts_given, "{line}");
+    assert!(!accepts_other, "{line}");
 }
 
 #[test]

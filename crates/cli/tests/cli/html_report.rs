@@ -10,6 +10,7 @@ fn html_report_is_written_and_reproducible() {
         let output = dir.run_expecting(0, &format!("compare brief.toml --html {name}"));
         assert_eq!(output.out, format!("{}report: {name}\n", plain.out));
     }
+
     let html = dir.read("one.html");
     assert_eq!(
         html,
@@ -32,10 +33,9 @@ fn html_report_keeps_stdout_json_only() {
         1,
         "run brief.toml --system dual-primary --no-record --format json --html run.html",
     );
-    assert_eq!(
-        (output.out.lines().count(), output.last()["kind"].as_str()),
-        (1, Some("outcome"))
-    );
+
+    assert_eq!(output.out.lines().count(), 1);
+    assert_eq!(output.last()["kind"], "outcome");
     assert_eq!(output.err, "report: run.html\n");
     assert!(
         dir.read("run.html")

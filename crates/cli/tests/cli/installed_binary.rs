@@ -7,6 +7,7 @@ use super::transcript::assert_transcript;
 fn help_and_errors_need_no_checkout_and_no_build() {
     let dir = TestDir::installed();
     assert_transcript(&dir, "installed");
+
     let output = dir.run("run split-brain --system dual-primary --sim fast");
     let hint = output
         .out
@@ -20,6 +21,7 @@ fn help_and_errors_need_no_checkout_and_no_build() {
 fn cargo_commands_are_suggested_only_under_cargo_in_checkout() {
     let dir = TestDir::checkout();
     assert_transcript(&dir, "checkout");
+
     let direct = CommandOutput::from(dir.command("list").env_remove("CARGO").output().unwrap());
     assert_mentions(&direct.out, "`schism lesson list`");
 }

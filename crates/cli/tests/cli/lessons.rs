@@ -3,7 +3,7 @@
 //!
 //! Running every lesson takes more than a minute on two cores, so most tests use only the short ones.
 
-use super::test_dir::{CommandOutput, TestDir};
+use super::test_dir::{CommandOutput, TestDir, assert_contains, assert_omits};
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
 use schism_classroom::lessons::LessonVariant;
 use schism_classroom::lessons::choice_simulation::simulate_choice;
@@ -22,25 +22,26 @@ pub(crate) fn run_lesson(file: &LessonFile, seed: u64) -> VariantComparison {
     lessons::compare_variants(&*file.model, file.model.variants(), seed).unwrap()
 }
 
-/// Builds a student's answers. Every numeric question is answered with `number`. Every multiple-choice question is
-/// answered correctly if `is_correct` is set, and incorrectly otherwise. The choices are shuffled per student, so their
-/// letters depend on `student`.
-pub(crate) fn student_answers(lesson: &str, student: &str, number: &str, is_correct: bool) -> String {
+/// The kind of choice with which a student answers every multiple-choice question.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Choices {
+    Correct,
+    Wrong,
+}
+
+/// Builds a student's answers. Every numeric question is answered with `number`. The choices are shuffled per student,
+/// so their letters depend on `student`.
+pub(crate) fn student_answers(lesson: &str, student: &str, number: &str, choices: Choices) -> String {
     let file = find_lesson(lesson)
         .unwrap()
         .with_shuffled_choices(student_seed(student, lesson));
+
+    let is_correct = choices == Choices::Correct;
     let answer = |question: &Question| match question.as_numeric() {
         Some(_) => number.to_string(),
         None => find_choice_letter(&question.choices, |choice| choice.correct == is_correct),
     };
     file.lesson.questions.iter().map(answer).collect::<Vec<_>>().join(",")
-}
-
-/// Runs a command and asserts its exit code.
-fn run(dir: &TestDir, args: &str, code: i32) -> CommandOutput {
-    let output = dir.run(args);
-    assert_eq!(output.code, code, "{args}: {}{}", output.out, output.err);
-    output
 }
 
 const RAFT_LESSONS: [&str; 5] = [
@@ -75,9 +76,11 @@ fn run_offline(dir: &TestDir, args: &str) -> CommandOutput {
         command.arg("-rn").arg(program);
         command
     };
-    if !unshare("true".as_ref()).status().is_ok_and(|status| status.success()) {
+    let has_namespaces = unshare("true".as_ref()).status().is_ok_and(|status| status.success());
+    if !has_namespaces {
         return dir.run(args);
     }
+
     let schism = dir.command(args);
     let mut command = unshare(schism.get_program());
     command
@@ -101,35 +104,31 @@ pub(crate) fn failed_claims(claims: &[CheckedClaim]) -> Vec<String> {
 fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Vec<String> {
     let mut errors = Vec::new();
     let questions = &file.lesson.questions;
-    for (number, question) in questions
-        .iter()
-        .enumerate()
-        .filter(|(_, question)| question.as_numeric().is_some())
-    {
+    for (index, question) in questions.iter().enumerate() {
+        if question.as_numeric().is_none() {
+            continue;
+        }
+
+        let number = index + 1;
         let Some(answers) = question
             .answers
             .as_ref()
             .filter(|all| !all.correct.is_empty() && !all.wrong.is_empty())
         else {
-            errors.push(format!(
-                "question {} needs both correct and wrong sample answers",
-                number + 1
-            ));
+            errors.push(format!("question {number} needs both correct and wrong sample answers"));
             continue;
         };
-        for (answer, is_correct) in answers
-            .correct
-            .iter()
-            .map(|answer| (answer, true))
-            .chain(answers.wrong.iter().map(|answer| (answer, false)))
-        {
-            let mut given = vec![String::new(); questions.len()];
-            given[number] = answer.to_string();
-            if grade_answers(&file.lesson, &given, &comparison.claims)[number].is_correct != is_correct {
-                errors.push(format!(
-                    "question {}: expected {answer} to be graded {is_correct}",
-                    number + 1
-                ));
+
+        for (samples, is_correct) in [(&answers.correct, true), (&answers.wrong, false)] {
+            for answer in samples {
+                let mut given = vec![String::new(); questions.len()];
+                given[index] = answer.to_string();
+                let graded = grade_answers(&file.lesson, &given, &comparison.claims);
+                if graded[index].is_correct != is_correct {
+                    errors.push(format!(
+                        "question {number}: expected {answer} to be graded {is_correct}"
+                    ));
+                }
             }
         }
     }
@@ -139,9 +138,11 @@ fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Ve
 /// Asserts that each request's spans cover its latency exactly, without gaps.
 fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison) {
     for run in &comparison.runs {
-        let (name, variant) = (&file.name, run.setup.variant);
+        let name = &file.name;
+        let variant = run.setup.variant;
         let timelines = &run.results.timelines;
         assert!(timelines.len() > 1, "{name}, {variant}: no requests were traced");
+
         for timeline in timelines {
             let mut at_ns = timeline.at_ns;
             for span in &timeline.spans {
@@ -157,6 +158,7 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
                 "{name}, {variant}: completed without an outcome: {timeline:?}"
             );
         }
+
         // A request that fails immediately, for example because no port is free, has no spans.
         let ended = timelines
             .iter()
@@ -186,29 +188,30 @@ fn assert_naive_variants_are_worse(file: &LessonFile, comparison: &VariantCompar
     if file.model.variants().len() == 1 {
         return;
     }
+
     let DecidingClaim { claim, more_is_better } = file.decides.clone().unwrap_or_else(|| panic!("{}", file.name));
     let name = &file.name;
-    let values = |naive: bool| {
-        let variants = file
-            .model
-            .variants()
+    let mut best_naive = f64::NEG_INFINITY;
+    let mut worst_fixed = f64::INFINITY;
+    for variant in file.model.variants() {
+        let checked = comparison
+            .claims
             .iter()
-            .filter(move |variant| variant.naive == naive);
-        variants.filter_map(|variant| {
-            let checked = comparison
-                .claims
-                .iter()
-                .find(|checked| checked.variant == variant.name && checked.name == claim)?;
-            checked.measured
-        })
-    };
-    let sign = if more_is_better { 1.0 } else { -1.0 };
-    let best_naive = values(true).map(|value| sign * value).fold(f64::NEG_INFINITY, f64::max);
-    let worst_fixed = values(false).map(|value| sign * value).fold(f64::INFINITY, f64::min);
-    assert!(
-        best_naive.is_finite() && worst_fixed.is_finite(),
-        "{name}: both naive and fixed variants must measure `{claim}`"
-    );
+            .find(|checked| checked.variant == variant.name && checked.name == claim);
+        let Some(measured) = checked.and_then(|checked| checked.measured) else {
+            continue;
+        };
+
+        let score = if more_is_better { measured } else { -measured };
+        if variant.naive {
+            best_naive = best_naive.max(score);
+        } else {
+            worst_fixed = worst_fixed.min(score);
+        }
+    }
+
+    assert!(best_naive.is_finite(), "{name}: no naive variant measures `{claim}`");
+    assert!(worst_fixed.is_finite(), "{name}: no fixed variant measures `{claim}`");
     assert!(
         best_naive < worst_fixed,
         "{name}: {claim}, naive {best_naive}, fixed {worst_fixed}"
@@ -237,13 +240,12 @@ fn every_seed_meets_every_prediction() {
                 "{}, seed {seed}",
                 file.name
             );
+
             // These predictions are lower bounds given by the distances.
-            for claim in comparison
-                .claims
-                .iter()
-                .filter(|claim| file.name == "five-data-centres" && claim.unit == "ms")
-            {
-                assert!(claim.measured >= Some(claim.predicted), "seed {seed}: {claim:?}");
+            if file.name == "five-data-centres" {
+                for claim in comparison.claims.iter().filter(|claim| claim.unit == "ms") {
+                    assert!(claim.measured >= Some(claim.predicted), "seed {seed}: {claim:?}");
+                }
             }
         }
     }
@@ -259,6 +261,7 @@ fn raft_lessons_follow_their_scripts() {
         ("candidate", &[2, 3, 4, 6, 7]),
         ("current_term_copies", &[2, 4]),
     ];
+
     for (name, (parameter, values)) in RAFT_LESSONS.into_iter().zip(changes) {
         let file = find_lesson(name).unwrap();
         let evidence = |seed| {
@@ -269,6 +272,7 @@ fn raft_lessons_follow_their_scripts() {
                 .collect::<Vec<_>>()
         };
         assert_eq!(evidence(1), evidence(2), "{name}");
+
         for (seed, value) in (3..).zip(values) {
             let model = file
                 .model
@@ -295,33 +299,41 @@ fn answer_key_errors(file: &LessonFile, seed: u64) -> Vec<String> {
         .questions
         .iter()
         .filter(|question| question.measurement().is_none());
-    let choices = questions.flat_map(|question| question.choices.iter().map(move |choice| (question, choice)));
-    let check = |(question, choice): (&Question, &AnswerChoice)| {
-        let wrong = |reason: &str| {
-            Some(format!(
-                "{}: `{}`, marked {}: {reason}",
-                file.name, choice.text, choice.correct
-            ))
-        };
-        if question.criteria.is_empty() {
-            return wrong("the question has no criteria");
-        }
-        // Parsing guarantees that a choice without a simulation states a reason.
-        let result = simulate_choice(&*file.model, question, choice, seed).unwrap()?;
-        let passes = result.iter().all(|result| result.met);
-        if passes == choice.correct {
-            None
-        } else {
-            wrong(&format!("{result:?}"))
-        }
-    };
+
     std::thread::scope(|scope| {
-        let threads: Vec<_> = choices.map(|choice| scope.spawn(move || check(choice))).collect();
+        let mut threads = Vec::new();
+        for question in questions {
+            for choice in &question.choices {
+                threads.push(scope.spawn(move || choice_error(file, question, choice, seed)));
+            }
+        }
+
         threads
             .into_iter()
             .filter_map(|thread| thread.join().unwrap())
             .collect()
     })
+}
+
+fn choice_error(file: &LessonFile, question: &Question, choice: &AnswerChoice, seed: u64) -> Option<String> {
+    let wrong = |reason: &str| {
+        Some(format!(
+            "{}: `{}`, marked {}: {reason}",
+            file.name, choice.text, choice.correct
+        ))
+    };
+    if question.criteria.is_empty() {
+        return wrong("the question has no criteria");
+    }
+
+    // Parsing guarantees that a choice without a simulation states a reason.
+    let result = simulate_choice(&*file.model, question, choice, seed).unwrap()?;
+    let passes = result.iter().all(|result| result.met);
+    if passes == choice.correct {
+        None
+    } else {
+        wrong(&format!("{result:?}"))
+    }
 }
 
 #[test]
@@ -379,6 +391,7 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
         file.lesson.compute_answer_key(&*file.model, 7).unwrap();
         file.lesson
     };
+
     let lesson = lesson_with("slow_concurrency = 400");
     assert!(
         lesson
@@ -394,19 +407,22 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
             .unwrap()
             .starts_with("With the default parameters: ")
     );
+
     let bigger = find_choice_letter(&lesson.questions[1].choices, |choice| {
         choice.text.starts_with("Give the pool more")
     });
     let graded = grade_answers(&lesson, &["50".into(), bigger], &[]).remove(1);
     assert!(graded.is_correct, "{graded:?}");
     assert_eq!(graded.explanation, "Fast calls served in time: 100.0 %. Good.");
+
     // The choice "three seconds instead of one" does not apply if the wait timeout was two seconds.
     let text = text.replace("wait_timeout_s = 1.0", "wait_timeout_s = 2.0");
     let mut lesson = LessonFile::parse("own.toml", &text).unwrap().lesson;
     lesson
         .compute_answer_key(&*find_lesson("pool-exhaustion").unwrap().model, 7)
         .unwrap();
-    assert_eq!((lesson.questions.len(), lesson.skipped.len()), (1, 1));
+    assert_eq!(lesson.questions.len(), 1);
+    assert_eq!(lesson.skipped.len(), 1);
 }
 
 /// A refused request that was in flight when the service moved is counted in the period after the move.
@@ -418,10 +434,8 @@ fn no_request_is_refused_before_the_dns_move() {
         let rows = &comparison.runs[0].results.evidence[0].rows;
         let refused = |row: &Vec<String>| row[3].parse::<u32>().unwrap();
         let (before, after): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row[0].starts_with('-'));
-        assert!(
-            before.len() == 2 && before.iter().all(|row| refused(row) == 0),
-            "seed {seed}: {rows:?}"
-        );
+        assert_eq!(before.len(), 2, "seed {seed}: {rows:?}");
+        assert!(before.iter().all(|row| refused(row) == 0), "seed {seed}: {rows:?}");
         assert!(after.iter().all(|row| refused(row) > 100), "seed {seed}: {rows:?}");
     }
 }
@@ -440,13 +454,12 @@ fn perturbed_parameters_break_the_predictions() {
                 file.name,
                 failed_claims(&comparison.claims)
             );
-            !failed_claims(&check_predictions(
-                &original,
-                variant.name,
-                &comparison.runs[0].results.measured,
-            ))
-            .is_empty()
+
+            let measured = &comparison.runs[0].results.measured;
+            let original_claims = check_predictions(&original, variant.name, measured);
+            original_claims.iter().any(|claim| !claim.holds)
         };
+
         let is_detected = file.perturbed.variants().iter().any(breaks);
         assert!(
             is_detected,
@@ -468,6 +481,7 @@ fn extreme_parameters_do_not_panic() {
             } else {
                 &["0.0", "-1.0", "1e300", "nan", "inf"]
             };
+
             for extreme in extremes {
                 let from = text
                     .lines()
@@ -476,10 +490,8 @@ fn extreme_parameters_do_not_panic() {
                 let modified = text.replacen(from, &format!("{field} = {extreme}"), 1);
                 if let Err(error) = LessonFile::parse("own.toml", &modified) {
                     let message = error.to_plain_text();
-                    assert!(
-                        message.starts_with("own.toml:") && message.contains("help: "),
-                        "{name}, {field}: {message}"
-                    );
+                    assert!(message.starts_with("own.toml:"), "{name}, {field}: {message}");
+                    assert!(message.contains("help: "), "{name}, {field}: {message}");
                 }
             }
         }
@@ -495,7 +507,7 @@ fn digest_is_the_same_in_another_process() {
             file.name,
             file.lesson.example_answers()
         );
-        let summary = run(&dir, &args, 0).last();
+        let summary = dir.run_expecting(0, &args).last();
         assert_eq!(
             summary["digest"],
             run_lesson(&file, 5).digest().to_string(),
@@ -510,40 +522,36 @@ fn solutions_are_hidden_until_answered() {
     let dir = TestDir::new();
     for file in selected_lessons() {
         for format in ["text", "json"] {
-            let output = run(&dir, &format!("lesson {} --seed 5 --format {format}", file.name), 0);
-            let hidden = file.lesson.questions.iter().flat_map(|question| &question.choices);
-            for text in hidden
-                .map(|choice| choice.explanation.as_str())
-                .chain([file.lesson.takeaway.as_str()])
-            {
+            let output = dir.run_expecting(0, &format!("lesson {} --seed 5 --format {format}", file.name));
+
+            let choices = file.lesson.questions.iter().flat_map(|question| &question.choices);
+            let mut solutions: Vec<&str> = choices.map(|choice| choice.explanation.as_str()).collect();
+            solutions.push(&file.lesson.takeaway);
+            for text in solutions {
                 let start: String = text.chars().take(30).collect();
                 assert!(!output.out.contains(&start), "{} {format} reveals `{start}`", file.name);
             }
-            assert!(
-                !output.out.contains("claims hold") && !output.out.contains("\"claims\""),
-                "{}",
-                output.out
-            );
-            assert!(!output.out.contains("\"is_correct\""), "{}", output.out);
+
+            assert_omits(&output.out, "claims hold");
+            assert_omits(&output.out, "\"claims\"");
+            assert_omits(&output.out, "\"is_correct\"");
         }
     }
-    let revealed = run(&dir, "lesson retry-storm --seed 5 --reveal", 0);
-    assert!(revealed.out.contains("claims hold"), "{}", revealed.out);
+
+    let revealed = dir.run_expecting(0, "lesson retry-storm --seed 5 --reveal");
+    assert_contains(&revealed.out, "claims hold");
 }
 
 #[test]
 fn answering_prints_only_the_results() {
-    let answers = student_answers("latency-not-bandwidth", "ada", "4800", false);
-    let output = run(
-        &TestDir::new(),
-        &format!("lesson latency-not-bandwidth --student ada --answer {answers}"),
-        0,
-    )
-    .out;
+    let answers = student_answers("latency-not-bandwidth", "ada", "4800", Choices::Wrong);
+    let arguments = format!("lesson latency-not-bandwidth --student ada --answer {answers}");
+    let output = TestDir::new().run_expecting(0, &arguments).out;
     assert!(
         output.starts_with("\nResults\n\n1. 4800 ms: within tolerance. The answer is "),
         "{output}"
     );
+
     // Every explanation has the letter of its choice, including that of the wrong answer.
     let (_, explanations) = output.split_once("incorrect. The answer is ").unwrap();
     let letters: String = explanations
@@ -557,31 +565,32 @@ fn answering_prints_only_the_results() {
 #[test]
 fn grading_reports_scores_and_tampered_submissions() {
     let dir = TestDir::new();
-    let choices = [
-        ("ada", "0", true),
-        ("bob", "0", false),
-        ("eve", "99", true),
-        ("old", "0", true),
-        ("two", "0", true),
-    ];
-    let answers =
-        choices.map(|(student, number, right)| (student, student_answers("retry-storm", student, number, right)));
-    for (student, answer) in &answers {
-        run(
-            &dir,
-            &format!("lesson retry-storm --student {student} --out class --answer {answer}"),
+    let submit = |student: &str, answers: &str| {
+        dir.run_expecting(
             0,
+            &format!("lesson retry-storm --student {student} --out class --answer {answers}"),
         );
-    }
-    let again = run(&dir, "lesson retry-storm --student ada --out class --answer 0,a,a", 64);
-    assert!(
-        again.err.contains("already exists and is not overwritten"),
-        "{}",
-        again.err
-    );
+    };
+    let ada = student_answers("retry-storm", "ada", "0", Choices::Correct);
+    let bob = student_answers("retry-storm", "bob", "0", Choices::Wrong);
+    submit("ada", &ada);
+    submit("bob", &bob);
+    submit("eve", &student_answers("retry-storm", "eve", "99", Choices::Correct));
+    submit("old", &student_answers("retry-storm", "old", "0", Choices::Correct));
+    submit("two", &student_answers("retry-storm", "two", "0", Choices::Correct));
+    submit("zoe", &ada);
+
+    let again = dir.run_expecting(64, "lesson retry-storm --student ada --out class --answer 0,a,a");
+    assert_contains(&again.err, "already exists and is not overwritten");
+
     let file = |student: &str| format!("class/{student}-retry-storm.json");
-    let read = |student: &str| std::fs::read_to_string(dir.path(&file(student))).unwrap();
+    let read = |student: &str| dir.read(file(student));
+
+    // These changes are harmless.
     dir.write(&file("bob"), &format!("\u{feff}{}", read("bob").replace('\n', "\r\n")));
+    std::fs::rename(dir.path(&file("zoe")), dir.path("class/homework.json")).unwrap();
+
+    // These are detected: an edit, another version, a duplicate, another student's file, and a file of another kind.
     dir.write(&file("eve"), &read("eve").replace("\"99\"", "\"0\""));
     dir.write(
         &file("old"),
@@ -591,14 +600,8 @@ fn grading_reports_scores_and_tampered_submissions() {
     dir.write("class/late/two-retry-storm.json", &read("two"));
     dir.write(&file("mal"), &read("ada"));
     dir.write("class/notes.json", "{}");
-    run(
-        &dir,
-        &format!("lesson retry-storm --student zoe --out class --answer {}", answers[0].1),
-        0,
-    );
-    std::fs::rename(dir.path(&file("zoe")), dir.path("class/homework.json")).unwrap();
 
-    let output = run(&dir, "lesson grade class --format json", 1);
+    let output = dir.run_expecting(1, "lesson grade class --format json");
     let summary = output.last();
     let rejected = [
         ("edited", 1),
@@ -610,26 +613,21 @@ fn grading_reports_scores_and_tampered_submissions() {
     for (state, count) in [("files", 9), ("ok", 3)].into_iter().chain(rejected) {
         assert_eq!(summary[state], count, "{state} in {}", output.out);
     }
-    let csv = run(&dir, "lesson grade class --csv", 1);
+
+    let csv = dir.run_expecting(1, "lesson grade class --csv");
     assert!(
         csv.out
             .starts_with("student,lesson,score,max_score,answer,state,reason,file\n"),
         "{}",
         csv.out
     );
-    let [(_, ada), (_, bob), ..] = &answers;
-    assert!(
-        csv.out
-            .contains(&format!("ada,retry-storm,3,3,\"{ada}\",ok,,ada-retry-storm.json")),
-        "{}",
-        csv.out
+    assert_contains(
+        &csv.out,
+        &format!("ada,retry-storm,3,3,\"{ada}\",ok,,ada-retry-storm.json"),
     );
-    assert!(
-        csv.out.contains(&format!("bob,retry-storm,1,3,\"{bob}\",ok,")),
-        "{}",
-        csv.out
-    );
-    run(&dir, "lesson grade nowhere", 65);
+    assert_contains(&csv.out, &format!("bob,retry-storm,1,3,\"{bob}\",ok,"));
+
+    dir.run_expecting(65, "lesson grade nowhere");
 }
 
 /// The background and a progress message are printed before the simulation starts, so that the user has something to
@@ -642,8 +640,9 @@ fn background_is_printed_before_the_simulation() {
         ("dns-is-slow", "Is it an attack", "You have 30 minutes"),
     ] {
         let shell_command = format!("{} lesson {name} 2>&1 < /dev/null", env!("CARGO_BIN_EXE_schism"));
-        let message =
-            String::from_utf8(Command::new("sh").args(["-c", &shell_command]).output().unwrap().stdout).unwrap();
+        let output = Command::new("sh").args(["-c", &shell_command]).output().unwrap();
+        let message = String::from_utf8(output.stdout).unwrap();
+
         let offsets = [before, "Simulating ...", after]
             .map(|part| message.find(part).unwrap_or_else(|| panic!("{part}: {message}")));
         assert!(offsets.is_sorted(), "{message}");
@@ -672,7 +671,7 @@ fn invalid_arguments_report_allowed_values() {
         ),
         ("lesson", 64, "Usage"),
     ] {
-        let output = run(&dir, args, code);
+        let output = dir.run_expecting(code, args);
         assert!(output.err.contains(expected), "{args}: {}", output.err);
     }
 }
@@ -682,43 +681,35 @@ fn custom_lesson_runs_by_path() {
     let dir = TestDir::new();
     let text = find_builtin_lesson("retry-storm").unwrap().text;
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = 1.5"));
-    let custom = run(&dir, "lesson own.toml --reveal --format json", 0).last();
+    let custom = dir.run_expecting(0, "lesson own.toml --reveal --format json").last();
     assert_ne!(
         custom["digest"],
-        run(&dir, "lesson retry-storm --reveal --format json", 0).last()["digest"]
+        dir.run_expecting(0, "lesson retry-storm --reveal --format json").last()["digest"]
     );
-    let answered = run(&dir, "lesson own.toml --answer 0,a,a", 0).out;
+
+    let answered = dir.run_expecting(0, "lesson own.toml --answer 0,a,a").out;
     assert!(
         answered.contains("To see all measurements:\n  schism lesson own.toml --seed 0 --reveal"),
         "{answered}"
     );
+
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = \"2 s\""));
     let line = text.lines().position(|line| line == "stall_s = 2.0").unwrap() + 1;
-    let output = run(&dir, "lesson own.toml", 65);
-    assert!(output.err.contains(&format!("own.toml:{line}:")), "{}", output.err);
+    let output = dir.run_expecting(65, "lesson own.toml");
+    assert_contains(&output.err, &format!("own.toml:{line}:"));
+
     // A question that has no answer under the modified parameters is reported and skipped.
-    dir.write(
-        "own.toml",
-        &find_builtin_lesson("head-of-line")
-            .unwrap()
-            .text
-            .replace("work_ms = 1000.0", "work_ms = 30.0"),
+    let head_of_line = find_builtin_lesson("head-of-line").unwrap().text;
+    dir.write("own.toml", &head_of_line.replace("work_ms = 1000.0", "work_ms = 30.0"));
+    let output = dir.run_expecting(0, "lesson own.toml");
+    assert_contains(
+        &output.out,
+        "Skipped, because it applies only to the unmodified lesson: ",
     );
-    let output = run(&dir, "lesson own.toml", 0);
-    assert!(
-        output
-            .out
-            .contains("Skipped, because it applies only to the unmodified lesson: "),
-        "{}",
-        output.out
-    );
+
     dir.write("scenario.toml", schism::scenario::built_in_sources()[0].1);
-    let output = run(&dir, "lesson scenario.toml", 65);
-    assert!(
-        output.err.contains("scenario.toml is not a lesson file"),
-        "{}",
-        output.err
-    );
+    let output = dir.run_expecting(65, "lesson scenario.toml");
+    assert_contains(&output.err, "scenario.toml is not a lesson file");
 }
 
 /// A lesson about the built-in systems also includes the command that compares their runs.
@@ -730,7 +721,7 @@ fn lesson_is_written_as_html() {
         ("raft-figure-8", "raft-paper and raft-paper-figure-8"),
         ("split-brain", "schism compare split-brain --seed 7"),
     ] {
-        run(&dir, &format!("lesson {name} --seed 7 --reveal --html page.html"), 0);
+        dir.run_expecting(0, &format!("lesson {name} --seed 7 --reveal --html page.html"));
         let page = std::fs::read_to_string(dir.path("page.html")).unwrap();
         assert!(page.contains(expected), "{name}");
     }
@@ -772,6 +763,7 @@ mod chapters {
             .unwrap_or_else(|| panic!("{} has no transcript of `{command}`", path.display()))
             + start.len();
         let end = at + text[at..].find("```").unwrap();
+
         let output = |command: &String| run_offline(dir, &format!("{command} --ascii")).out;
         let mut printed = output(command);
         for next in &commands[1..] {
@@ -782,9 +774,11 @@ mod chapters {
             printed.lines().all(|line| line.chars().count() <= 80),
             "a line is too long in:\n{printed}"
         );
+
         if text[at..end] == printed {
             return;
         }
+
         let may_write = std::env::var_os("BLESS").is_some() && std::env::var_os("CI").is_none();
         assert!(
             may_write,
@@ -839,112 +833,136 @@ mod chapters {
     }
 }
 
-/// The span kinds agree with what the lessons measure independently.
-#[test]
-fn span_kinds_match_lesson_measurements() {
-    let mean_ms = |timelines: &[RequestTimeline], kind: SpanKind| {
+/// Checks that the span kinds agree with what the lessons measure independently.
+mod span_kinds {
+    use super::*;
+
+    /// Returns the mean time per request in spans of `kind`.
+    fn mean_ms(timelines: &[RequestTimeline], kind: SpanKind) -> f64 {
         let matching = timelines
             .iter()
             .flat_map(|timeline| &timeline.spans)
             .filter(|span| span.kind == kind);
         let sum: u64 = matching.map(|span| span.until_ns - span.from_ns).sum();
         sum as f64 / timelines.len() as f64 / 1e6
-    };
-    let measured = |run: &VariantRun, claim: &str| {
+    }
+
+    fn measured(run: &VariantRun, claim: &str) -> f64 {
         run.results
             .measured
             .iter()
             .find(|measurement| measurement.claim == claim)
             .map(|measurement| measurement.value)
             .unwrap()
-    };
-    for run in run_lesson(&find_lesson("latency-not-bandwidth").unwrap(), 7).runs {
-        let timelines = &run.results.timelines;
-        let (distance, queue) = (
-            mean_ms(timelines, SpanKind::Distance),
-            mean_ms(timelines, SpanKind::Queueing),
-        );
-        let expected = [
-            measured(&run, "propagation delay per page"),
-            measured(&run, "queueing delay per page"),
-        ];
-        // The lesson counts all remaining time as propagation delay. Each of the 30 responses is rounded to a tick, and
-        // those rounding errors are included.
-        assert!(
-            (0.0..=31.0).contains(&(expected[0] - distance)),
-            "{distance} and {expected:?}"
-        );
-        assert!((queue - expected[1]).abs() < 0.1, "{queue} and {expected:?}");
     }
-    // Each file of the first page spends one second being processed and 40 ms in flight in each direction.
-    let head_of_line = find_lesson("head-of-line").unwrap();
-    for run in run_lesson(&head_of_line, 7).runs {
-        let page = &run.results.timelines[..50];
-        let (processing, distance) = (mean_ms(page, SpanKind::Processing), mean_ms(page, SpanKind::Distance));
-        assert!(
-            (1000.0..1010.0).contains(&processing),
-            "{}: {processing}",
-            run.setup.variant
-        );
-        assert!((80.0..100.0).contains(&distance), "{}: {distance}", run.setup.variant);
+
+    #[test]
+    fn distance_and_queueing_match_the_delays_per_page() {
+        for run in run_lesson(&find_lesson("latency-not-bandwidth").unwrap(), 7).runs {
+            let timelines = &run.results.timelines;
+            let distance = mean_ms(timelines, SpanKind::Distance);
+            let queue = mean_ms(timelines, SpanKind::Queueing);
+            let expected_distance = measured(&run, "propagation delay per page");
+            let expected_queue = measured(&run, "queueing delay per page");
+
+            // The lesson counts all remaining time as propagation delay. Each of the 30 responses is rounded to a tick, and
+            // those rounding errors are included.
+            assert!(
+                (0.0..=31.0).contains(&(expected_distance - distance)),
+                "{distance} and {expected_distance}"
+            );
+            assert!((queue - expected_queue).abs() < 0.1, "{queue} and {expected_queue}");
+        }
     }
-    // Queueing and waiting for lost responses must not be counted as propagation.
-    let overrides = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
-    for (name, changes, naive, longest_ms) in [
-        (
-            "consistency-or-availability",
-            toml::Table::new(),
-            "dual-primary",
-            4 * 10,
-        ),
-        ("million-connections", overrides, "one-address", 4 * 20),
-    ] {
-        let model = find_lesson(name).unwrap().model.with_parameters(&changes).unwrap();
-        let run = lessons::compare_variants(&*model, model.variant(naive), 7)
-            .unwrap()
+
+    /// Each file of the first page spends one second being processed and 40 ms in flight in each direction.
+    #[test]
+    fn processing_is_separate_from_distance() {
+        let head_of_line = find_lesson("head-of-line").unwrap();
+        for run in run_lesson(&head_of_line, 7).runs {
+            let page = &run.results.timelines[..50];
+            let processing = mean_ms(page, SpanKind::Processing);
+            let distance = mean_ms(page, SpanKind::Distance);
+
+            assert!(
+                (1000.0..1010.0).contains(&processing),
+                "{}: {processing}",
+                run.setup.variant
+            );
+            assert!((80.0..100.0).contains(&distance), "{}: {distance}", run.setup.variant);
+        }
+    }
+
+    #[test]
+    fn queueing_and_waiting_for_lost_responses_are_not_distance() {
+        let overrides = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
+        for (name, changes, naive, longest_ms) in [
+            (
+                "consistency-or-availability",
+                toml::Table::new(),
+                "dual-primary",
+                4 * 10,
+            ),
+            ("million-connections", overrides, "one-address", 4 * 20),
+        ] {
+            let model = find_lesson(name).unwrap().model.with_parameters(&changes).unwrap();
+            let run = lessons::compare_variants(&*model, model.variant(naive), 7)
+                .unwrap()
+                .runs
+                .remove(0);
+
+            let spans = run.results.timelines.iter().flat_map(|timeline| &timeline.spans);
+            let distances = spans.filter(|span| span.kind == SpanKind::Distance);
+            let longest = distances.max_by_key(|span| span.until_ns - span.from_ns).unwrap();
+            assert!(
+                longest.until_ns - longest.from_ns <= longest_ms * 1_000_000,
+                "{name}: {longest:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn request_that_timed_out_is_not_served() {
+        let one_region = find_lesson("one-region").unwrap();
+        let comparison =
+            lessons::compare_variants(&*one_region.model, one_region.model.variant("ipv6-first"), 7).unwrap();
+        let timelines = comparison.runs[0]
+            .results
+            .timelines
+            .iter()
+            .filter(|timeline| timeline.at_ns > 5_000_000_000);
+        let (served, unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
+            timelines.partition(|timeline| timeline.served == Some(true));
+
+        let percent_unserved = 100.0 * unserved.len() as f64 / (served.len() + unserved.len()) as f64;
+        let expected = measured(&comparison.runs[0], "failure rate, all users");
+        assert!(
+            (percent_unserved - expected).abs() < 0.5,
+            "{percent_unserved} and {expected}"
+        );
+    }
+
+    #[test]
+    fn requests_queue_only_during_the_retry_storm() {
+        let comparison = run_lesson(&find_lesson("retry-storm").unwrap(), 7);
+        let storm = &comparison
             .runs
-            .remove(0);
-        let spans = run.results.timelines.iter().flat_map(|timeline| &timeline.spans);
-        let distances = spans.filter(|span| span.kind == SpanKind::Distance);
-        let longest = distances.max_by_key(|span| span.until_ns - span.from_ns).unwrap();
+            .iter()
+            .find(|run| run.setup.variant == "immediate")
+            .unwrap()
+            .results
+            .timelines;
+        let (before, after): (Vec<RequestTimeline>, Vec<RequestTimeline>) = storm
+            .iter()
+            .filter(|timeline| timeline.ended_ns.is_some())
+            .cloned()
+            .partition(|timeline| timeline.at_ns < 10_000_000_000);
+
+        assert!(mean_ms(&before, SpanKind::Queueing) < 10.0);
+        assert!(mean_ms(&after, SpanKind::Queueing) > 1000.0);
         assert!(
-            longest.until_ns - longest.from_ns <= longest_ms * 1_000_000,
-            "{name}: {longest:?}"
+            before.iter().all(|timeline| timeline.served == Some(true)),
+            "every request before the stall must be served"
         );
     }
-    // A request that timed out counts as not served.
-    let one_region = find_lesson("one-region").unwrap();
-    let comparison = lessons::compare_variants(&*one_region.model, one_region.model.variant("ipv6-first"), 7).unwrap();
-    let timelines = comparison.runs[0]
-        .results
-        .timelines
-        .iter()
-        .filter(|timeline| timeline.at_ns > 5_000_000_000);
-    let (served, unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
-        timelines.partition(|timeline| timeline.served == Some(true));
-    let percent_unserved = 100.0 * unserved.len() as f64 / (served.len() + unserved.len()) as f64;
-    let expected = measured(&comparison.runs[0], "failure rate, all users");
-    assert!(
-        (percent_unserved - expected).abs() < 0.5,
-        "{percent_unserved} and {expected}"
-    );
-    // Requests hardly queue before the storm, and queue for a long time during it.
-    let comparison = run_lesson(&find_lesson("retry-storm").unwrap(), 7);
-    let storm = &comparison
-        .runs
-        .iter()
-        .find(|run| run.setup.variant == "immediate")
-        .unwrap()
-        .results
-        .timelines;
-    let (before, after): (Vec<RequestTimeline>, Vec<RequestTimeline>) = storm
-        .iter()
-        .filter(|timeline| timeline.ended_ns.is_some())
-        .cloned()
-        .partition(|timeline| timeline.at_ns < 10_000_000_000);
-    assert!(mean_ms(&before, SpanKind::Queueing) < 10.0 && mean_ms(&after, SpanKind::Queueing) > 1000.0);
-    assert!(
-        before.iter().all(|timeline| timeline.served == Some(true)),
-        "every request before the stall must be served"
-    );
 }

@@ -11,15 +11,12 @@ const MAX_NAME_WIDTH: usize = 40;
 fn lists_and_help_fit_in_80_columns() {
     let dir = TestDir::new();
     let commands = "list run compare sweep fuzz replay shrink check export table doctor";
-    let helps = commands.split(' ').map(|command| format!("{command} --help"));
-    let all = LISTS
-        .map(String::from)
-        .into_iter()
-        .chain(["--help".into()])
-        .chain(helps);
+    let mut all = LISTS.map(String::from).to_vec();
+    all.push("--help".into());
+    all.extend(commands.split(' ').map(|command| format!("{command} --help")));
+
     for command in all {
-        let output = dir.run(&command);
-        assert_eq!(output.code, 0, "{command}: {}", output.err);
+        let output = dir.run_expecting(0, &command);
         for line in output.out.lines() {
             assert!(line.chars().count() <= 80, "{command}: `{line}`");
         }
@@ -31,19 +28,17 @@ fn list_entries_wrap_only_when_necessary() {
     let dir = TestDir::new();
     for command in LISTS {
         let out = dir.run(command).out;
-        let lines: Vec<&str> = out.lines().collect();
-        for pair in lines.windows(2) {
-            let indent = pair[1].len() - pair[1].trim_start().len();
+        for (previous, line) in out.lines().zip(out.lines().skip(1)) {
+            let indent = line.len() - line.trim_start().len();
             // An entry is indented by at most two columns, and its continuation by more.
             if !(3..MAX_NAME_WIDTH).contains(&indent) {
                 continue;
             }
-            let next = pair[1].split_whitespace().next().unwrap();
+
+            let next = line.split_whitespace().next().unwrap();
             assert!(
-                pair[0].len() + 1 + next.len() > 80,
-                "{command}: `{next}` would fit on the previous line in\n{}\n{}",
-                pair[0],
-                pair[1]
+                previous.len() + 1 + next.len() > 80,
+                "{command}: `{next}` would fit on the previous line in\n{previous}\n{line}"
             );
         }
     }

@@ -1,6 +1,6 @@
 //! Tests that malicious input is rejected quickly, with bounded memory and a clear error.
 
-use super::test_dir::{BRIEF, CommandOutput, SMALL, TestDir, assert_mentions};
+use super::test_dir::{BRIEF, CommandOutput, SMALL, TestDir, assert_contains, assert_mentions};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::Write;
@@ -22,16 +22,20 @@ fn endless_input_and_decompression_bombs_are_rejected() {
     let dir = TestDir::new();
     let gzip = |name: &str, chunk: &[u8], times: usize| {
         let mut encoder = GzEncoder::new(std::fs::File::create(dir.path(name)).unwrap(), Compression::fast());
-        (0..times).for_each(|_| encoder.write_all(chunk).unwrap());
+        for _ in 0..times {
+            encoder.write_all(chunk).unwrap();
+        }
         encoder.finish().unwrap();
     };
     gzip("zeros.gz", &[0; 1 << 20], 600);
     gzip("spaces.gz", &[b' '; 1 << 20], 600);
     gzip("lines.gz", STALE.as_bytes(), 10_000);
+
     dir.write("keys.toml", &BRIEF.replace("keys = 2", "keys = 4294967295"));
     dir.run_expecting(0, "sweep small.toml --seeds 1 --out log.jsonl");
     let header = dir.read("log.jsonl").lines().next().unwrap().to_owned();
     dir.write("long.jsonl", &(header + "\n" + &" ".repeat(20 << 20)));
+
     for (args, expected) in [
         ("check /dev/zero", "unrecognized format"),
         ("check zeros.gz", "unrecognized format"),
@@ -51,6 +55,7 @@ fn endless_input_and_decompression_bombs_are_rejected() {
     ] {
         let output = run_bounded(&dir, args);
         assert_eq!(output.code, 65, "{args}: {}", output.err);
+
         // Undo the line wrapping and frame of the error.
         let err: String = output
             .err
@@ -62,6 +67,22 @@ fn endless_input_and_decompression_bombs_are_rejected() {
     }
 }
 
+/// Writes a trace that starts with `plain`, and continues with `mib` MiB of zeros. Only two of those need to be
+/// compressed, because the blocks of the second refer to nothing but zeros, and can be repeated.
+fn write_huge_trace(dir: &TestDir, plain: &[u8], mib: usize) {
+    let mut encoder = flate2::write::ZlibEncoder::new(b"schism-trace 3\n".to_vec(), Compression::fast());
+    encoder.write_all(plain).unwrap();
+    let mut compress_zeros = || {
+        encoder.write_all(&[0; 1 << 20]).unwrap();
+        encoder.flush().unwrap();
+        std::mem::take(encoder.get_mut())
+    };
+
+    let start = compress_zeros();
+    let rest = compress_zeros().repeat(mib - 1);
+    std::fs::write(dir.path("kept.trace"), [start, rest].concat()).unwrap();
+}
+
 /// The trace file next to a recording may also be malicious.
 #[cfg(target_os = "linux")]
 #[test]
@@ -71,33 +92,17 @@ fn endless_or_oversized_trace_is_rejected() {
     let replay = |reason: &str| {
         let output = run_bounded(&dir, "replay kept.toml");
         assert_eq!(output.code, 65, "{}{}", output.out, output.err);
-        assert!(
-            output.err.contains("kept.trace") && output.err.replace("\n ", "").contains(reason),
-            "{}",
-            output.err
-        );
+        assert_contains(&output.err, "kept.trace");
+        assert!(output.err.replace("\n ", "").contains(reason), "{}", output.err);
     };
-    // The trace starts with `plain`, and continues with `mib` MiB of zeros. Only two of those need to be compressed,
-    // because the blocks of the second refer to nothing but zeros, and can be repeated.
-    let trace = |plain: &[u8], mib: usize| {
-        let mut encoder = flate2::write::ZlibEncoder::new(b"schism-trace 3\n".to_vec(), Compression::fast());
-        encoder.write_all(plain).unwrap();
-        let mut compress_zeros = || {
-            encoder.write_all(&[0; 1 << 20]).unwrap();
-            encoder.flush().unwrap();
-            std::mem::take(encoder.get_mut())
-        };
 
-        let start = compress_zeros();
-        let rest = compress_zeros().repeat(mib - 1);
-        std::fs::write(dir.path("kept.trace"), [start, rest].concat()).unwrap();
-    };
     let endless = [0xff, 0xff, 0xff, 0xff, 0xf];
     // After the build ID "b" comes an endless list of unnamed hosts or, in the second case, of empty events.
-    trace(&[&[1, b'b'], &endless[..]].concat(), 2000);
+    write_huge_trace(&dir, &[&[1, b'b'], &endless[..]].concat(), 2000);
     replay("too large");
-    trace(&[&[1, b'b', 0, 0], &endless[..]].concat(), 2000);
+    write_huge_trace(&dir, &[&[1, b'b', 0, 0], &endless[..]].concat(), 2000);
     replay("too large");
+
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
     std::os::unix::fs::symlink("/dev/zero", dir.path("kept.trace")).unwrap();
     replay("not a regular file");
@@ -108,17 +113,21 @@ fn endless_or_oversized_trace_is_rejected() {
 fn twenty_thousand_appends_fit_in_bounded_memory() {
     let dir = TestDir::new();
     let append = |index: u64| {
-        let (start, end) = (2 * index, 2 * index + 1);
+        let start = 2 * index;
+        let end = 2 * index + 1;
         format!(
-            "{{\"client\":0,\"key\":1,\"op\":\"append\",\"val\":\"piece {index},\",\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n"
+            "{{\"client\":0,\"key\":1,\"op\":\"append\",\"val\":\"piece {index},\",\
+             \"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n"
         )
     };
     let mut text: String = (0..20_000).map(append).collect();
     text +=
         "{\"client\":1,\"key\":1,\"op\":\"get\",\"out\":\"nothing\",\"start\":50000,\"end\":50001,\"status\":\"ok\"}\n";
     dir.write("appends.jsonl", &text);
+
     let output = run_bounded(&dir, "check appends.jsonl --jobs 1");
     assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+
     // Only prefixes of observed values take memory.
     let everything: String = (0..20_000).map(|index| format!("piece {index},")).collect();
     dir.write("appends.jsonl", &text.replace("nothing", &everything));
@@ -131,6 +140,7 @@ fn twenty_thousand_appends_fit_in_bounded_memory() {
 fn control_characters_in_keys_are_escaped() {
     let dir = TestDir::new();
     dir.write("stale.jsonl", STALE);
+
     let output = dir.run_expecting(1, "check stale.jsonl --svg stale.svg");
     let svg = dir.read("stale.svg");
     for text in [&output.out, &output.err, &svg] {
@@ -142,18 +152,9 @@ fn control_characters_in_keys_are_escaped() {
 #[test]
 fn control_characters_in_titles_are_escaped() {
     let dir = TestDir::new();
-    let titled = |line: &str| {
-        if line.starts_with("title = ") {
-            r#"title = "a\u001b[2Jb\u202Ec""#
-        } else {
-            line
-        }
-        .to_owned()
-    };
-    dir.write(
-        "titled.toml",
-        &SMALL.lines().map(|line| titled(line) + "\n").collect::<String>(),
-    );
+    let title = SMALL.lines().find(|line| line.starts_with("title = ")).unwrap();
+    dir.write("titled.toml", &SMALL.replace(title, r#"title = "a\u001b[2Jb\u202Ec""#));
+
     let output = dir.run_expecting(0, "compare titled.toml --html page.html");
     for text in [&output.out, &output.err, &dir.read("page.html")] {
         assert!(!text.contains(['\u{1b}', '\u{202e}']));

@@ -1,17 +1,18 @@
 //! Tests of the grader with malicious submissions.
 
-use super::lessons::student_answers;
-use super::test_dir::TestDir;
+use super::lessons::{Choices, student_answers};
+use super::test_dir::{TestDir, assert_contains};
 
 #[cfg(unix)]
 #[test]
 fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
     let dir = TestDir::new();
-    let answer = student_answers("pool-exhaustion", "ada", "44", true);
+    let answer = student_answers("pool-exhaustion", "ada", "44", Choices::Correct);
     dir.run_expecting(
         0,
         &format!("lesson pool-exhaustion --student ada --out class --answer {answer}"),
     );
+
     for link in ["class/one", "class/two"] {
         std::os::unix::fs::symlink(".", dir.path(link)).unwrap();
     }
@@ -23,7 +24,9 @@ fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
     assert!(status.success());
     dir.write("class/=1+1.json", "{}");
     dir.write("class/big.json", &" ".repeat(100_000));
+
     let output = dir.run_expecting(1, "lesson grade class --csv");
+
     let lines: Vec<&str> = output.out.lines().collect();
     assert_eq!(lines.len(), 6, "{}", output.out);
     assert!(lines.iter().any(|line| line.ends_with(",'=1+1.json")), "{}", output.out);
@@ -33,11 +36,7 @@ fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
         output.out
     );
     assert_eq!(output.out.matches("not a regular file").count(), 2, "{}", output.out);
-    assert!(
-        output.out.contains("exceeds the size limit for submissions (64 KiB)"),
-        "{}",
-        output.out
-    );
+    assert_contains(&output.out, "exceeds the size limit for submissions (64 KiB)");
 }
 
 #[test]
@@ -48,6 +47,7 @@ fn html_does_not_overwrite_a_submission_or_lesson() {
         "mine.toml",
         include_str!("../../../classroom/lessons/pool-exhaustion.toml"),
     );
+
     dir.assert_overwrite_is_refused("lesson grade . --html ada.json");
     dir.assert_overwrite_is_refused("lesson mine.toml --reveal --html mine.toml");
 }

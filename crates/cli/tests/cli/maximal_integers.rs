@@ -13,6 +13,7 @@ fn every_numeric_option_is_rejected_or_works() {
         "h.edn",
         &"{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value MAX}\n".replace("MAX", MAX),
     );
+
     for (arguments, code) in [
         ("run small.toml --seed MAX --check-steps MAX --check-determinism", 0),
         ("run small.toml --seed MAX0", 64),
@@ -34,7 +35,8 @@ fn every_numeric_option_is_rejected_or_works() {
         ("sweep small.toml --jobs 65535", 64),
         ("shrink small.toml --system dual-primary --budget MAX", 64),
         (
-            "check h.edn --model register --check-steps MAX --check-memory 4294967295 --input-limit 4294967295 --initial MAX",
+            "check h.edn --model register --check-steps MAX --check-memory 4294967295 --input-limit 4294967295 \
+             --initial MAX",
             0,
         ),
         ("check h.edn --check-memory MAX", 64),
@@ -59,12 +61,14 @@ fn no_number_in_a_sweep_log_causes_a_panic() {
     let dir = TestDir::new();
     dir.run_expecting(0, "sweep small.toml --seeds 4 --shard 1/2 --out log.jsonl");
     let log = dir.read("log.jsonl");
+
     // The header and the first outcome. The second outcome makes sums overflow.
     let end = log.trim_end().rfind('\n').unwrap();
     for (at, _) in log[..end].match_indices("\":") {
         let (before, value) = log.split_at(at + 2);
         let after = value.trim_start_matches(|next: char| next.is_ascii_digit() || next == '.');
-        if after.len() < value.len() {
+        let is_number = after.len() < value.len();
+        if is_number {
             dir.write("changed.jsonl", &[before, MAX, after].concat());
             let output = dir.run("sweep merge changed.jsonl");
             let field = before.rsplit('"').nth(1).unwrap();

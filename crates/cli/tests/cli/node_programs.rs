@@ -3,7 +3,7 @@
 #[cfg(target_os = "linux")]
 mod process_lifecycle;
 
-use super::test_dir::{CommandOutput, TestDir};
+use super::test_dir::{CommandOutput, TestDir, assert_contains, collapse_whitespace};
 use schism_core::scenario::Recording;
 
 const THREE_NODES: &str = include_str!("../../../node-protocol/tests/nodes/three-nodes.toml");
@@ -22,7 +22,7 @@ fn run_with_system(dir: &TestDir, arguments: &str, system: &str, exit_code: i32)
         .unwrap()
         .into();
     assert_eq!(code, exit_code, "{arguments} --system {system}: {out}{err}");
-    Vec::from_iter(out.split_whitespace().chain(err.split_whitespace())).join(" ")
+    collapse_whitespace(&format!("{out} {err}"))
 }
 
 /// Only key-value histories can be exported. For other services, the reads and writes in the history are just
@@ -40,8 +40,10 @@ fn only_key_value_histories_can_be_exported() {
             exit_code,
         )
     };
+
     export("nodes", "../course/solutions/snapshots.py", "jepsen", 0);
     dir.run_expecting(0, "check history");
+
     for format in ["jepsen", "json", "porcupine"] {
         let error = export("nodes/echo", "python/echo.py", format, 64);
         assert!(error.contains("is not a key-value store"), "{format}: {error}");
@@ -65,17 +67,18 @@ fn replay_and_resume_notice_a_changed_program() {
         include_str!("../../../node-protocol/tests/nodes/one-node.toml"),
     );
     std::fs::copy(example_path("python/node.py"), dir.path("node.py")).unwrap();
-    let (program, correct) = (
-        include_str!("../../../../examples/nodes/python/echo.py"),
-        r#"message["body"]["echo"]"#,
-    );
+
+    let program = include_str!("../../../../examples/nodes/python/echo.py");
+    let correct = r#"message["body"]["echo"]"#;
     let run = |echo: &str, arguments, exit_code, expected| {
         dir.write("echo.py", &program.replace(correct, echo));
         let output = run_with_system(&dir, arguments, "nodes/echo:python3 echo.py", exit_code);
         assert!(output.contains(expected), "{output}");
     };
+
     run("'wrong'", "run one.toml --out run.toml", 1, "violation");
     run(correct, "replay run.toml", 0, "20 of 20 other schedules passed");
+
     run(correct, "sweep one.toml --seeds 1 --out log.jsonl", 0, "1 seed");
     run(
         "'wrong'",
@@ -83,12 +86,9 @@ fn replay_and_resume_notice_a_changed_program() {
         65,
         "echo.py",
     );
-    run(
-        &format!("{correct}, at=__import__('time').time_ns()"),
-        "replay run.toml",
-        70,
-        "echo.py differs",
-    );
+
+    let nondeterministic = format!("{correct}, at=__import__('time').time_ns()");
+    run(&nondeterministic, "replay run.toml", 70, "echo.py differs");
 }
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -116,6 +116,7 @@ mod maelstrom {
             "maelstrom/broadcast:python3 node",
             0,
         );
+
         run_with_system(
             &dir,
             "shrink nodes.toml --out shrunk.toml",
@@ -124,8 +125,9 @@ mod maelstrom {
         );
         let shrunk = Recording::parse("shrunk.toml", &dir.read("shrunk.toml")).unwrap();
         assert!(shrunk.spec.script.len() < 10);
+
         let replayed = dir.run_expecting(1, "replay shrunk.toml");
-        assert!(replayed.out.contains("identical: all events"), "{}", replayed.out);
+        assert_contains(&replayed.out, "identical: all events");
     }
 
     #[test]

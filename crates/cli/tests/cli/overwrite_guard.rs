@@ -8,6 +8,7 @@ fn no_output_option_overwrites_an_input_or_another_output() {
     dir.run_expecting(1, "run small.toml --system dual-primary --out r.toml");
     dir.run_expecting(0, "sweep small.toml --seeds 1 --out log.jsonl");
     dir.run_expecting(0, "export r.toml --to json --out history.jsonl");
+
     for arguments in [
         "run small.toml --html small.toml",
         "run small.toml --out small.toml",
@@ -37,6 +38,7 @@ fn compare_does_not_overwrite_the_recordings_in_its_output_directory() {
     let dir = TestDir::new();
     let compare = "compare small.toml --out recordings";
     dir.run(compare);
+
     let mut files = std::fs::read_dir(dir.path("recordings"))
         .unwrap()
         .map(|entry| entry.unwrap().path());
@@ -63,15 +65,18 @@ fn files_are_recognized_through_links_and_other_spellings() {
     ] {
         std::os::unix::fs::symlink(target, dir.path(link)).unwrap();
     }
+
     let absolute = dir.path("h.edn").display().to_string();
     for name in ["./h.edn", &absolute, "hard", "soft", "here/h.edn"] {
         dir.assert_overwrite_is_refused(&format!("check h.edn --svg {name}"));
         dir.assert_overwrite_is_refused(&format!("check {name} --svg h.edn"));
     }
     dir.assert_overwrite_is_refused("check h.edn --svg new/../h.edn");
+
     for name in ["here/new", "dangling", "other/../new"] {
         dir.assert_overwrite_is_refused(&format!("sweep split-brain --out {name} --junit new"));
     }
+
     let from_stdin = dir
         .command("check - --svg h.edn")
         .stdin(std::fs::File::open(dir.path("h.edn")).unwrap())

@@ -19,9 +19,11 @@ fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
         .split_once("\n## Change one thing\n")
         .unwrap_or_else(|| panic!("{} has no \"Change one thing\" section", lesson.name));
     let section = section.split("\n## ").next().unwrap();
+
     let mut changes = Vec::new();
     for item in section.split("\n* ").skip(1) {
         let mut change = ParameterChange::new();
+        // Every second piece between backticks is code.
         let code = item.split('`').skip(1).step_by(2);
         for (name, value) in code.filter_map(|code| code.split_once(" = ")) {
             if change.contains_key(name) {
@@ -29,8 +31,11 @@ fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
             }
             change.insert(name.into(), value.into());
         }
-        changes.extend((!change.is_empty()).then_some(change));
+        if !change.is_empty() {
+            changes.push(change);
+        }
     }
+
     assert!(!changes.is_empty(), "{} proposes no change", lesson.name);
     changes
 }
@@ -39,16 +44,21 @@ fn parse_proposed_changes(lesson: &LessonFile) -> Vec<ParameterChange> {
 /// parameters.
 fn apply_change(lesson: &LessonFile, change: &ParameterChange) -> LessonFile {
     let text = find_builtin_lesson(&lesson.name).unwrap().text;
-    let edit_line = |edit_line: &str| {
-        let value = edit_line
-            .split_once(" = ")
-            .and_then(|(name, _)| change.get(name).map(|value| (name, value)));
-        value.map_or(format!("{edit_line}\n"), |(name, value)| format!("{name} = {value}\n"))
+    let edit_line = |line: &str| {
+        if let Some((name, _)) = line.split_once(" = ")
+            && let Some(value) = change.get(name)
+        {
+            format!("{name} = {value}\n")
+        } else {
+            format!("{line}\n")
+        }
     };
+
     let (parameters, rest) = text.split_once("[perturbed]").unwrap();
     let modified: String = parameters.lines().map(edit_line).collect();
     let modified = LessonFile::parse("yours.toml", &format!("{modified}[perturbed]{rest}"));
     let modified = modified.unwrap_or_else(|error| panic!("{}, {change:?}: {}", lesson.name, error.to_plain_text()));
+
     let parameters = modified.model.parameters();
     for (name, value) in change {
         let found = parameters
@@ -86,6 +96,7 @@ fn proposed_changes_affect_the_measurements() {
                 .collect::<Vec<_>>()
         };
         let unchanged = measured(&run_lesson(&lesson, 0));
+
         for change in parse_proposed_changes(&lesson) {
             let comparison = run_lesson(&apply_change(&lesson, &change), 0);
             if !comparison.all_claims_hold() {
@@ -100,5 +111,6 @@ fn proposed_changes_affect_the_measurements() {
             }
         }
     }
+
     assert!(failures.is_empty(), "{failures:#?}");
 }

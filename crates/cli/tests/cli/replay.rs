@@ -1,6 +1,6 @@
 //! Tests that a recording replays and that the command reports what has changed.
 
-use super::test_dir::{BRIEF, CommandOutput, TestDir, assert_mentions};
+use super::test_dir::{BRIEF, CommandOutput, TestDir, assert_contains, assert_mentions};
 #[cfg(unix)]
 use std::process::Command;
 
@@ -11,27 +11,34 @@ fn dir_with_recording() -> TestDir {
     let dir = TestDir::new();
     let output = dir.run_expecting(1, "run brief.toml --system dual-primary --seed 3");
     let file = dir.recorded("target/schism/brief-dual-primary-3");
-    assert!(output.out.contains(&format!("schism replay {file}")), "{}", output.out);
+    assert_contains(&output.out, &format!("schism replay {file}"));
+
     std::fs::rename(dir.path(&file), dir.path(RECORDED)).unwrap();
     std::fs::rename(dir.path(&file.replace(".toml", ".trace")), dir.path("kept.trace")).unwrap();
     dir
 }
 
-fn replay(dir: &TestDir) -> (CommandOutput, String) {
-    let output = dir.run(&format!("replay {RECORDED} --format json"));
-    let result = output.last()["result"].as_str().unwrap().to_string();
-    (output, result)
+/// Replays the recording, and asserts the exit code and the `result` field.
+#[track_caller]
+fn replay_expecting(dir: &TestDir, code: i32, result: &str) -> CommandOutput {
+    let output = dir.run_expecting(code, &format!("replay {RECORDED} --format json"));
+    assert_eq!(output.last()["result"], result, "{}", output.out);
+    output
+}
+
+/// Returns the text of a recording with a digest that matches no run, as if another build had made it.
+pub(crate) fn with_other_digest(text: &str) -> String {
+    let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap();
+    text.replace(digest, &"0".repeat(32))
 }
 
 #[test]
 fn running_a_recording_replays_it() {
     let dir = dir_with_recording();
     let replayed = dir.run(&format!("replay {RECORDED} --timeline"));
-    assert!(
-        replayed.code == 1 && replayed.out.contains("\ntime  "),
-        "{}",
-        replayed.out
-    );
+    assert_eq!(replayed.code, 1, "{}", replayed.out);
+    assert_contains(&replayed.out, "\ntime  ");
+
     // `SCHISM_SEED` does not override a recording's seed.
     let run = dir
         .command(&format!("run {RECORDED} --timeline"))
@@ -39,18 +46,19 @@ fn running_a_recording_replays_it() {
         .output()
         .unwrap();
     assert_eq!(CommandOutput::from(run).out, replayed.out);
+
     let shown = dir.run_expecting(1, &format!("replay {RECORDED} --html page.html --check-determinism"));
     assert_mentions(&shown.out, "same digest in a fresh process");
     assert!(dir.read("page.html").contains("schism replay kept.toml"));
-    assert!(
-        !dir.path("target/schism").read_dir().unwrap().any(|_| true),
-        "a recording should not be recorded again"
-    );
+    let recordings = dir.path("target/schism").read_dir().unwrap().count();
+    assert_eq!(recordings, 0, "a recording should not be recorded again");
+
     // With another system or seed, the output states what was recorded.
     let other = dir.run_expecting(0, &format!("run {RECORDED} --system raft --seed 4"));
     let expected =
         "now passes (recorded: linearizability, lost_write, split_brain with dual-primary, seed 3, on turmoil)";
     assert!(other.out.ends_with(&format!("{expected}\n")), "{}", other.out);
+
     let compared = dir.run(&format!("compare {RECORDED} --format json"));
     assert_eq!(compared.last()["seed"], 3, "every command should use the recorded seed");
 }
@@ -63,14 +71,10 @@ fn different_runs_with_same_name_and_seed_get_different_files() {
         dir.run_expecting(1, &format!("run {scenario} --system dual-primary"));
     }
     let sweep = dir.run("sweep other.toml --system dual-primary --seeds 1");
+
     let output = dir.run("replay target/schism --format json");
-    assert_eq!(
-        (output.code, output.last()["identical"].as_u64()),
-        (0, Some(2)),
-        "{}{}",
-        sweep.out,
-        output.out
-    );
+    assert_eq!(output.code, 0, "{}{}", sweep.out, output.out);
+    assert_eq!(output.last()["identical"], 2, "{}{}", sweep.out, output.out);
 }
 
 #[test]
@@ -97,71 +101,58 @@ fn set_partition_duration(dir: &TestDir, ms: u64) {
 fn diverged_replay_names_first_differing_event() {
     let dir = dir_with_recording();
     set_partition_duration(&dir, 2990);
-    let (output, result) = replay(&dir);
-    assert_eq!((output.code, result.as_str()), (1, "diverged"), "{}", output.out);
+
+    let output = replay_expecting(&dir, 1, "diverged");
     let event = output.last()["first_diverging_event"].as_str().unwrap().to_string();
-    assert!(
-        event.starts_with("event ") && event.contains(" differs: expected `") && event.contains("`, found `"),
-        "{event}"
-    );
+    assert!(event.starts_with("event "), "{event}");
+    assert!(event.contains(" differs: expected `"), "{event}");
+    assert!(event.contains("`, found `"), "{event}");
+
     let output = dir.run(&format!("replay {RECORDED}"));
     assert_mentions(&output.out, &event);
+
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
-    let (output, result) = replay(&dir);
-    assert_eq!((output.code, result.as_str()), (1, "diverged"));
+    let output = replay_expecting(&dir, 1, "diverged");
     assert!(output.last()["first_diverging_event"].is_null());
 }
 
 #[test]
 fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
     let dir = dir_with_recording();
+
     // Pair the recording with another seed's trace and a digest that matches no run.
     dir.run_expecting(1, "run brief.toml --system dual-primary --seed 4");
     let other = dir
         .recorded("target/schism/brief-dual-primary-4")
         .replace(".toml", ".trace");
     std::fs::copy(dir.path(&other), dir.path("kept.trace")).unwrap();
-    let text = dir.read(RECORDED);
-    let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap();
-    dir.write(RECORDED, &text.replace(digest, &"0".repeat(32)));
-    let event = replay(&dir).0.last()["first_diverging_event"]
-        .as_str()
-        .unwrap()
-        .to_string();
+    dir.write(RECORDED, &with_other_digest(&dir.read(RECORDED)));
+
+    let summary = dir.run(&format!("replay {RECORDED} --format json")).last();
+    let event = summary["first_diverging_event"].as_str().unwrap();
     let (recorded_event, replayed_event) = event
         .split_once("`, found `")
         .unwrap_or_else(|| panic!("expected both events in {event}"));
-    let recorded_event = recorded_event.split_once(" differs: expected `").unwrap().1;
-    assert!(
-        recorded_event.contains(" s ")
-            && replayed_event.contains(" s ")
-            && recorded_event != replayed_event.trim_end_matches('`'),
-        "{event}"
-    );
+    let (_, recorded_event) = recorded_event.split_once(" differs: expected `").unwrap();
+    assert!(recorded_event.contains(" s "), "{event}");
+    assert!(replayed_event.contains(" s "), "{event}");
+    assert_ne!(recorded_event, replayed_event.trim_end_matches('`'), "{event}");
 
     std::fs::write(dir.path("kept.trace"), b"schism-trace 3\nnothing").unwrap();
     let output = dir.run_expecting(65, &format!("replay {RECORDED}"));
-    assert!(
-        output.err.contains("kept.trace") && output.err.contains("remove"),
-        "{}",
-        output.err
-    );
+    assert_contains(&output.err, "kept.trace");
+    assert_contains(&output.err, "remove");
 }
 
 #[test]
 fn vanished_violation_is_inconclusive_if_same_build_recorded_it() {
     let dir = dir_with_recording();
     set_partition_duration(&dir, 100);
-    let (output, result) = replay(&dir);
-    assert_eq!(
-        (output.code, result.as_str()),
-        (2, "inconclusive"),
-        "the system has not changed: {}",
-        output.out
-    );
+    replay_expecting(&dir, 2, "inconclusive");
+
+    // Only the trace identifies the build.
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
-    let (output, result) = replay(&dir);
-    assert_eq!((output.code, result.as_str()), (0, "passes"), "{}", output.out);
+    replay_expecting(&dir, 0, "passes");
 }
 
 #[test]
@@ -171,17 +162,10 @@ fn different_failed_checks_are_a_different_violation() {
     let (before, explicit) = text.split_at(text.find("[explicit]").unwrap());
     let other = explicit.replacen("\"split_brain\"", "\"election_safety\"", 1);
     assert_ne!(other, explicit);
-    let other = format!("{before}{other}");
-    let digest = text.split("digest = \"").nth(1).unwrap().split('"').next().unwrap();
-    dir.write(RECORDED, &other.replace(digest, &"0".repeat(32)));
+    dir.write(RECORDED, &with_other_digest(&format!("{before}{other}")));
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
-    let (output, result) = replay(&dir);
-    assert_eq!(
-        (output.code, result.as_str()),
-        (1, "different_violation"),
-        "{}",
-        output.out
-    );
+
+    replay_expecting(&dir, 1, "different_violation");
 }
 
 #[test]
@@ -196,7 +180,8 @@ fn integers_may_have_any_radix() {
         RECORDED,
         &format!("{before}\nseed = {seed:#b}\n{schedule}\n  [0xa, {script}"),
     );
-    assert_eq!(replay(&dir).1, "identical");
+
+    replay_expecting(&dir, 1, "identical");
 }
 
 /// The documented `git bisect` command finds the commit that broke a run, and skips commits that do not build or cannot
@@ -219,9 +204,12 @@ fn git_bisect_works_with_replay_exit_codes() {
         );
         text
     };
+
     run("git", &["init", "--quiet"]);
     run("git", &["config", "user.name", "a"]);
     run("git", &["config", "user.email", "a@example.org"]);
+
+    // Each commit has a script that stands for the executable: two are good, one is unusable, and two are bad.
     let schism = env!("CARGO_BIN_EXE_schism");
     let bodies = [
         "--system raft",
@@ -239,13 +227,16 @@ fn git_bisect_works_with_replay_exit_codes() {
         run("git", &["add", "schism"]);
         run("git", &["commit", "--quiet", "-m", &format!("commit {number}")]);
     }
+
     let doc = include_str!("../../../../docs/reference/command-line.md");
     let line = doc.lines().find(|line| line.contains("git bisect run")).unwrap().trim();
     let line = line
         .replace("cargo build --locked --package schism-cli", "true")
         .replace("target/debug/schism", "./schism");
+
     run("git", &["bisect", "start", "HEAD", "HEAD~4"]);
     let bisect_output = run("sh", &["-c", &format!("{line} || true")]);
+
     // The skipped commit lies between the last good and the first bad one.
     assert!(
         bisect_output.contains("commit 3") || bisect_output.contains("only 'skip'ped commits left"),

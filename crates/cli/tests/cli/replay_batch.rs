@@ -1,5 +1,6 @@
 //! Tests of replaying a directory of recordings.
 
+use super::replay::with_other_digest;
 use super::test_dir::{CommandOutput, TestDir, assert_mentions};
 use super::transcript::assert_transcript;
 
@@ -12,24 +13,15 @@ fn dir_with_recordings() -> (TestDir, String) {
     dir.run_expecting(1, "run small.toml --system dual-primary --seed 3 --save");
     let saved = dir.recorded(SAVED_STEM);
     let text = dir.read(&saved);
-    // Simulate the digest of another build.
-    let digest = text
-        .split("digest = \"")
-        .nth(1)
-        .unwrap()
-        .split('"')
-        .next()
-        .unwrap()
-        .to_string();
-    dir.write(
-        "sims/regressions/diverged.toml",
-        &text.replace(&digest, &"0".repeat(32)),
-    );
+
+    dir.write("sims/regressions/diverged.toml", &with_other_digest(&text));
+
     // With one leader too many, the recorded leaders are ignored.
     let changed = text
         .replace("for_ms = 2000", "for_ms = 20")
         .replace("leaders = [", "leaders = ['',");
     dir.write("sims/regressions/changed.toml", &changed);
+
     dir.write("sims/regressions/half.toml", &text[..text.len() / 2]);
     dir.write("sims/regressions/unreadable.toml", "version = 99\n");
     (dir, saved)
@@ -68,12 +60,12 @@ fn each_recording_in_directory_is_classified() {
         results(&output),
         expected.map(|(file, result)| (file.to_string(), result.to_string()))
     );
+
     let summary = output.last();
-    assert_eq!(
-        (summary["kind"].as_str(), summary["files"].as_u64()),
-        (Some("replays"), Some(5))
-    );
+    assert_eq!(summary["kind"], "replays");
+    assert_eq!(summary["files"], 5);
     assert_transcript(&dir, "replay-directory");
+
     // An unreadable file never counts as a pass.
     dir.run_expecting(0, &format!("replay {original} sims/regressions/diverged.toml"));
     dir.run_expecting(65, &format!("replay {original} sims/regressions/half.toml"));
@@ -90,31 +82,26 @@ fn directory_without_recordings_fails() {
 fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
     let (dir, original) = dir_with_recordings();
     let changed = dir.read("sims/regressions/changed.toml");
+
     let output = dir
         .command("replay sims/regressions --update")
         .env("CI", "1")
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(64));
+
     let replayed = dir.run("replay sims/regressions --update --format json");
-    assert_eq!(
-        (replayed.code, replayed.last()["updated"].as_u64()),
-        (1, Some(1)),
-        "{}",
-        replayed.out
-    );
+    assert_eq!(replayed.code, 1, "{}", replayed.out);
+    assert_eq!(replayed.last()["updated"], 1, "{}", replayed.out);
     assert_eq!(dir.read("sims/regressions/changed.toml"), changed);
     assert_eq!(dir.read("sims/regressions/diverged.toml"), dir.read(original));
+
     for file in ["changed", "half", "unreadable"] {
         std::fs::remove_file(dir.path(&format!("sims/regressions/{file}.toml"))).unwrap();
     }
     let replayed = dir.run("replay sims/regressions --format json");
-    assert_eq!(
-        (replayed.code, replayed.last()["identical"].as_u64()),
-        (0, Some(2)),
-        "{}",
-        replayed.out
-    );
+    assert_eq!(replayed.code, 0, "{}", replayed.out);
+    assert_eq!(replayed.last()["identical"], 2, "{}", replayed.out);
 }
 
 /// A recording captures the behaviour at the time it was saved, so a commit that changes the behaviour must update the

@@ -2,7 +2,7 @@
 
 #[cfg(unix)]
 use super::test_dir::CommandOutput;
-use super::test_dir::{TestDir, assert_mentions};
+use super::test_dir::{TestDir, assert_contains, assert_mentions};
 use super::transcript::assert_transcript;
 
 const RECORDED_STEM: &str = "target/schism/small-dual-primary-3";
@@ -13,39 +13,30 @@ fn recorded_split_brain_shrinks_and_replays_identically() {
     let dir = TestDir::new();
     let output = dir.run("run small.toml --system dual-primary --seed 3");
     let recorded = dir.recorded(RECORDED_STEM);
-    assert!(
-        output.out.contains(&format!("minimize: schism shrink {recorded}")),
-        "{}",
-        output.out
-    );
+    assert_contains(&output.out, &format!("minimize: schism shrink {recorded}"));
+
     let line = dir
         .run_expecting(0, &format!("shrink {recorded} --format json --jobs 2"))
         .last();
     let shrunk = dir.recorded(SHRUNK_STEM);
-    assert_eq!(
-        (line["kind"].as_str(), line["check"].as_str()),
-        (Some("shrink"), Some("split_brain"))
-    );
-    assert_eq!(
-        (line["file"].as_str(), line["finished"].as_bool()),
-        (Some(&*shrunk), Some(true))
-    );
+    assert_eq!(line["kind"], "shrink");
+    assert_eq!(line["check"], "split_brain");
+    assert_eq!(line["file"], shrunk);
+    assert_eq!(line["finished"], true);
+
     let after = |field: &str| line[format!("{field}_after")].as_u64().unwrap();
-    assert!(
-        after("faults") == 1 && after("message_faults") == 0 && after("operations") <= 6,
-        "{line}"
-    );
-    assert!(after("nodes") == 2 && line["nodes_before"] == 3, "{line}");
+    assert_eq!(after("faults"), 1, "{line}");
+    assert_eq!(after("message_faults"), 0, "{line}");
+    assert!(after("operations") <= 6, "{line}");
+    assert_eq!(after("nodes"), 2, "{line}");
+    assert_eq!(line["nodes_before"], 3, "{line}");
     assert_eq!(line["necessity"][0]["needed"], true, "{line}");
 
     let replayed = dir.run(&format!("replay {shrunk} --format json"));
-    assert_eq!(
-        (replayed.code, replayed.last()["result"].as_str()),
-        (1, Some("identical")),
-        "{}",
-        replayed.out
-    );
+    assert_eq!(replayed.code, 1, "{}", replayed.out);
+    assert_eq!(replayed.last()["result"], "identical", "{}", replayed.out);
     assert_eq!(replayed.lines()[0]["violations"][0]["check"], "split_brain");
+
     let trace = std::fs::metadata(dir.path(&shrunk.replace(".toml", ".trace"))).unwrap();
     assert!(
         trace.len() < 16_384,
@@ -75,9 +66,11 @@ fn report_lists_remaining_faults_and_their_necessity() {
 fn exit_code_reports_whether_there_was_a_failure_to_shrink() {
     let dir = TestDir::new();
     assert_transcript(&dir, "shrink-errors");
+
     dir.run_expecting(1, "run small.toml --system dual-primary --seed 3");
     let recorded = dir.recorded(RECORDED_STEM);
     dir.run_expecting(64, &format!("shrink {recorded} --system raft"));
+
     let healed = dir.read(&recorded).replace("for_ms = 2000", "for_ms = 20");
     dir.write(&recorded, &healed);
     let output = dir.run_expecting(2, &format!("shrink {recorded}"));
@@ -91,6 +84,7 @@ fn save_writes_recording_and_trace_except_in_ci() {
     let output = dir.command(arguments).env("CI", "1").output().unwrap();
     assert_eq!(output.status.code(), Some(64));
     assert!(!dir.path("sims").exists());
+
     dir.run_expecting(0, arguments);
     let saved = dir.recorded("sims/regressions/small-dual-primary-3-shrunk");
     assert!(dir.path(&saved.replace(".toml", ".trace")).exists());
@@ -101,33 +95,33 @@ fn save_writes_recording_and_trace_except_in_ci() {
 fn interrupted_shrink_writes_a_recording_that_replays() {
     use std::io::Write;
     use std::process::{Command, Stdio};
+
     let dir = TestDir::new();
-    assert!(Command::new("mkfifo").arg(dir.path("pipe")).status().unwrap().success());
+    let mkfifo = Command::new("mkfifo").arg(dir.path("pipe")).status().unwrap();
+    assert!(mkfifo.success());
     let mut command = dir.command("shrink pipe --system dual-primary --seed 3 --out best.toml");
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+
     // Opening the pipe waits for the command to open it, which it does after installing its signal handlers.
     let mut pipe = std::fs::File::options().write(true).open(dir.path("pipe")).unwrap();
-    assert!(
-        Command::new("sh")
-            .args(["-c", &format!("kill -INT {}", child.id())])
-            .status()
-            .unwrap()
-            .success()
-    );
+    let kill = Command::new("sh")
+        .args(["-c", &format!("kill -INT {}", child.id())])
+        .status()
+        .unwrap();
+    assert!(kill.success());
     pipe.write_all(dir.read("small.toml").as_bytes()).unwrap();
     drop(pipe);
+
     let output = CommandOutput::from(child.wait_with_output().unwrap());
+    assert_eq!(output.code, 0, "{}{}", output.out, output.err);
     assert!(
-        output.code == 0 && output.out.contains("interrupted before"),
+        output.out.contains("interrupted before"),
         "{}{}",
         output.out,
         output.err
     );
+
     let replayed = dir.run("replay best.toml --format json");
-    assert_eq!(
-        (replayed.code, replayed.last()["result"].as_str()),
-        (1, Some("identical")),
-        "{}",
-        replayed.out
-    );
+    assert_eq!(replayed.code, 1, "{}", replayed.out);
+    assert_eq!(replayed.last()["result"], "identical", "{}", replayed.out);
 }

@@ -1,6 +1,6 @@
 //! Tests that sweep results do not depend on scheduling and that exit codes are as documented.
 
-use super::test_dir::{BRIEF, CommandOutput, SMALL, TestDir, assert_mentions, missing_fields};
+use super::test_dir::{BRIEF, CommandOutput, SMALL, TestDir, assert_contains, assert_mentions, missing_fields};
 use super::transcript::assert_transcript;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
@@ -25,83 +25,59 @@ fn results_do_not_depend_on_jobs() {
         );
         (dir.read(&out), without_times(output.last()))
     };
-    let single_job = sweep("--jobs 1");
-    let lines: Vec<Value> = single_job
-        .0
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect();
+
+    let (log, summary) = sweep("--jobs 1");
+    let lines: Vec<Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(missing_fields(&lines[0]), Vec::<String>::new());
     assert_eq!(
         lines[1..].iter().map(|line| line["seed"].clone()).collect::<Vec<_>>(),
         [5, 6, 7, 8]
     );
-    assert_eq!(
-        (&single_job.1["compared"], &single_job.1["differing"]),
-        (&json!(1), &json!([])),
-        "one seed should be repeated"
-    );
-    assert_eq!(sweep("--jobs 3"), single_job);
+    assert_eq!(summary["compared"], 1, "one seed should be repeated");
+    assert_eq!(summary["differing"], json!([]));
+
+    let (parallel_log, parallel_summary) = sweep("--jobs 3");
+    assert_eq!(parallel_log, log);
+    assert_eq!(parallel_summary, summary);
+
     // Merging the log reproduces the summary.
     let merged = without_times(dir.run("sweep merge jobs1.jsonl --format json").last());
-    let metrics = |summary: &Value| {
-        json!([
-            summary["operations"],
-            summary["messages_dropped"],
-            summary["simulated_s"]
-        ])
-    };
-    assert_eq!(metrics(&merged), metrics(&single_job.1));
+    for field in ["operations", "messages_dropped", "simulated_s"] {
+        assert_eq!(merged[field], summary[field], "{field}");
+    }
 }
 
 #[test]
 fn enumeration_counts_its_schedules_across_shards_and_its_failures_replay() {
-    let (dir, sweep) = (
-        TestDir::new(),
-        "sweep small-cluster --enumerate nodes=2,until=leader_elected",
-    );
+    let dir = TestDir::new();
+    let sweep = "sweep small-cluster --enumerate nodes=2,until=leader_elected";
+
     let first = dir.run(&format!("{sweep} --shard 1/2 --out 1.jsonl"));
-    assert!(
-        first.out.contains("enumerated: 16 of the 32 schedules") && first.code == 0,
-        "{}",
-        first.out
-    );
+    assert_contains(&first.out, "enumerated: 16 of the 32 schedules");
+    assert_eq!(first.code, 0, "{}", first.out);
+
     dir.run(&format!("{sweep} --shard 2/2 --out 2.jsonl"));
-    assert!(
-        dir.run("sweep merge 1.jsonl 2.jsonl")
-            .out
-            .contains("enumerated: all 32 schedules")
-    );
+    let merged = dir.run("sweep merge 1.jsonl 2.jsonl");
+    assert_contains(&merged.out, "enumerated: all 32 schedules");
+
     let failed = dir.run(&format!("{sweep} --system dual-primary --until-failure"));
     let replays = dir.run("replay target/schism --format json").last();
-    assert_eq!(
-        (failed.code, &replays["identical"]),
-        (1, &replays["files"]),
-        "{}",
-        failed.out
-    );
+    assert_eq!(failed.code, 1, "{}", failed.out);
+    assert_eq!(replays["identical"], replays["files"], "{}", failed.out);
 }
 
 #[test]
 fn each_cell_of_the_partitions_has_the_command_that_replays_it() {
     let dir = TestDir::new();
-    let (grid, page) = (
-        dir.run("partitions --nodes 2 --format json --html page.html").last(),
-        dir.read("page.html"),
-    );
-    for cell in grid["rows"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .flat_map(|row| row["cells"].as_array().unwrap())
-    {
+    let grid = dir.run("partitions --nodes 2 --format json --html page.html").last();
+    let page = dir.read("page.html");
+
+    let rows = grid["rows"].as_array().unwrap();
+    for cell in rows.iter().flat_map(|row| row["cells"].as_array().unwrap()) {
         let command = cell["replay"].as_str().unwrap();
         let outcome = dir.run(&command[command.find("run small-cluster").unwrap()..]);
-        assert_eq!(
-            (outcome.code == 1, page.contains(command)),
-            (cell["problem"] == "split-brain", true),
-            "{cell}"
-        );
+        assert_eq!(outcome.code == 1, cell["problem"] == "split-brain", "{cell}");
+        assert!(page.contains(command), "{cell}");
     }
 }
 
@@ -125,17 +101,15 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
             .last();
         assert_eq!(outcome["sim"], sim);
         assert!(dir.run(&format!("replay {sim}.toml")).out.contains("identical"));
+
         let sweep = dir.run(&format!(
             "sweep small.toml --seeds 3..4 --expect violation --out {sim}.jsonl{flag}"
         ));
         let merged = dir.run(&format!("sweep merge {sim}.jsonl --expect violation"));
         for output in [sweep, merged] {
-            assert!(
-                output
-                    .out
-                    .contains(&format!("run small.toml --system raft --seed 3 --sim {sim}\n")),
-                "{}",
-                output.out
+            assert_contains(
+                &output.out,
+                &format!("run small.toml --system raft --seed 3 --sim {sim}\n"),
             );
         }
         assert!(
@@ -145,6 +119,7 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
         );
         digests.push(outcome["digest"].clone());
     }
+
     assert_ne!(digests[0], digests[1]);
     assert_eq!(
         dir.run("sweep merge turmoil.jsonl fast.jsonl").code,
@@ -167,11 +142,13 @@ fn declared_limitation_is_reported_and_does_not_fail_sweep() {
         "known.toml",
         &format!("{strict}\n[expect.lease.tolerate]\nunavailable_percent = 50\nbecause = \"No step-down.\""),
     );
+
     assert_transcript(&dir, "sweep-tolerated");
     assert!(
         dir.read("report.xml")
             .contains(r#"skipped="1" errors="0" failures="0""#)
     );
+
     assert_eq!(
         dir.run("sweep known.toml --system lease --seeds 2 --determinism-samples 0")
             .code,
@@ -195,6 +172,7 @@ fn every_symptom_prints_a_replay_command() {
         "each seed has a new symptom, and so is also in the summary: {}",
         output.out
     );
+
     for replay in replays {
         let replayed = dir.run_expecting(1, replay);
         assert_mentions(&replayed.out, "identical");
@@ -207,6 +185,7 @@ fn slow_seed_that_advances_is_not_a_hang() {
     let dir = TestDir::new();
     let endless = BRIEF.replace("duration_ms = 8000", "duration_ms = 36_000_000");
     dir.write("endless.toml", &endless);
+
     let mut sweep = dir
         .command("sweep endless.toml --seeds 1 --seed-timeout 2")
         .stdout(Stdio::null())
@@ -216,7 +195,13 @@ fn slow_seed_that_advances_is_not_a_hang() {
     let status = sweep.try_wait().unwrap();
     sweep.kill().unwrap();
     sweep.wait().unwrap();
+
     assert_eq!(status, None);
+}
+
+/// Returns the number of complete lines in `log.jsonl`, which may not exist yet.
+fn count_logged_lines(dir: &TestDir) -> usize {
+    std::fs::read_to_string(dir.path("log.jsonl")).map_or(0, |text| text.matches('\n').count())
 }
 
 /// Starts a very long sweep that logs to `log.jsonl`, and waits until the log holds a few seeds.
@@ -224,8 +209,8 @@ fn start_long_sweep(dir: &TestDir, arguments: &str) -> Child {
     let arguments = format!("sweep small.toml --seeds 1000000 --out log.jsonl {arguments}");
     let mut command = dir.command(&arguments);
     let sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let lines = || std::fs::read_to_string(dir.path("log.jsonl")).map_or(0, |text| text.matches('\n').count());
-    while lines() < 4 {
+
+    while count_logged_lines(dir) < 4 {
         std::thread::sleep(Duration::from_millis(5));
     }
     sweep
@@ -237,6 +222,7 @@ fn killed_sweep_leaves_usable_log() {
     let mut sweep = start_long_sweep(&dir, "");
     let second = dir.run_expecting(64, "sweep small.toml --seeds 1 --out log.jsonl");
     assert_mentions(&second.err, "log.jsonl: another sweep is writing");
+
     sweep.kill().unwrap();
     sweep.wait().unwrap();
     let merged = dir.run("sweep merge log.jsonl --format json");
@@ -246,7 +232,8 @@ fn killed_sweep_leaves_usable_log() {
         merged.out, merged.err
     );
     let seeds: Vec<u64> = merged.lines().iter().filter_map(|line| line["seed"].as_u64()).collect();
-    assert!(seeds.len() >= 3 && seeds.is_sorted(), "{seeds:?}");
+    assert!(seeds.len() >= 3, "{seeds:?}");
+    assert!(seeds.is_sorted(), "{seeds:?}");
     assert_eq!(merged.last()["not_run"], 1_000_000 - seeds.len());
 
     // Simulate being killed while writing the last line.
@@ -256,10 +243,12 @@ fn killed_sweep_leaves_usable_log() {
     assert_mentions(&truncated.err, "truncated last line");
     assert_eq!(truncated.last()["seeds"], seeds.len() - 1);
 
+    // A new sweep keeps the old log as a backup.
     let third = dir.run("sweep small.toml --seeds 1 --out log.jsonl");
+    assert_eq!(third.code, 0, "{}", third.err);
     assert_eq!(
-        (third.code, dir.read("log.jsonl.1")),
-        (0, text[..text.len() - 200].to_string()),
+        dir.read("log.jsonl.1"),
+        text[..text.len() - 200].to_string(),
         "{}",
         third.err
     );
@@ -269,13 +258,27 @@ fn killed_sweep_leaves_usable_log() {
     let (first, rest) = text.split_once('\n').unwrap();
     dir.write("headless.jsonl", rest);
     dir.run_expecting(65, "sweep merge headless.jsonl");
-    dir.write(
-        "joined.jsonl",
-        &first.replace("\"first_seed\":0,\"seeds\":1000000", "\"first_seed\":0,\"seeds\":1"),
-    );
-    dir.write("joined.jsonl", &format!("{}\n{rest}", dir.read("joined.jsonl")));
+    let other_header = first.replace("\"first_seed\":0,\"seeds\":1000000", "\"first_seed\":0,\"seeds\":1");
+    dir.write("joined.jsonl", &format!("{other_header}\n{rest}"));
     let joined = dir.run_expecting(65, "sweep merge joined.jsonl");
     assert_mentions(&joined.err, "belongs to a log whose header");
+}
+
+/// Returns the parts of a sweep's summary that do not depend on whether it was resumed.
+fn comparable_summary(dir: &TestDir, output: &CommandOutput) -> Value {
+    let mut summary = without_times(output.last());
+    for field in ["resumed", "compared"] {
+        summary.as_object_mut().unwrap().remove(field);
+    }
+
+    // Only a seed that has just run has a recording. The commands may thus differ, but not the runs that they start.
+    for symptom in summary["symptoms"].as_object_mut().unwrap().values_mut() {
+        let command = symptom["replay"].as_str().unwrap().strip_prefix("schism ").unwrap();
+        let replayed = dir.run_expecting(1, &format!("{command} --format json"));
+        let outcome: serde_json::Value = serde_json::from_str(replayed.out.lines().next().unwrap()).unwrap();
+        symptom["replay"] = outcome["digest"].as_str().unwrap().into();
+    }
+    summary
 }
 
 #[test]
@@ -285,6 +288,7 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
         1,
         "sweep small.toml --system dual-primary --seeds 40 --out whole.jsonl --format json",
     );
+
     let arguments = "sweep small.toml --system dual-primary --seeds 40 --out log.jsonl --resume --format json";
     for attempt in 0_usize..10 {
         let mut sweep = dir
@@ -293,34 +297,25 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        let lines = || std::fs::read_to_string(dir.path("log.jsonl")).map_or(0, |text| text.matches('\n').count());
-        while lines() < 3 * attempt + 2 && sweep.try_wait().unwrap().is_none() {
+        while count_logged_lines(&dir) < 3 * attempt + 2 && sweep.try_wait().unwrap().is_none() {
             std::thread::sleep(Duration::from_millis(1));
         }
         sweep.kill().unwrap();
         sweep.wait().unwrap();
+
         // Simulate being killed while writing a line.
         let text = dir.read("log.jsonl");
         dir.write("log.jsonl", &text[..text.len() - 7 * attempt]);
     }
+
     let resumed = dir.run_expecting(1, arguments);
     assert_eq!(dir.read("log.jsonl"), dir.read("whole.jsonl"));
-    let metrics = |output: &CommandOutput| {
-        let mut summary = without_times(output.last());
-        for field in ["resumed", "compared"] {
-            summary.as_object_mut().unwrap().remove(field);
-        }
-        // Only a seed that has just run has a recording. The commands may thus differ, but not the runs that they start.
-        for symptom in summary["symptoms"].as_object_mut().unwrap().values_mut() {
-            let command = symptom["replay"].as_str().unwrap().strip_prefix("schism ").unwrap();
-            let replayed = dir.run_expecting(1, &format!("{command} --format json"));
-            let outcome: serde_json::Value = serde_json::from_str(replayed.out.lines().next().unwrap()).unwrap();
-            symptom["replay"] = outcome["digest"].as_str().unwrap().into();
-        }
-        summary
-    };
     assert!(resumed.last()["resumed"].as_u64() > Some(0));
-    assert_eq!(metrics(&resumed), metrics(&undisturbed));
+    assert_eq!(
+        comparable_summary(&dir, &resumed),
+        comparable_summary(&dir, &undisturbed)
+    );
+
     let other = dir.run_expecting(65, "sweep small.toml --seeds 40 --out log.jsonl --resume");
     assert_mentions(&other.err, "a sweep with a different system");
     assert_eq!(
@@ -337,53 +332,51 @@ fn surplus_argument_is_not_called_a_subcommand() {
 }
 
 #[test]
-fn unbounded_sweep_stops_on_time_or_failure_limit() {
+fn unbounded_sweep_stops_on_time_limit() {
     let dir = TestDir::new();
     // Add enough operations that every seed also exercises the short pause.
     dir.write("busy.toml", &SMALL.replace("operations = 60", "operations = 240"));
+
     let output = dir.run_expecting(0, "sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl");
-    assert!(
-        output.out.contains("\n  stopped      by --time-limit 1s\n"),
-        "{}",
-        output.out
-    );
+    assert_contains(&output.out, "\n  stopped      by --time-limit 1s\n");
     let resume = "resume: schism sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl --resume";
     assert!(output.out.ends_with(&format!("{resume}\n")), "{}", output.out);
     assert_eq!(dir.run("sweep merge log.jsonl").code, 0, "no seed should be missing");
+
     // Simulate being killed before the first seed finished.
-    dir.write(
-        "begun.jsonl",
-        &(dir.read("log.jsonl").lines().next().unwrap().to_owned() + "\n"),
-    );
+    let log = dir.read("log.jsonl");
+    let header = log.lines().next().unwrap();
+    dir.write("begun.jsonl", &format!("{header}\n"));
     let empty = dir.run_expecting(2, "sweep merge begun.jsonl");
     assert_mentions(&empty.out, "inconclusive: no seed ran");
+
     let more = dir
         .run("sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl --resume --format json")
         .last();
     assert!(more["seeds"].as_u64() > more["resumed"].as_u64(), "{more}");
+}
 
+#[test]
+fn sweep_stops_on_failure_limit_or_before_the_end_of_its_range() {
+    let dir = TestDir::new();
     let output = dir.run("sweep small.toml --system dual-primary --until-failure --jobs 1 --format json");
+    assert_eq!(output.code, 1, "{}", output.out);
     // A second seed may start while the first is being reported.
-    assert!(
-        output.code == 1 && (1..=2).contains(&output.last()["violations"].as_u64().unwrap()),
-        "{}",
-        output.out
-    );
+    let violations = output.last()["violations"].as_u64().unwrap();
+    assert!((1..=2).contains(&violations), "{}", output.out);
     assert!(
         output.last()["stopped"].as_str().unwrap().contains("failure"),
         "{}",
         output.out
     );
+
     let output = dir.run("sweep small.toml --system dual-primary --seeds 9 --max-failures 3 --jobs 1 --format json");
-    let (violations, not_run) = (
-        output.last()["violations"].as_u64().unwrap(),
-        output.last()["not_run"].as_u64().unwrap(),
-    );
-    assert!(
-        output.code == 1 && (3..=4).contains(&violations) && violations + not_run == 9,
-        "{}",
-        output.out
-    );
+    let violations = output.last()["violations"].as_u64().unwrap();
+    let not_run = output.last()["not_run"].as_u64().unwrap();
+    assert_eq!(output.code, 1, "{}", output.out);
+    assert!((3..=4).contains(&violations), "{}", output.out);
+    assert_eq!(violations + not_run, 9, "{}", output.out);
+
     // A range that did not run completely is inconclusive.
     dir.run_expecting(2, "sweep small.toml --seeds 1000000 --time-limit 1s");
     assert_transcript(&dir, "sweep-errors");
@@ -395,14 +388,12 @@ fn inconclusive_seed_does_not_stop_until_failure() {
     // No run reaches this coverage point, so every seed is inconclusive.
     let required = "version = 1\ncoverage = [\"learner_by_snapshot\"]";
     dir.write("asked.toml", &SMALL.replace("version = 1", required));
+
     let output = dir.run("sweep asked.toml --seeds 4 --until-failure --jobs 1 --format json");
     let summary = output.last();
-    assert_eq!(
-        (output.code, &summary["inconclusive"], &summary["not_run"]),
-        (2, &json!(4), &json!(0)),
-        "{}",
-        output.out
-    );
+    assert_eq!(output.code, 2, "{}", output.out);
+    assert_eq!(summary["inconclusive"], 4, "{}", output.out);
+    assert_eq!(summary["not_run"], 0, "{}", output.out);
 }
 
 #[test]
@@ -413,13 +404,14 @@ fn merged_shards_equal_unsharded_log() {
     for index in 1..=3 {
         dir.run_expecting(1, &format!("{sweep} --shard {index}/3 --out {index}.jsonl"));
     }
+
     let partial = dir.run("sweep merge 3.jsonl 1.jsonl --out partial.jsonl --expect violation");
-    assert_eq!(
-        (partial.code, partial.err.as_str()),
-        (2, "missing: shard 2/3, seeds 1..3\n")
-    );
+    assert_eq!(partial.code, 2);
+    assert_eq!(partial.err, "missing: shard 2/3, seeds 1..3\n");
+
     let merged = dir.run("sweep merge partial.jsonl 2.jsonl 1.jsonl --out merged.jsonl");
-    assert_eq!((merged.code, merged.err.as_str()), (unsharded.code, ""));
+    assert_eq!(merged.code, unsharded.code);
+    assert_eq!(merged.err, "");
     assert_eq!(dir.read("merged.jsonl"), dir.read("whole.jsonl"));
     dir.run_expecting(65, "sweep merge 1.jsonl small.toml");
 }
@@ -429,15 +421,9 @@ fn sweep_and_merge_give_same_reports() {
     let dir = TestDir::new();
     let sweep = "sweep brief.toml --seeds 3 --system dual-primary --jobs 1 --out log.jsonl --annotations";
     let output = dir.run_expecting(1, &format!("{sweep} --junit a.xml --markdown a.md"));
-    assert_eq!(
-        output
-            .out
-            .matches("\n::error title=brief under dual-primary%2C seed ")
-            .count(),
-        3,
-        "{}",
-        output.out
-    );
+    let annotations = output.out.matches("\n::error title=brief under dual-primary%2C seed ");
+    assert_eq!(annotations.count(), 3, "{}", output.out);
+
     dir.run_expecting(1, "sweep merge log.jsonl --junit b.xml --markdown b.md");
     // Only the sweep writes recordings, so the reproduction commands differ.
     let without_replays = |name: &str| {
@@ -447,27 +433,20 @@ fn sweep_and_merge_give_same_reports() {
             .collect::<Vec<_>>()
     };
     assert_eq!(without_replays("a.md"), without_replays("b.md"));
+
     let first = dir.recorded("target/schism/brief-dual-primary-0");
-    assert!(
-        dir.read("a.md")
-            .contains(&format!("| split_brain | 0, 1, 2 | `schism replay {first}` |")),
-        "{}",
-        dir.read("a.md")
+    assert_contains(
+        &dir.read("a.md"),
+        &format!("| split_brain | 0, 1, 2 | `schism replay {first}` |"),
     );
     for name in ["a.xml", "b.xml"] {
-        assert!(
-            dir.read(name)
-                .contains(r#"tests="3" skipped="0" errors="0" failures="3""#),
-            "{}",
-            dir.read(name)
-        );
+        assert_contains(&dir.read(name), r#"tests="3" skipped="0" errors="0" failures="3""#);
     }
+
     let json = dir.run("sweep merge log.jsonl --annotations --format json");
-    assert!(
-        json.err.starts_with("::error title=") && json.lines().len() == 7,
-        "{}",
-        json.err
-    );
+    assert!(json.err.starts_with("::error title="), "{}", json.err);
+    assert_eq!(json.lines().len(), 7, "{}", json.err);
+
     dir.run_expecting(70, "sweep brief.toml --seeds 1 --junit target");
 }
 
@@ -477,15 +456,16 @@ fn interrupted_sweep_prints_summary() {
     for (signal, system, code) in [("-INT", "dual-primary", 1), ("-TERM", "raft", 2)] {
         let dir = TestDir::new();
         let sweep = start_long_sweep(&dir, &format!("--system {system} --format json"));
-        assert!(
-            Command::new("kill")
-                .args([signal, &sweep.id().to_string()])
-                .status()
-                .unwrap()
-                .success()
-        );
+
+        let kill = Command::new("kill")
+            .args([signal, &sweep.id().to_string()])
+            .status()
+            .unwrap();
+        assert!(kill.success());
         let output = CommandOutput::from(sweep.wait_with_output().unwrap());
-        assert_eq!((output.code, output.err.as_str()), (code, ""), "{}", output.out);
+        assert_eq!(output.code, code, "{}", output.out);
+        assert_eq!(output.err, "", "{}", output.out);
+
         let summary = output.last();
         let logged = dir.read("log.jsonl").lines().count() - 1;
         assert_eq!(
@@ -494,8 +474,11 @@ fn interrupted_sweep_prints_summary() {
         );
         assert_eq!(summary["not_run"], 1_000_000 - logged);
         assert_eq!(
-            (&summary["panics"], &summary["worker_crashes"]),
-            (&json!(0), &json!(0)),
+            summary["panics"], 0,
+            "stopping the workers should not count against a seed"
+        );
+        assert_eq!(
+            summary["worker_crashes"], 0,
             "stopping the workers should not count against a seed"
         );
     }
@@ -506,6 +489,7 @@ fn sweep_stops_when_stdout_is_closed() {
     let dir = TestDir::new();
     let mut command = dir.command("sweep small.toml --system dual-primary --seeds 1000000 --format json");
     let mut sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+
     let mut line = String::new();
     BufReader::new(sweep.stdout.take().unwrap())
         .read_line(&mut line)
@@ -514,8 +498,10 @@ fn sweep_stops_when_stdout_is_closed() {
         line.contains(r#""kind":"failure""#),
         "failures should be printed immediately: {line}"
     );
+
     let output = CommandOutput::from(sweep.wait_with_output().unwrap());
-    assert_eq!((output.code, output.err.as_str()), (1, ""));
+    assert_eq!(output.code, 1);
+    assert_eq!(output.err, "");
 }
 
 #[cfg(target_os = "linux")]
@@ -527,6 +513,7 @@ fn out_of_memory_is_attributed_to_its_seed() {
         70,
         "sweep hungry.toml --seeds 7..9 --jobs 1 --memory 64 --format json --out log.jsonl",
     );
+
     for (seed, line) in (7..).zip(&output.lines()[..2]) {
         assert_eq!(line["seed"], seed);
         let reason = line["reason"].as_str().unwrap();
@@ -534,18 +521,18 @@ fn out_of_memory_is_attributed_to_its_seed() {
             reason.starts_with("harness: the worker process exited with signal: 6 (SIGABRT)"),
             "{line}"
         );
-        assert!(
-            reason.contains("memory allocation of ") && reason.ends_with("(--memory allows 64 MiB)"),
-            "{line}"
-        );
+        assert!(reason.contains("memory allocation of "), "{line}");
+        assert!(reason.ends_with("(--memory allows 64 MiB)"), "{line}");
         assert_eq!(
             line["replay"],
             format!("schism run hungry.toml --system raft --seed {seed} --sim turmoil")
         );
     }
     assert_eq!(output.last()["worker_crashes"], 2);
+
     let merged = dir.run("sweep merge log.jsonl --format json");
-    assert_eq!((merged.code, &merged.last()["worker_crashes"]), (70, &json!(2)));
+    assert_eq!(merged.code, 70);
+    assert_eq!(merged.last()["worker_crashes"], 2);
 }
 
 #[test]
@@ -561,12 +548,14 @@ fn write_errors_never_hide_a_violation() {
 fn full_disk_error_includes_path() {
     let dir = TestDir::new();
     assert_transcript(&dir, "full-disk");
+
     let full = || std::fs::OpenOptions::new().write(true).open("/dev/full").unwrap();
     for (code, system) in [(1, "dual-primary"), (70, "raft")] {
         let mut command = dir.command(&format!("run small.toml --no-record --system {system}"));
         let output = CommandOutput::from(command.stdout(full()).output().unwrap());
         assert_eq!(output.code, code, "{}", output.err);
         assert_mentions(&output.err, "cannot write to standard output");
+
         // With both outputs unwritable, only the exit code remains.
         let status = command.stdout(full()).stderr(full()).status().unwrap();
         assert_eq!(status.code(), Some(code));
@@ -576,17 +565,14 @@ fn full_disk_error_includes_path() {
 #[cfg(target_os = "linux")]
 #[test]
 fn sweep_with_an_incomplete_log_fails_and_can_be_resumed() {
-    let (dir, sweep) = (
-        TestDir::new(),
-        "sweep small.toml --system raft --seeds 3 --out log.jsonl",
-    );
+    let dir = TestDir::new();
+    let sweep = "sweep small.toml --system raft --seeds 3 --out log.jsonl";
+
     // The limit has room for the header only.
     let output = dir.run_in_shell("trap '' XFSZ; ulimit -f 1; exec", sweep);
-    assert!(
-        output.code == 70 && output.err.contains("is missing from the log"),
-        "{}",
-        output.err
-    );
+    assert_eq!(output.code, 70, "{}", output.err);
+    assert_contains(&output.err, "is missing from the log");
+
     dir.run_expecting(0, &format!("{sweep} --resume"));
     assert_eq!(dir.read("log.jsonl").matches(r#""kind":"outcome""#).count(), 3);
 }
@@ -615,14 +601,11 @@ fn resume_leaves_a_file_unchanged_unless_it_is_a_log_of_the_same_sweep() {
     let dir = TestDir::new();
     dir.run_expecting(1, "sweep small.toml --system dual-primary --seeds 1 --out other.jsonl");
     let other = dir.read("other.jsonl");
+
     for text in [r#"{"mine": 1}"#, "one\ntwo", &other[..other.len() - 9]] {
         dir.write("log.jsonl", text);
         let output = dir.run("sweep small.toml --system raft --seeds 1 --out log.jsonl --resume");
-        assert_eq!(
-            (output.code, dir.read("log.jsonl").as_str()),
-            (65, text),
-            "{}",
-            output.err
-        );
+        assert_eq!(output.code, 65, "{}", output.err);
+        assert_eq!(dir.read("log.jsonl"), text, "{}", output.err);
     }
 }

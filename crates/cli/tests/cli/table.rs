@@ -16,18 +16,18 @@ scenarios = [{ name = "small.toml" }, { name = "small.toml", plain_writes = true
 fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
     let dir = TestDir::new();
     dir.write("table.toml", TABLE);
+
     let output = dir.run_expecting(0, "table table.toml --markdown table.md --format json");
     let lines = output.lines();
     let safe = |system: &str| {
         let mut cells = lines.iter().filter(|line| line["system"] == system);
         cells.all(|line| line["anomalies"].as_object().unwrap().is_empty() && line["seeds"] == 2)
     };
-    assert!(
-        lines.len() == 4 && safe("raft") && !safe("dual-primary"),
-        "{}",
-        output.out
-    );
+    assert_eq!(lines.len(), 4, "{}", output.out);
+    assert!(safe("raft"), "{}", output.out);
+    assert!(!safe("dual-primary"), "{}", output.out);
     snapbox::assert_data_eq!(dir.read("table.md"), snapbox::file!["../transcripts/table.md"]);
+
     dir.write(
         "strict.toml",
         &(SMALL.to_owned() + "[expect.dual-primary]\nsafety = \"holds\"\nbecause = \"It should.\"\n"),
@@ -60,6 +60,7 @@ fn outputs_do_not_overwrite_inputs_and_maximal_integers_are_rejected() {
     let table = "title = 'T'\ntext = ''\nseeds = 9223372036854775807\nmetrics = ['anomalies']\n\
                  systems = [{ name = 'raft' }]\nscenarios = [{ name = 'small.toml' }]\n";
     dir.write("table.toml", table);
+
     dir.assert_overwrite_is_refused("table table.toml --markdown table.toml");
     dir.assert_overwrite_is_refused("table table.toml --markdown small.toml");
     for (arguments, code) in [("table table.toml", 65), ("table table.toml --seeds MAX", 64)] {

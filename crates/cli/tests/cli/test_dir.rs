@@ -38,6 +38,7 @@ impl TestDir {
         let directory = tempfile::tempdir().unwrap();
         let program = directory.path().join(Path::new(PROGRAM).file_name().unwrap());
         std::fs::copy(PROGRAM, &program).unwrap();
+
         // Wait until the copy can be executed. If another test forks while the binary is being copied, the child
         // process holds the copy open for writing until the child calls `exec`.
         let is_busy = |error: std::io::Error| error.kind() == std::io::ErrorKind::ExecutableFileBusy;
@@ -75,6 +76,7 @@ impl TestDir {
             .unwrap()
             .map(|file| file.unwrap().file_name());
         let files: Vec<String> = files.map(|file| file.into_string().unwrap()).collect();
+
         let matches_stem = |file: &&String| {
             file.strip_prefix(name)
                 .is_some_and(|rest| rest.len() == "-01234567.toml".len())
@@ -84,6 +86,7 @@ impl TestDir {
             .filter(|file| file.ends_with(".toml"))
             .filter(matches_stem)
             .collect();
+
         assert_eq!(matching.len(), 1, "{stem}: {files:?}");
         format!("{dir}/{}", matching[0])
     }
@@ -96,6 +99,7 @@ impl TestDir {
 
     fn isolate(&self, mut command: Command) -> Command {
         command.current_dir(self.directory.path());
+
         // The developer's own environment must not affect the tests.
         for variable in [
             "SCHISM_SEED",
@@ -139,12 +143,12 @@ impl TestDir {
                 .map(|entry| entry.unwrap().path());
             paths.map(|path| (path.clone(), std::fs::read(path).ok())).collect()
         };
-        let (before, output) = (files(), self.run(arguments));
-        assert!(
-            output.code == 64 && output.err.contains("would overwrite"),
-            "{arguments}: {}",
-            output.err
-        );
+        let before = files();
+
+        let output = self.run(arguments);
+
+        assert_eq!(output.code, 64, "{arguments}: {}", output.err);
+        assert!(output.err.contains("would overwrite"), "{arguments}: {}", output.err);
         assert!(files() == before, "{arguments} changed a file");
     }
 }
@@ -185,6 +189,18 @@ pub(crate) fn collapse_whitespace(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
+/// Asserts that `text` contains exactly `part`.
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "`{part}` is missing from:\n{text}");
+}
+
+/// Asserts that `text` does not contain `part`.
+#[track_caller]
+pub(crate) fn assert_omits(text: &str, part: &str) {
+    assert!(!text.contains(part), "`{part}` should not be in:\n{text}");
+}
+
 /// Asserts that `text` contains `phrase`, wherever its lines are wrapped.
 #[track_caller]
 pub(crate) fn assert_mentions(text: &str, phrase: &str) {
@@ -219,6 +235,7 @@ pub(crate) fn missing_fields(line: &Value) -> Vec<String> {
     let fields = documented
         .get(kind)
         .unwrap_or_else(|| panic!("{kind} is not documented"));
+
     fields
         .iter()
         .filter(|field| line.get(field.as_str()).is_none())

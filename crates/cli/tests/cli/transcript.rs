@@ -11,12 +11,10 @@ use std::path::Path;
 #[track_caller]
 pub(crate) fn assert_transcript(dir: &TestDir, name: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/transcripts/{name}.txt"));
+    let expected = std::fs::read_to_string(&path).unwrap();
+
     let mut actual = Vec::new();
-    for line in std::fs::read_to_string(&path)
-        .unwrap()
-        .lines()
-        .filter(|line| line.starts_with("$ schism"))
-    {
+    for line in expected.lines().filter(|line| line.starts_with("$ schism")) {
         let arguments = line.splitn(3, ' ').nth(2).unwrap_or_default();
         let CommandOutput { code, out, err } = dir.command(arguments).env("LC_ALL", "C").output().unwrap().into();
         let err = if err.is_empty() {
@@ -26,6 +24,7 @@ pub(crate) fn assert_transcript(dir: &TestDir, name: &str) {
         };
         actual.push(format!("{line}\n{out}{err}[exit {code}]\n"));
     }
+
     assert!(!actual.is_empty(), "{} has no commands", path.display());
     snapbox::assert_data_eq!(actual.join("\n"), snapbox::Data::read_from(&path, None));
 }

@@ -68,24 +68,31 @@ fn run_grader(course: &Path, dir: &Path, extra_args: &[&str]) -> Output {
         .expect("cannot start the command")
 }
 
-/// Returns the trial records and the student records of the JSON output.
-pub(crate) fn parse_records(output: &Output) -> (Vec<Value>, Vec<Value>) {
+/// The lines of the grader's JSON output, by kind.
+pub(crate) struct Records {
+    pub trials: Vec<Value>,
+    pub students: Vec<Value>,
+}
+
+pub(crate) fn parse_records(output: &Output) -> Records {
     let text = String::from_utf8_lossy(&output.stdout);
     let all = text
         .lines()
         .map(|line| serde_json::from_str::<Value>(line).expect("invalid JSON line"));
     let (trials, others): (Vec<_>, Vec<_>) = all.partition(|line| line["kind"] == "trial");
-    (
-        trials,
-        others.into_iter().filter(|line| line["kind"] == "student").collect(),
-    )
+    let students = others.into_iter().filter(|line| line["kind"] == "student").collect();
+    Records { trials, students }
 }
 
-pub(crate) fn grade_records(course: &Path, dir: &Path, extra_args: &[&str]) -> (Vec<Value>, Vec<Value>) {
+pub(crate) fn grade_records(course: &Path, dir: &Path, extra_args: &[&str]) -> Records {
     let output = run_grader(course, dir, &[extra_args, &["--format", "json"]].concat());
-    let (trials, students) = parse_records(&output);
-    assert!(!students.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
-    (trials, students)
+    let records = parse_records(&output);
+    assert!(
+        !records.students.is_empty(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    records
 }
 
 /// Writes a one-step course to a temporary directory.
@@ -117,32 +124,36 @@ fn example_trials() -> Vec<Trial> {
         .unwrap()
         .parse()
         .unwrap();
-    let text = |value: &toml::Value| value.as_str().unwrap().to_owned();
+
     let mut trials = Vec::new();
     for step in course["steps"].as_array().unwrap() {
         for trial in step["trials"].as_array().unwrap() {
-            let (mut course, mut step, mut trial) = (course.clone(), step.clone(), trial.clone());
-            trial["scenario"] = example_course()
-                .join(text(&trial["scenario"]))
-                .display()
-                .to_string()
-                .into();
-            trial["practice"] = "".into();
-            let found = Trial {
-                step: text(&step["name"]),
-                name: text(&trial["name"]),
-                course: TempDir::new().unwrap(),
-            };
-            step["trials"] = vec![trial].into();
-            course["steps"] = vec![step].into();
-            std::fs::write(found.course.path().join("course.toml"), course.to_string()).unwrap();
-            trials.push(found);
+            trials.push(Trial::isolate(course.clone(), step.clone(), trial.clone()));
         }
     }
     trials
 }
 
 impl Trial {
+    /// Writes a copy of `course` that has only this trial of this step.
+    fn isolate(mut course: toml::Table, mut step: toml::Value, mut trial: toml::Value) -> Trial {
+        let text = |value: &toml::Value| value.as_str().unwrap().to_owned();
+        let isolated = Trial {
+            step: text(&step["name"]),
+            name: text(&trial["name"]),
+            course: TempDir::new().unwrap(),
+        };
+
+        let scenario = example_course().join(text(&trial["scenario"]));
+        trial["scenario"] = scenario.display().to_string().into();
+        trial["practice"] = "".into();
+        step["trials"] = vec![trial].into();
+        course["steps"] = vec![step].into();
+
+        std::fs::write(isolated.course.path().join("course.toml"), course.to_string()).unwrap();
+        isolated
+    }
+
     /// Grades a submission under the held-out seeds of salt `number`. Returns the reason and message of a failure.
     fn failure(&self, submission: &Path, number: u32) -> Option<String> {
         let mut command = grade_command(self.course.path(), submission);
@@ -151,18 +162,18 @@ impl Trial {
             .env("SCHISM_COURSE_SALT", format!("class-salt-{number:010}"))
             .output()
             .unwrap();
-        let (rows, _) = parse_records(&output);
+
+        let rows = parse_records(&output).trials;
         let row = rows.iter().find(|row| row["part"] == "held_out");
         let row = row.unwrap_or_else(|| panic!("{}", String::from_utf8_lossy(&output.stderr)));
+        if row["state"] == "passed" {
+            return None;
+        }
+
         // An incorrect program must fail because of its bug, not because it is broken.
-        let is_broken = row["message"]
-            .as_str()
-            .is_some_and(|message| message.contains("Traceback"));
-        assert!(
-            row["state"] == "passed" || row["state"] == "failed" && !is_broken,
-            "{row}"
-        );
-        (row["state"] == "failed").then(|| format!("{}: {}", row["reason"], row["message"]))
+        assert_eq!(row["state"], "failed", "{row}");
+        assert!(!row["message"].to_string().contains("Traceback"), "{row}");
+        Some(format!("{}: {}", row["reason"], row["message"]))
     }
 }
 
@@ -192,20 +203,20 @@ pub(crate) fn incorrect_submission(program: &Path) -> TempDir {
 /// Returns the program in `independent/` after these replacements. It was written from the starter directory alone, and
 /// differs from the solutions in most design choices.
 pub(crate) fn independent_submission(replacements: &[[String; 2]]) -> TempDir {
-    let (source, dir) = (
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/course/independent"),
-        TempDir::new().unwrap(),
-    );
-    let mut unused = Vec::from_iter(replacements);
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/course/independent");
+    let dir = TempDir::new().unwrap();
+
+    let mut unused: Vec<_> = replacements.iter().collect();
     for file in std::fs::read_dir(source).unwrap().map(Result::unwrap) {
-        let text = std::fs::read_to_string(file.path()).unwrap();
+        let mut text = std::fs::read_to_string(file.path()).unwrap();
         unused.retain(|[from, _]| !text.contains(from));
-        let text = replacements
-            .iter()
-            .fold(text, |text, [from, to]| text.replace(from, to));
+        for [from, to] in replacements {
+            text = text.replace(from, to);
+        }
         std::fs::write(dir.path().join(file.file_name()), text).unwrap();
     }
     assert!(unused.is_empty(), "the source does not contain {unused:?}");
+
     std::fs::copy(
         example_course().join("../nodes/javascript/node.mjs"),
         dir.path().join("node.mjs"),
@@ -239,7 +250,9 @@ fn solutions_pass_the_trials_that_name_the_bugs_of_incorrect_programs() {
             .iter()
             .find(|known| known.step == step && known.name == trial)
             .unwrap();
+
         assert_eq!(trial.failure(&example_course().join("solutions"), 0), None, "{step}");
+
         let submission = incorrect_submission(&example_course().join(format!("wrong/{step}/{program}.py")));
         let failure = trial.failure(submission.path(), 0);
         assert!(
@@ -252,21 +265,16 @@ fn solutions_pass_the_trials_that_name_the_bugs_of_incorrect_programs() {
 /// Returns the numbers of the salts, of which there are `SCHISM_COURSE_SALTS`, and the trials. If `SCHISM_COURSE` is
 /// set, returns only the trials of that step.
 fn selected_salts_and_trials() -> (Range<u32>, Vec<Trial>) {
-    let salts = std::env::var("SCHISM_COURSE_SALTS").map_or(Ok(2), |count| count.parse());
+    let salts = std::env::var("SCHISM_COURSE_SALTS").map_or(2, |count| count.parse().unwrap_or(0));
+    assert!(salts > 0, "SCHISM_COURSE_SALTS must be a positive number");
+
     let mut trials = example_trials();
-    trials.retain(|trial| {
-        std::env::var("SCHISM_COURSE")
-            .ok()
-            .is_none_or(|step| step == trial.step)
-    });
+    if let Ok(step) = std::env::var("SCHISM_COURSE") {
+        trials.retain(|trial| trial.step == step);
+    }
     assert!(!trials.is_empty(), "SCHISM_COURSE must be unset or the name of a step");
-    (
-        0..salts
-            .ok()
-            .filter(|count| *count > 0)
-            .expect("SCHISM_COURSE_SALTS must be a positive number"),
-        trials,
-    )
+
+    (0..salts, trials)
 }
 
 #[test]
@@ -277,18 +285,14 @@ fn leader_may_sync_in_the_output_in_which_it_commits() {
         .iter()
         .find(|trial| trial.step == "persistence" && trial.name == "power")
         .unwrap();
-    assert!(
-        power
-            .failure(submission.path(), 0)
-            .is_some_and(|failure| failure.contains("log_durability"))
-    );
+
+    let failure = power.failure(submission.path(), 0).unwrap();
+    assert!(failure.contains("log_durability"), "{failure}");
+
     let main = submission.path().join("main.py");
     let late_sync = "    def advance_commit(self):\n        super().sync()\n        super().advance_commit()\n\nrun(";
-    std::fs::write(
-        &main,
-        std::fs::read_to_string(&main).unwrap().replace("run(", late_sync),
-    )
-    .unwrap();
+    let source = std::fs::read_to_string(&main).unwrap();
+    std::fs::write(&main, source.replace("run(", late_sync)).unwrap();
     assert_eq!(power.failure(submission.path(), 0), None);
 }
 
@@ -308,16 +312,21 @@ fn assert_full_marks(solutions: &Path) {
     let (salts, trials) = selected_salts_and_trials();
     let steps: BTreeSet<&str> = trials.iter().map(|trial| trial.step.as_str()).collect();
     let arguments: Vec<&str> = steps.into_iter().flat_map(|step| ["--step", step]).collect();
-    let (practice, _) = grade_records(&example_course(), solutions, &arguments);
+    let practice = grade_records(&example_course(), solutions, &arguments).trials;
+
     let mut failures: Vec<_> = practice
         .iter()
         .filter(|row| row["state"] != "passed")
         .map(Value::to_string)
         .collect();
-    for (salt, trial) in salts.flat_map(|salt| trials.iter().map(move |trial| (salt, trial))) {
-        let failure = trial.failure(solutions, salt);
-        failures.extend(failure.map(|failure| format!("salt {salt}, {} {}: {failure}", trial.step, trial.name)));
+    for salt in salts {
+        for trial in &trials {
+            if let Some(failure) = trial.failure(solutions, salt) {
+                failures.push(format!("salt {salt}, {} {}: {failure}", trial.step, trial.name));
+            }
+        }
     }
+
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
@@ -329,12 +338,13 @@ fn incorrect_programs_lose_points_under_every_salt() {
     let mut missed = Vec::new();
     for step in trials.chunk_by(|a, b| a.step == b.step) {
         for program in python_files(&example_course().join("wrong").join(&step[0].step)) {
-            let (submission, mut trials) = (incorrect_submission(&program), Vec::from_iter(step));
+            let submission = incorrect_submission(&program);
+            let mut trials: Vec<_> = step.iter().collect();
             for salt in salts.clone() {
-                match trials
+                let first_failing = trials
                     .iter()
-                    .position(|trial| trial.failure(submission.path(), salt).is_some())
-                {
+                    .position(|trial| trial.failure(submission.path(), salt).is_some());
+                match first_failing {
                     // Start with the same trial under the next salt.
                     Some(index) => trials[..=index].rotate_right(1),
                     None => missed.push(format!("{} under salt {salt}", program.display())),
@@ -345,13 +355,8 @@ fn incorrect_programs_lose_points_under_every_salt() {
     assert!(missed.is_empty(), "{missed:#?}");
 }
 
-#[test]
-fn each_invalid_submission_is_reported_with_its_state() {
-    let (course, dir) = (
-        one_step_course(),
-        tempfile::tempdir().expect("cannot create the directory"),
-    );
-    let class = dir.path();
+/// Creates one valid submission, and one with each kind of problem.
+fn submit_invalid_class(class: &Path) {
     submit(class, "good", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
     submit(class, "crashes", &[PYTHON_MANIFEST, ("node.py", "raise SystemExit(3)")]);
     submit(
@@ -367,12 +372,14 @@ fn each_invalid_submission_is_reported_with_its_state() {
         "floods",
         &[PYTHON_MANIFEST, ("node.py", "while True: print('{\"log\":\"x\"}')")],
     );
+
     submit(class, "no-program", &[("nodes.toml", "node = \"no-such-program\"\n")]);
     submit(class, "no-step", &[("nodes.toml", "[steps]\nother = \"x\"\n")]);
     submit(class, "misspelt", &[("nodes.toml", "\nnoed = \"x\"\n")]);
     submit(class, "huge", &[("nodes.toml", &"# \n".repeat(50_000))]);
     submit(class, "nothing", &[("readme.txt", "I had no time")]);
     std::fs::create_dir_all(class.join("folder/nodes.toml")).expect("cannot create the directory");
+
     #[cfg(unix)]
     {
         submit(class, "borrowed", &[]);
@@ -380,14 +387,20 @@ fn each_invalid_submission_is_reported_with_its_state() {
             .expect("cannot create the link");
         std::os::unix::fs::symlink(class.join("good"), class.join("friend")).expect("cannot create the link");
     }
-    let (trials, _) = grade_records(course.path(), class, &[]);
-    let states: BTreeMap<&str, (&str, &str)> = trials
+}
+
+#[test]
+fn each_invalid_submission_is_reported_with_its_state() {
+    let course = one_step_course();
+    let class = tempfile::tempdir().expect("cannot create the directory");
+    submit_invalid_class(class.path());
+
+    let trials = grade_records(course.path(), class.path(), &[]).trials;
+    let rows: BTreeMap<&str, &Value> = trials
         .iter()
-        .map(|trial| {
-            let text = |field: &str| trial[field].as_str().unwrap_or_default();
-            (text("student"), (text("state"), text("message")))
-        })
+        .map(|trial| (trial["student"].as_str().unwrap(), trial))
         .collect();
+
     let mut expected = vec![
         ("good", "passed", ""),
         ("crashes", "does_not_start", "exited with status 3"),
@@ -406,23 +419,24 @@ fn each_invalid_submission_is_reported_with_its_state() {
             ("friend", "link", "directory is a symbolic"),
         ]);
     }
-    assert_eq!(states.len(), expected.len(), "{states:?}");
+
+    assert_eq!(rows.len(), expected.len(), "{rows:?}");
     for (student, state, message) in expected {
-        let found = states[student];
-        assert!(found.0 == state && found.1.contains(message), "{student}: {found:?}");
+        let row = rows[student];
+        assert_eq!(row["state"], state, "{row}");
+        assert!(row["message"].as_str().unwrap_or_default().contains(message), "{row}");
     }
 }
 
 #[test]
 fn looping_program_times_out_only_once() {
-    let (course, class) = (
-        one_step_course(),
-        tempfile::tempdir().expect("cannot create the directory"),
-    );
+    let course = one_step_course();
+    let class = tempfile::tempdir().expect("cannot create the directory");
     let loops = [PYTHON_MANIFEST, ("node.py", "while True: pass")];
     submit(class.path(), "loops", &loops);
     let salt = course.path().join("salt");
     std::fs::write(&salt, "12345678").expect("cannot write the file");
+
     let mut command = grade_command(course.path(), Path::new("loops"));
     command.args(["--format", "json", "--jobs", "1"]);
     command
@@ -430,21 +444,23 @@ fn looping_program_times_out_only_once() {
         .arg(&salt)
         .current_dir(class.path())
         .env("SCHISM_NODES_TIMEOUT", "1");
-    let (trials, _) = parse_records(&command.output().expect("cannot start the command"));
-    let states: Vec<_> = trials
-        .iter()
-        .map(|trial| (trial["state"].as_str(), trial["run"].as_u64()))
-        .collect();
-    assert_eq!(states, [(Some("no_response"), Some(1)), (Some("not_run"), Some(0))]);
+    let trials = parse_records(&command.output().expect("cannot start the command")).trials;
+
+    let [practice, held_out] = &trials[..] else {
+        panic!("{trials:?}")
+    };
+    assert_eq!(practice["state"], "no_response");
+    assert_eq!(practice["run"], 1);
+    assert_eq!(held_out["state"], "not_run");
+    assert_eq!(held_out["run"], 0);
 }
 
 /// Held-out seeds earn separate points and are not revealed to the student.
 #[test]
 fn held_out_seeds_are_graded_but_not_revealed() {
-    let (course, class) = (
-        one_step_course(),
-        tempfile::tempdir().expect("cannot create the directory"),
-    );
+    let course = one_step_course();
+    let class = tempfile::tempdir().expect("cannot create the directory");
+
     // The salt must not be in the program's environment.
     let echo = format!("import os\nassert 'SCHISM_COURSE_SALT' not in os.environ\n{ECHO}");
     submit(class.path(), "good", &[PYTHON_MANIFEST, ("node.py", &echo)]);
@@ -456,6 +472,7 @@ fn held_out_seeds_are_graded_but_not_revealed() {
             ("node.py", &ECHO.replace("body[\"echo\"]", "\"echo\"")),
         ],
     );
+
     let run = |extra_args: &[&str]| {
         let mut command = grade_command(course.path(), Path::new("."));
         command
@@ -464,56 +481,52 @@ fn held_out_seeds_are_graded_but_not_revealed() {
             .env("SCHISM_COURSE_SALT", "no student knows");
         command.output().expect("cannot start the command")
     };
+
     let first = run(&["--format", "json"]);
-    let (trials, students) = parse_records(&first);
-    let points: Vec<_> = students
-        .iter()
-        .map(|student| (&student["points"], &student["max_points"]))
-        .collect();
-    assert_eq!(points, [(&0.into(), &6.into()), (&6.into(), &6.into())], "{trials:?}");
-    let seeds: Vec<_> = trials
-        .iter()
-        .map(|trial| (trial["part"].as_str(), trial.get("seed").is_some()))
-        .collect();
-    let (practice, held_out) = (Some("practice"), Some("held_out"));
-    assert_eq!(
-        seeds,
-        [
-            (practice, true),
-            (held_out, false),
-            (practice, false),
-            (held_out, false)
-        ]
-    );
-    assert!(
-        trials[1].get("message").is_none() && trials[1]["reason"] == "service",
-        "{}",
-        trials[1]
-    );
-    let revealed = parse_records(&run(&["--format", "json", "--reveal"])).0;
+    let Records { trials, students } = parse_records(&first);
+    let [bad, good] = &students[..] else {
+        panic!("{students:?}")
+    };
+    assert_eq!(bad["points"], 0, "{trials:?}");
+    assert_eq!(bad["max_points"], 6);
+    assert_eq!(good["points"], 6, "{trials:?}");
+    assert_eq!(good["max_points"], 6);
+
+    // The first two rows have failed, and only the one with practice seeds has details.
+    let parts: Vec<&str> = trials.iter().map(|trial| trial["part"].as_str().unwrap()).collect();
+    assert_eq!(parts, ["practice", "held_out", "practice", "held_out"]);
+    let has_seed: Vec<bool> = trials.iter().map(|trial| trial.get("seed").is_some()).collect();
+    assert_eq!(has_seed, [true, false, false, false]);
+    assert!(trials[1].get("message").is_none(), "{}", trials[1]);
+    assert_eq!(trials[1]["reason"], "service", "{}", trials[1]);
+
+    let revealed = parse_records(&run(&["--format", "json", "--reveal"])).trials;
     assert!(
         revealed[1]["seed"].as_u64().is_some_and(|seed| seed > 1),
         "{}",
         revealed[1]
     );
+
     // The grade depends only on the code, the seeds and the salt.
     assert_eq!(run(&["--format", "json", "--jobs", "1"]).stdout, first.stdout);
+
     let csv = String::from_utf8(run(&["--csv"]).stdout).expect("invalid UTF-8");
     assert!(
-        csv.starts_with("student,step,trial,part,state,points,max_points") && csv.lines().count() == 5,
+        csv.starts_with("student,step,trial,part,state,points,max_points"),
         "{csv}"
     );
+    assert_eq!(csv.lines().count(), 5, "{csv}");
 }
 
 #[test]
 fn grades_are_exported_for_gradescope_and_junit() {
-    let (course, class) = (
-        one_step_course(),
-        tempfile::tempdir().expect("cannot create the directory"),
-    );
+    let course = one_step_course();
+    let class = tempfile::tempdir().expect("cannot create the directory");
     submit(class.path(), "good", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
     let file = |name: &str| class.path().join(name).display().to_string();
-    let (results, xml) = (file("results.json"), file("junit.xml"));
+    let results = file("results.json");
+    let xml = file("junit.xml");
+
     let output = run_grader(
         course.path(),
         &class.path().join("good"),
@@ -526,40 +539,57 @@ fn grades_are_exported_for_gradescope_and_junit() {
         String::from_utf8_lossy(&output.stderr)
     );
     let stdout = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        stdout.contains("good: 3 of 3 points") && stdout.contains("Only the practice seeds were run"),
-        "{stdout}"
-    );
+    assert!(stdout.contains("good: 3 of 3 points"), "{stdout}");
+    assert!(stdout.contains("Only the practice seeds were run"), "{stdout}");
+
     let results: Value = serde_json::from_str(&std::fs::read_to_string(results).expect("cannot read the output file"))
         .expect("invalid JSON");
-    assert_eq!(
-        (&results["tests"][0]["score"], &results["tests"][0]["max_score"]),
-        (&3.into(), &3.into())
-    );
+    assert_eq!(results["tests"][0]["score"], 3);
+    assert_eq!(results["tests"][0]["max_score"], 3);
+
     let xml = std::fs::read_to_string(xml).expect("cannot read the output file");
     assert!(xml.contains(r#"<testsuite name="good" tests="1""#), "{xml}");
-    let usage = run_grader(course.path(), class.path(), &["--salt-file", &file("no-such-file")]);
+}
+
+#[test]
+fn invalid_arguments_are_rejected() {
+    let course = one_step_course();
+    let class = tempfile::tempdir().expect("cannot create the directory");
+    submit(class.path(), "good", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
+
+    let missing = class.path().join("no-such-file").display().to_string();
+    let usage = run_grader(course.path(), class.path(), &["--salt-file", &missing]);
     assert_eq!(usage.status.code(), Some(65));
+
     let usage = run_grader(course.path(), class.path(), &["--step", "ehco"]);
-    assert!(usage.status.code() == Some(64) && String::from_utf8_lossy(&usage.stderr).contains("echo"));
+    assert_eq!(usage.status.code(), Some(64));
+    assert!(String::from_utf8_lossy(&usage.stderr).contains("echo"));
+
     let usage = run_grader(course.path(), class.path(), &["--trial", "secnod"]);
-    assert!(usage.status.code() == Some(64) && String::from_utf8_lossy(&usage.stderr).contains("second"));
+    assert_eq!(usage.status.code(), Some(64));
+    assert!(String::from_utf8_lossy(&usage.stderr).contains("second"));
+
     let no_course = run_grader(&class.path().join("good"), class.path(), &[]);
-    assert!(no_course.status.code() == Some(65) && String::from_utf8_lossy(&no_course.stderr).contains("--course"));
+    assert_eq!(no_course.status.code(), Some(65));
+    assert!(String::from_utf8_lossy(&no_course.stderr).contains("--course"));
 }
 
 #[test]
 fn reports_do_not_overwrite_inputs_and_maximal_points_are_rejected() {
-    let (course, class) = (one_step_course(), tempfile::tempdir().unwrap());
+    let course = one_step_course();
+    let class = tempfile::tempdir().unwrap();
     submit(class.path(), "ada", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
-    let in_course = ["course.toml", "second.toml"].map(|name| course.path().join(name));
-    for input in in_course
-        .into_iter()
-        .chain(["ada/nodes.toml", "ada/node.py"].map(|name| class.path().join(name)))
-    {
+
+    for input in [
+        course.path().join("course.toml"),
+        course.path().join("second.toml"),
+        class.path().join("ada/nodes.toml"),
+        class.path().join("ada/node.py"),
+    ] {
         let output = run_grader(course.path(), class.path(), &["--junit", input.to_str().unwrap()]);
         assert_eq!(output.status.code(), Some(64), "{}", input.display());
     }
+
     std::fs::write(
         course.path().join("course.toml"),
         ONE_STEP.replace("points = 3", "points = 4294967295"),

@@ -2,8 +2,8 @@
 //! inconclusive seeds, and the feedback with its links and commands.
 
 use crate::course::{
-    ECHO, ONE_SECOND, ONE_STEP, PYTHON_MANIFEST, example_course, grade_command, grade_records, one_step_course,
-    parse_records, submit,
+    ECHO, ONE_SECOND, ONE_STEP, PYTHON_MANIFEST, Records, example_course, grade_command, grade_records,
+    one_step_course, parse_records, submit,
 };
 use serde_json::{Value, json};
 use std::fs;
@@ -59,10 +59,8 @@ fn line_after<'a>(text: &'a str, label: &str) -> &'a str {
 
 #[test]
 fn seed_whose_fault_has_no_effect_is_redrawn() {
-    let (course, class) = (
-        course_with_fault(&duplication_fault(20_000)),
-        class_of(&[("good", ECHO)]),
-    );
+    let course = course_with_fault(&duplication_fault(20_000));
+    let class = class_of(&[("good", ECHO)]);
     let salt = course.path().join("salt");
     fs::write(&salt, "a salt for tests").unwrap();
     let grade = |jobs| {
@@ -72,43 +70,48 @@ fn seed_whose_fault_has_no_effect_is_redrawn() {
             &["--salt-file", salt.to_str().unwrap(), "--jobs", jobs],
         )
     };
-    let (trials, students) = grade("1");
+
+    let Records { trials, students } = grade("1");
     assert_eq!(students[0]["points"], 6, "{trials:?}");
     assert!(
         trials.iter().all(|trial| trial["redrawn"].as_u64() > Some(0)),
         "{trials:?}"
     );
-    assert_eq!(grade("2").0, trials);
+
+    assert_eq!(grade("2").trials, trials);
 }
 
 #[test]
 fn redrawing_earns_no_points_without_a_conclusive_pass() {
-    let grade = |fault: &str, program: &str| {
-        let (course, class) = (course_with_fault(fault), class_of(&[("ada", program)]));
-        let (trials, _) = grade_records(course.path(), class.path(), &["--jobs", "1"]);
+    let assert_fails = |fault: &str, program: &str, reason: &str, redrawn: u64| {
+        let course = course_with_fault(fault);
+        let class = class_of(&[("ada", program)]);
+        let trials = grade_records(course.path(), class.path(), &["--jobs", "1"]).trials;
         assert_eq!(trials[0]["points"], 0, "{trials:?}");
-        json!([trials[0]["reason"], trials[0]["redrawn"]])
+        assert_eq!(trials[0]["reason"], reason, "{trials:?}");
+        assert_eq!(trials[0]["redrawn"], redrawn, "{trials:?}");
     };
+
     // This fault has no effect under any seed.
     let rare = duplication_fault(1);
-    assert_eq!(grade(&rare, ECHO), json!(["inconclusive", 9]));
-    assert_eq!(grade(&rare, &wrong_echo()), json!(["service", 0]));
+    assert_fails(&rare, ECHO, "inconclusive", 9);
+    assert_fails(&rare, &wrong_echo(), "service", 0);
+
     let refuses_until = |ms: &str| {
         let refusal = format!("if event['now_ms'] < {ms}: answer.update(type='error', code=10)\n        print(json");
         ECHO.replace("print(json", &refusal)
     };
-    assert_eq!(grade(&rare, &refuses_until("1e9")), json!(["unserved", 0]));
-    assert_eq!(grade(&rare, &refuses_until("800")), json!(["inconclusive", 2]));
+    assert_fails(&rare, &refuses_until("1e9"), "unserved", 0);
+    assert_fails(&rare, &refuses_until("800"), "inconclusive", 2);
+
     // The program never reports a leader.
-    assert_eq!(
-        grade("fault = \"pause\"\ntarget = \"@leader\"", ECHO),
-        json!(["inconclusive", 0])
-    );
+    assert_fails("fault = \"pause\"\ntarget = \"@leader\"", ECHO, "inconclusive", 0);
 }
 
 #[test]
 fn empty_seed_set_earns_no_points() {
-    let (course, class) = (one_step_course(), class_of(&[("ada", &wrong_echo())]));
+    let course = one_step_course();
+    let class = class_of(&[("ada", &wrong_echo())]);
     for (seeds, none) in [("\"0..2\"", "\"\""), ("held_out = 2", "held_out = 0")] {
         fs::write(course.path().join("course.toml"), ONE_STEP.replace(seeds, none)).unwrap();
         let mut command = grade_command(course.path(), class.path());
@@ -128,26 +131,25 @@ fn forgets_its_term() -> String {
 #[test]
 fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
     let student = "Zoë O'Neil, whose directory has a long name #1";
-    let (course, class) = (
-        course_with_fault(&duplication_fault(200_000)),
-        class_of(&[(student, &forgets_its_term())]),
-    );
+    let course = course_with_fault(&duplication_fault(200_000));
+    let class = class_of(&[(student, &forgets_its_term())]);
+
     let mut command = grade_command(course.path(), Path::new("."));
     command
         .current_dir(class.path())
         .env("LC_ALL", "C")
         .env("COLUMNS", "20");
     let feedback = stdout(&command.output().unwrap());
-    assert!(
-        feedback.contains("seed 0, monotonic: ") && feedback.contains("Clients saw service: "),
-        "{feedback}"
-    );
+    assert!(feedback.contains("seed 0, monotonic: "), "{feedback}");
+    assert!(feedback.contains("Clients saw service: "), "{feedback}");
+
     let reports = class.path().canonicalize().unwrap().join("target/schism/course");
     let assert_links_to = |text: &str, file: &str| {
         let directory = "Zo%C3%AB%20O%27Neil%2C%20whose%20directory%20has%20a%20long%20name%20%231";
         let link = line_after(text, "View the run:");
         let start = format!("file://{}/{directory}/{file}#view=raft&t=0.", reports.display());
-        assert!(link.starts_with(&start) && link.ends_with("&node=n1"), "{link}");
+        assert!(link.starts_with(&start), "{link}");
+        assert!(link.ends_with("&node=n1"), "{link}");
         assert!(reports.join(student).join(file).is_file());
     };
     assert_links_to(&feedback, "echo-second.html");
@@ -155,10 +157,8 @@ fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
     let output = paste(line_after(&feedback, "Minimize the run:"), class.path());
     let minimized = stdout(&output);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
-    assert!(
-        minimized.contains("Original:  1 fault") && minimized.contains("Minimized: 0 faults"),
-        "{minimized}"
-    );
+    assert!(minimized.contains("Original:  1 fault"), "{minimized}");
+    assert!(minimized.contains("Minimized: 0 faults"), "{minimized}");
     assert!(minimized.contains("seed 0, monotonic: "), "{minimized}");
     assert_links_to(&minimized, "echo-second-0.html");
     assert_eq!(
@@ -168,14 +168,13 @@ fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
     );
 
     let held_out = line_after(&feedback, "Minimize the run:").replace("--seed 0", "--seed 77 --budget 0");
-    assert!(line_after(&stdout(&paste(&held_out, class.path())), "View the run:").contains("/course-private/"));
+    let held_out = stdout(&paste(&held_out, class.path()));
+    assert!(line_after(&held_out, "View the run:").contains("/course-private/"));
 
     fs::write(class.path().join(student).join("node.py"), ECHO).unwrap();
     let fixed = paste(line_after(&feedback, "Minimize the run:"), class.path());
-    assert_eq!(
-        (fixed.status.code(), stdout(&fixed).as_str()),
-        (Some(0), "The seed passes.\n")
-    );
+    assert_eq!(fixed.status.code(), Some(0));
+    assert_eq!(stdout(&fixed), "The seed passes.\n");
 }
 
 #[test]
@@ -183,6 +182,7 @@ fn broken_program_is_explained_once() {
     let course = one_step_course();
     let second_step = ONE_STEP[ONE_STEP.find("[[steps]]").unwrap()..].replace("name = \"echo\"", "name = \"again\"");
     fs::write(course.path().join("course.toml"), format!("{ONE_STEP}{second_step}")).unwrap();
+
     let class = class_of(&[
         (
             "print",
@@ -196,6 +196,7 @@ fn broken_program_is_explained_once() {
         "interpreter",
         &[("nodes.toml", "node = \"python9 a.py\"\nsteps.again = \"python9 b.py\"")],
     );
+
     let remedies = [
         ("print", "standard error"),
         ("syntax", "SyntaxError"),
@@ -206,36 +207,38 @@ fn broken_program_is_explained_once() {
         let mut command = grade_command(course.path(), &class.path().join(student));
         let text = stdout(&command.env("SCHISM_COURSE_SALT", "a salt for tests").output().unwrap());
         let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(
-            unwrapped.matches(remedy).count() == 1 && text.lines().count() <= 20,
-            "{text}"
-        );
+        assert_eq!(unwrapped.matches(remedy).count(), 1, "{text}");
+        assert!(text.lines().count() <= 20, "{text}");
         assert!(text.contains("3 more rows with the same result"), "{text}");
     }
 }
 
 #[test]
 fn reports_reveal_no_held_out_seed_and_stay_out_of_other_submissions() {
-    let (course, class) = (
-        one_step_course(),
-        class_of(&[("ada", &wrong_echo()), ("bob", &wrong_echo())]),
-    );
-    let (ada, elsewhere) = (class.path().join("ada"), tempdir().unwrap());
+    let course = one_step_course();
+    let class = class_of(&[("ada", &wrong_echo()), ("bob", &wrong_echo())]);
+    let ada = class.path().join("ada");
+    let elsewhere = tempdir().unwrap();
+
+    // Returns for each row whether it has a report. Each student has a practice row and a held-out row.
     let grade_from_ada = |dir: &str| {
         let mut command = grade_command(course.path(), Path::new(dir));
         command
             .args(["--reveal", "--format", "json"])
             .env("SCHISM_COURSE_SALT", "a salt for tests");
-        let trials = parse_records(&command.current_dir(&ada).output().unwrap()).0;
+        let trials = parse_records(&command.current_dir(&ada).output().unwrap()).trials;
         assert!(trials.iter().all(|trial| trial["reproduce"].is_string()), "{trials:?}");
         trials
             .iter()
             .map(|trial| trial["report"].is_string())
             .collect::<Vec<_>>()
     };
+
+    // A link must not redirect the reports.
     symlink(elsewhere.path(), ada.join("target")).unwrap();
     assert_eq!(grade_from_ada("."), [false, false]);
     assert_eq!(fs::read_dir(elsewhere.path()).unwrap().count(), 0);
+
     fs::remove_file(ada.join("target")).unwrap();
     assert_eq!(grade_from_ada("../bob"), [false, false]);
     assert_eq!(grade_from_ada(".."), [true, false, false, false]);
@@ -244,7 +247,8 @@ fn reports_reveal_no_held_out_seed_and_stay_out_of_other_submissions() {
 
 #[test]
 fn submissions_may_be_nested_one_level_deep() {
-    let (course, class) = (one_step_course(), tempdir().unwrap());
+    let course = one_step_course();
+    let class = tempdir().unwrap();
     let nested = [
         "ada/raft",
         "ada/__MACOSX",
@@ -262,9 +266,10 @@ fn submissions_may_be_nested_one_level_deep() {
         fs::create_dir(class.path().join(dir)).unwrap();
     }
     symlink("../ada/raft", class.path().join("dee/raft")).unwrap();
+
     let states = |dir: &Path, args: &[&str]| -> Value {
         grade_records(course.path(), dir, args)
-            .0
+            .trials
             .iter()
             .map(|trial| json!([trial["student"], trial["state"]]))
             .collect()
@@ -276,6 +281,7 @@ fn submissions_may_be_nested_one_level_deep() {
         ["dee", "link"]
     ]);
     assert_eq!(states(class.path(), &[]), expected);
+
     let results = course.path().join("results.json");
     assert_eq!(
         states(&class.path().join("ada"), &["--gradescope", results.to_str().unwrap()]),
@@ -291,19 +297,22 @@ fn assert_starter_is_graded(language: &str) -> TempDir {
         .arg(example_course())
         .current_dir(&home);
     let instructions = stdout(&init.output().unwrap());
+
     let copy = home.path().join("my raft/course");
     let without_submission = stdout(&grade_command(&copy, &copy).output().unwrap());
     assert!(
         without_submission.contains("not graded: missing"),
         "every scenario of the copied course must load"
     );
+
     // Keep the test short, and independent of the course's trials.
     let course = ONE_STEP
         .replace("name = \"echo\"", "name = \"primary\"")
         .replace("service = \"echo\"", "");
     fs::write(copy.join("course.toml"), course).unwrap();
     fs::write(copy.join("second.toml"), ONE_SECOND).unwrap();
-    let output = paste(instructions.split_once("step:\n").expect(&instructions).1, home.path());
+    let (_, commands) = instructions.split_once("step:\n").expect(&instructions);
+    let output = paste(commands, home.path());
     assert!(stdout(&output).contains("unserved: none of the"), "{output:?}");
 
     assert_eq!(init.output().unwrap().status.code(), Some(64));
@@ -324,6 +333,7 @@ fn python_starter_has_the_reference_and_no_solution() {
         &home.path().join("my raft"),
     ));
     assert_eq!(files, "./README.md\n./main.py\n./node.py\n");
+
     let readme = fs::read_to_string(home.path().join("my raft/README.md")).unwrap();
     for text in [
         "`read_ok`",

@@ -18,15 +18,14 @@ fn python_mutant(step: &str, name: &str) -> TempDir {
 /// Returns the first row of a step that loses points on the practice seeds.
 fn first_failure(submission: &Path, step: &str, args: &[&str]) -> Option<Value> {
     let args = [&["--step", step, "--until-failure", "--jobs", "1"], args].concat();
-    let rows = grade_records(&example_course(), submission, &args).0;
+    let rows = grade_records(&example_course(), submission, &args).trials;
     let mut rows = rows.into_iter().skip_while(|row| row["state"] == "passed");
     let row = rows.next()?;
     assert!(rows.all(|row| row["state"] == "not_run"));
+
     // A mutant must fail because of its bug, not because it is broken.
-    assert!(
-        row["state"] == "failed" && !row["message"].to_string().contains("Error"),
-        "{row}"
-    );
+    assert_eq!(row["state"], "failed", "{row}");
+    assert!(!row["message"].to_string().contains("Error"), "{row}");
     Some(row)
 }
 
@@ -50,8 +49,10 @@ fn hint_fits_the_cause_and_the_solution_passes_the_same_trial() {
             first_failure(&example_course().join("solutions"), step, &["--trial", trial]),
             None
         );
+
         let row = first_failure(python_mutant(step, mutant).path(), step, &["--trial", trial]).expect(mutant);
-        assert!(row["trial"] == trial && row["hint"].to_string().contains(hint), "{row}");
+        assert_eq!(row["trial"], trial, "{row}");
+        assert!(row["hint"].to_string().contains(hint), "{row}");
     }
 }
 
@@ -60,12 +61,14 @@ fn run_ends_soon_after_it_exceeds_a_limit() {
     // In a complete run, this program sends more than 200,000 messages.
     let submission = independent_submission(&independent_mutants()["elections"]["frequent_heartbeats"]);
     let row = first_failure(submission.path(), "elections", &[]).unwrap();
+
     let count = row["message"]
         .as_str()
         .unwrap()
         .split(' ')
         .find_map(|word| word.parse::<u64>().ok());
-    assert!(row["reason"] == "over_limit" && count.unwrap() < 2000, "{row}");
+    assert_eq!(row["reason"], "over_limit", "{row}");
+    assert!(count.unwrap() < 2000, "{row}");
 }
 
 #[test]
@@ -73,15 +76,19 @@ fn run_ends_soon_after_it_exceeds_a_limit() {
 fn every_mutant_loses_points_on_practice_seeds() {
     let mut missed = Vec::new();
     for (step, mutants) in independent_mutants() {
-        let python = python_files(&example_course().join("wrong").join(&step)).into_iter();
-        let python = python.map(|file| (file.display().to_string(), incorrect_submission(&file)));
-        let independent = mutants
-            .into_iter()
-            .map(|(name, edits)| (name, independent_submission(&edits)));
-        let passing = python
-            .chain(independent)
-            .filter(|(_, dir)| first_failure(dir.path(), &step, &[]).is_none());
-        missed.extend(passing.map(|(name, _)| name));
+        for file in python_files(&example_course().join("wrong").join(&step)) {
+            let submission = incorrect_submission(&file);
+            if first_failure(submission.path(), &step, &[]).is_none() {
+                missed.push(file.display().to_string());
+            }
+        }
+
+        for (name, edits) in mutants {
+            let submission = independent_submission(&edits);
+            if first_failure(submission.path(), &step, &[]).is_none() {
+                missed.push(name);
+            }
+        }
     }
     assert!(missed.is_empty(), "{missed:#?}");
 }

@@ -6,10 +6,9 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use real processes")]
 
 use crate::course::{
-    ECHO, ONE_SECOND, PYTHON_MANIFEST, grade_command, grade_records, one_step_course, parse_records, submit,
+    ECHO, ONE_SECOND, PYTHON_MANIFEST, Records, grade_command, grade_records, one_step_course, parse_records, submit,
 };
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::symlink;
@@ -34,20 +33,22 @@ struct ClassFixture {
 
 impl ClassFixture {
     fn new(students: &[(&str, &str)]) -> ClassFixture {
-        let [dir, course, python_only_path] =
-            [tempfile::tempdir(), Ok(one_step_course()), tempfile::tempdir()].map(Result::unwrap);
+        let dir = tempfile::tempdir().unwrap();
         for (student, program) in students {
             submit(dir.path(), student, &[PYTHON_MANIFEST, ("node.py", program)]);
         }
+
         let output = Command::new("python3")
             .args(["-c", "import sys; print(sys.executable)"])
             .output()
             .unwrap();
         let python = String::from_utf8(output.stdout).unwrap();
+        let python_only_path = tempfile::tempdir().unwrap();
         symlink(python.trim(), python_only_path.path().join("python3")).unwrap();
+
         ClassFixture {
             dir,
-            course,
+            course: one_step_course(),
             python_only_path,
         }
     }
@@ -59,21 +60,16 @@ impl ClassFixture {
             command.env("PATH", self.python_only_path.path());
         }
         let output = command.output().unwrap();
+
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(stderr.contains("without a sandbox"), !in_sandbox, "{stderr}");
-        let (trials, _) = parse_records(&output);
+        let trials = parse_records(&output).trials;
+        assert!(!trials.is_empty(), "{trials:?}");
         assert!(
-            !trials.is_empty() && trials.iter().all(|trial| trial["sandboxed"] == in_sandbox),
+            trials.iter().all(|trial| trial["sandboxed"] == in_sandbox),
             "{trials:?}"
         );
         output
-    }
-
-    /// Grades the class and returns the points of `student` and all trial records.
-    fn points(&self, student: &str, in_sandbox: bool) -> (u64, Vec<Value>) {
-        let (trials, students) = parse_records(&self.grade("", in_sandbox, &[]));
-        let row = students.iter().find(|row| row["student"] == student).unwrap();
-        (row["points"].as_u64().unwrap(), trials)
     }
 }
 
@@ -105,32 +101,35 @@ raise SystemExit(f"found {found}")
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn program_cannot_read_the_salt() {
-    let (class, salt) = (ClassFixture::new(&[("spy", READS_THE_SALT)]), salt(1));
+    let class = ClassFixture::new(&[("spy", READS_THE_SALT)]);
+    let salt = salt(1);
     let file = class.dir.path().join("salt");
     fs::write(&file, &salt).unwrap();
     let by_file = ["--salt-file", file.to_str().unwrap()];
+
     for in_sandbox in [false, true] {
         let stdout = String::from_utf8(class.grade("spy", in_sandbox, &by_file).stdout).unwrap();
-        assert!(
-            stdout.contains("found ") && stdout.contains(&salt) != in_sandbox,
-            "{stdout}"
-        );
+        assert!(stdout.contains("found "), "{stdout}");
+        assert_ne!(stdout.contains(&salt), in_sandbox, "{stdout}");
     }
 }
 
 /// A salt passed in the environment or on standard input is protected even without a sandbox.
 #[test]
 fn salt_is_not_in_any_environment_or_open_file() {
-    let (class, salt) = (ClassFixture::new(&[("spy", READS_THE_SALT)]), salt(2));
+    let class = ClassFixture::new(&[("spy", READS_THE_SALT)]);
+    let salt = salt(2);
     for by_variable in [true, false] {
         let mut command = grade_command(class.course.path(), &class.dir.path().join("spy"));
         command
             .args(["--format", "json"])
             .env("PATH", class.python_only_path.path());
-        match by_variable {
-            true => command.env("SCHISM_COURSE_SALT", &salt),
-            false => command.args(["--salt-file", "-"]),
-        };
+        if by_variable {
+            command.env("SCHISM_COURSE_SALT", &salt);
+        } else {
+            command.args(["--salt-file", "-"]);
+        }
+
         let mut grader = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -143,11 +142,11 @@ fn salt_is_not_in_any_environment_or_open_file() {
             .take()
             .unwrap()
             .write_all(if by_variable { b"" } else { salt.as_bytes() });
+
         let stdout = String::from_utf8(grader.wait_with_output().unwrap().stdout).unwrap();
-        assert!(
-            stdout.contains("held_out") && stdout.contains("found ") && !stdout.contains(&salt),
-            "{stdout}"
-        );
+        assert!(stdout.contains("held_out"), "{stdout}");
+        assert!(stdout.contains("found "), "{stdout}");
+        assert!(!stdout.contains(&salt), "{stdout}");
     }
 }
 
@@ -203,8 +202,10 @@ fn nodes_cannot_share_state_through_a_file() {
         .replace("nodes = 1", "nodes = 3")
         .replace("operations = 20", "operations = 60\ndelete = 0");
     fs::write(course.join("second.toml"), three_nodes).unwrap();
+
     for in_sandbox in [false, true] {
-        let (points, trials) = class.points("replay", in_sandbox);
+        let Records { trials, students } = parse_records(&class.grade("", in_sandbox, &[]));
+        let points = students[0]["points"].as_u64().unwrap();
         assert_eq!(points > 0, !in_sandbox, "{trials:?}");
     }
     let _ = fs::remove_file("/tmp/schism-test-shared-store");
@@ -222,8 +223,9 @@ fn submission_cannot_run_another_students_program() {
     );
     fs::remove_file(path("linked/node.py")).unwrap();
     symlink("../good/node.py", path("linked/node.py")).unwrap();
+
     for in_sandbox in [false, true] {
-        let (_, students) = parse_records(&class.grade("", in_sandbox, &[]));
+        let students = parse_records(&class.grade("", in_sandbox, &[])).students;
         let points: Vec<_> = students
             .iter()
             .map(|student| student["points"].as_u64().unwrap())
@@ -265,12 +267,15 @@ fn submission_cannot_overwrite_the_results() {
         "forger",
         &[PYTHON_MANIFEST, ("node.py", &forging_program(&results))],
     );
+
     for in_sandbox in [false, true] {
         let _ = fs::remove_file(&results);
         class.grade("forger", in_sandbox, &["--gradescope", results.to_str().unwrap()]);
+
         let started_at = Instant::now();
+        let timeout = Duration::from_secs(if in_sandbox { 3 } else { 20 });
         let is_forged = || fs::read_to_string(&results).unwrap() == "forged";
-        while !is_forged() && started_at.elapsed() < Duration::from_secs(if in_sandbox { 3 } else { 20 }) {
+        while !is_forged() && started_at.elapsed() < timeout {
             sleep(Duration::from_millis(100));
         }
         assert_eq!(is_forged(), !in_sandbox);
@@ -314,8 +319,9 @@ if os.getppid() > 1:
 fn malicious_submissions_do_not_affect_other_grades() {
     let kills = KILLS.to_owned() + ECHO;
     let class = ClassFixture::new(&[("floods", FLOODS), ("good", ECHO), ("hangs", HANGS), ("kills", &kills)]);
+
     for in_sandbox in [false, true] {
-        let (trials, _) = parse_records(&class.grade("", in_sandbox, &[]));
+        let trials = parse_records(&class.grade("", in_sandbox, &[])).trials;
         let states: Vec<_> = trials.iter().map(|trial| trial["state"].as_str().unwrap()).collect();
         // In a cell, the parent process is not visible.
         let killed = if in_sandbox { "passed" } else { "grader_ended" };
@@ -323,15 +329,14 @@ fn malicious_submissions_do_not_affect_other_grades() {
         let message = trials[0]["message"].as_str().unwrap();
         assert!(message.contains("more than 64 MiB"), "{message}");
     }
+
     // Without a sandbox, the child processes are still running, which shows that the grader did not wait for them.
     let survivors = fs::read_to_string(class.dir.path().join("hangs/left")).unwrap();
     assert!(!survivors.is_empty());
     for process in survivors.lines() {
         let pid = Pid::from_raw(process.parse().unwrap()).unwrap();
-        assert!(
-            kill_process(pid, Signal::KILL).is_ok(),
-            "the grader waited for {process}"
-        );
+        let killed = kill_process(pid, Signal::KILL);
+        assert!(killed.is_ok(), "the grader waited for {process}");
     }
 }
 
@@ -373,7 +378,7 @@ if os.uname().machine == "x86_64":
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn cell_is_isolated_from_other_processes() {
     let class = ClassFixture::new(&[("looks", &(PROBES_ISOLATION.to_owned() + ECHO))]);
-    let (trials, _) = grade_records(class.course.path(), class.dir.path(), &[]);
+    let trials = grade_records(class.course.path(), class.dir.path(), &[]).trials;
     assert_eq!(trials[0]["state"], "passed", "{trials:?}");
 }
 
@@ -381,10 +386,13 @@ fn cell_is_isolated_from_other_processes() {
 #[test]
 #[ignore = "needs util-linux and permission to create namespaces"]
 fn program_inherits_only_the_standard_streams() {
-    let probe = "import os\ntry:\n    os.fstat(3)\n    raise SystemExit('descriptor 3 was inherited')\nexcept OSError:\n    pass\n";
+    let probe = "import os\n\
+                 try:\n    os.fstat(3)\n    raise SystemExit('descriptor 3 was inherited')\n\
+                 except OSError:\n    pass\n";
     let class = ClassFixture::new(&[("looks", &(probe.to_owned() + ECHO))]);
     let file = class.dir.path().join("salt");
     fs::write(&file, salt(3)).unwrap();
+
     let by_file = "exec \"$@\" 3<\"$SALT\"";
     let by_pipe = "/bin/cat \"$SALT\" | { exec \"$@\" 3<&0 </dev/null; }";
     for (line, in_sandbox) in [(by_file, true), (by_pipe, true), (by_file, false)] {
@@ -404,14 +412,12 @@ fn program_inherits_only_the_standard_streams() {
         if !in_sandbox {
             command.env("PATH", class.python_only_path.path());
         }
-        let (trials, _) = parse_records(&command.output().unwrap());
-        let is_held_out = |trial: &&Value| trial["part"] == "held_out";
-        assert!(trials.iter().filter(is_held_out).count() > 0, "{trials:?}");
-        assert!(
-            trials
-                .iter()
-                .all(|trial| trial["state"] == "passed" && trial["sandboxed"] == in_sandbox),
-            "{line}: {trials:?}"
-        );
+
+        let trials = parse_records(&command.output().unwrap()).trials;
+        assert!(trials.iter().any(|trial| trial["part"] == "held_out"), "{trials:?}");
+        for trial in &trials {
+            assert_eq!(trial["state"], "passed", "{line}: {trial}");
+            assert_eq!(trial["sandboxed"], in_sandbox, "{line}: {trial}");
+        }
     }
 }

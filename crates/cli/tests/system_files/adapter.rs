@@ -29,16 +29,15 @@ fn correct_store_passes_and_is_deterministic() {
         0,
         r#""acked":20,"#,
     );
-    assert!(
-        output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#),
-        "{output}"
-    );
+    assert!(output.contains(r#""compared":1"#), "{output}");
+    assert!(output.contains(r#""differing":[]"#), "{output}");
 }
 
 #[test]
 fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
     let dir = write_store("loses-writes", "", SCENARIO);
     edit(&dir, "store/fake_store.py", "and number % 3 == 0", "and True");
+
     let reproduce = format!("replay failure.toml {SYSTEM}");
     assert_prints(
         &dir,
@@ -46,6 +45,7 @@ fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
         1,
         &reproduce,
     );
+
     for command in ["replay", "shrink", "sweep"] {
         assert_prints(
             &dir,
@@ -60,18 +60,18 @@ fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
         64,
         "is a recording of store/fake.toml",
     );
+
     let shrink = format!("shrink failure.toml {SYSTEM} --budget 16 --jobs 1 --out small.toml --format json");
     let shrunk: serde_json::Value = serde_json::from_str(&assert_prints(&dir, &shrink, 0, "")).unwrap();
     assert!(shrunk["operations_after"].as_u64().unwrap() < 10, "{shrunk}");
 
     let replay = format!("replay small.toml {SYSTEM}");
     assert_prints(&dir, &replay, 1, "identical: all events");
+
     edit(&dir, "store/fake_store.py", "and True", "and False");
     let output = assert_prints(&dir, &replay, 0, "store/fake_store.py differs from the recorded file");
-    assert!(
-        !output.contains("not deterministic") && output.matches("recorded file").count() == 1,
-        "{output}"
-    );
+    assert!(!output.contains("not deterministic"), "{output}");
+    assert_eq!(output.matches("recorded file").count(), 1, "{output}");
 }
 
 #[test]
@@ -84,6 +84,7 @@ fn log_shows_locks_and_queues_in_their_own_terms() {
             .replace("clients = 1", "clients = 3")
             .replace("keys = 1", "keys = 2"),
     );
+
     for (system, expected) in [
         (
             "lock",
@@ -104,10 +105,8 @@ fn log_shows_locks_and_queues_in_their_own_terms() {
             0,
             "",
         );
-        assert!(
-            expected.iter().all(|text| log.contains(text)) && !log.contains(" k0"),
-            "{log}"
-        );
+        assert!(expected.iter().all(|text| log.contains(text)), "{log}");
+        assert!(!log.contains(" k0"), "{log}");
     }
 }
 
@@ -120,6 +119,7 @@ fn expectation_of_the_system_file_applies() {
         "[protocol]",
         "expect.calm = { safety = 'violated', because = 'A bug.' }\n[protocol]",
     );
+
     assert_prints(
         &dir,
         "compare calm.toml --systems store/fake.toml",
@@ -133,8 +133,10 @@ fn fault_finds_the_leader_once_the_cluster_is_ready() {
     let run = format!("run calm.toml {SYSTEM}");
     let dir = write_store("loses-writes", "", &with_pause_at(1000));
     assert_prints(&dir, &run, 1, "1 pause");
+
     std::fs::write(dir.path().join("calm.toml"), with_pause_at(10)).unwrap();
     assert_prints(&dir, &run, 1, "1 pause");
+
     edit(&dir, "store/fake_store.py", r#""ready": True"#, r#""ready": False"#);
     assert_prints(
         &dir,
@@ -168,6 +170,7 @@ fn limit_of_the_simulator_stops_every_command_without_a_verdict() {
         );
         assert_eq!(output.matches("cannot simulate").count(), 1, "{output}");
     }
+
     assert_prints(
         &dir,
         &format!("sweep calm.toml {SYSTEM}"),
@@ -181,6 +184,7 @@ fn runs_that_differ_are_a_limit() {
     let prelude = "import xmlrpc.client as rpc; rpc.Transport.user_agent = str(len(open(__file__ + '.log').read()))";
     let dir = write_store("none", prelude, SCENARIO);
     let mut log = std::fs::File::create(dir.path().join("store/fake_store.py.log")).unwrap();
+
     let sweep = format!("sweep calm.toml {SYSTEM} --seeds 1");
     std::thread::scope(|scope| {
         let sweep = scope.spawn(|| assert_prints(&dir, &sweep, 70, "two runs differ, which is a limit"));
@@ -208,13 +212,10 @@ fn system_that_does_not_work_is_an_error() {
         ),
         ("hangs", "", "did not respond to \"ping\""),
     ] {
-        assert_prints(
-            &write_store(bug, prelude, &SCENARIO.replace("1500", "3000")),
-            &run,
-            70,
-            message,
-        );
+        let dir = write_store(bug, prelude, &SCENARIO.replace("1500", "3000"));
+        assert_prints(&dir, &run, 70, message);
     }
+
     let dir = write_store("none", "", SCENARIO);
     assert_prints(&dir, &format!("run split-brain {SYSTEM}"), 65, "is a single server");
     assert_prints(
@@ -223,6 +224,7 @@ fn system_that_does_not_work_is_an_error() {
         65,
         "is a single server",
     );
+
     edit(
         &dir,
         "store/fake.toml",
@@ -235,6 +237,7 @@ fn system_that_does_not_work_is_an_error() {
         70,
         "program `absent` not found or not executable; to install it: install python3",
     );
+
     edit(&dir, "store/fake.toml", "title", "titel");
     assert_prints(&dir, &run, 65, "error: store/fake.toml:4:1: unknown field `titel`");
 }
@@ -246,13 +249,14 @@ fn operations_that_the_adapter_lacks_are_replaced() {
         "",
         &SCENARIO.replace("delete = 0, cas = 0", "delete = 1, cas = 1"),
     );
-    let operations = || {
-        let log = assert_prints(&dir, &format!("run calm.toml {SYSTEM} --log"), 0, "");
-        [" cas k0", " delete k0"].map(|name| log.contains(name))
-    };
-    assert_eq!(operations(), [true, true]);
+    let run = format!("run calm.toml {SYSTEM} --log");
+
+    let log = assert_prints(&dir, &run, 0, " delete k0");
+    assert!(log.contains(" cas k0"), "{log}");
+
     edit(&dir, "store/fake_store.py", "def cas(", "def unused(");
-    assert_eq!(operations(), [false, true]);
+    let log = assert_prints(&dir, &run, 0, " delete k0");
+    assert!(!log.contains(" cas k0"), "{log}");
 }
 
 #[test]

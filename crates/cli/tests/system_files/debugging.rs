@@ -45,6 +45,7 @@ fn write_store(faults: &str) -> TempDir {
 fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
     let dir = write_store(r#"{ fault = "crash", target = "n1", at_ms = 1400, for_ms = 200 }"#);
     let log = assert_prints(&dir, "run listed.toml --system store.toml --log --node n1", 0, "pass");
+
     let expected = [
         "<- n1: done 0.000 s warm-up",
         "0.500 s client 0 #1 put k1=7 -> n1",
@@ -55,6 +56,7 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
     ];
     let positions = expected.map(|text| log.find(text).unwrap_or_else(|| panic!("no `{text}` in {log}")));
     assert!(positions.is_sorted(), "{log}");
+
     assert_prints(
         &dir,
         "run listed.toml --system store.toml --node n2",
@@ -68,6 +70,7 @@ fn installation_is_durable_only_after_a_warm_up() {
     let dir = write_store(r#"{ fault = "power_loss", target = "n1", at_ms = 1400, for_ms = 200 }"#);
     let run = "run listed.toml --system store.toml --set bug=unsynced-installation --log";
     assert_prints(&dir, run, 0, "pass");
+
     edit(&dir, "store.toml", "version = 1", "version = 1\nwarm_up = false");
     let log = assert_prints(&dir, run, 1, "the installation is intact");
     assert!(
@@ -120,18 +123,17 @@ fn triggers_fire_on_what_a_program_shows() {
             2,
             "fault starts: crash of n1",
         );
-        assert!(
-            log[..log.find(" s fault starts").unwrap()]
-                .rsplit(' ')
-                .next()
-                .unwrap()
-                .starts_with("1.6"),
-            "{log}"
-        );
+
+        // The first event after 1 s is caused by the put at 1.5 s, and the fault follows 100 ms later.
+        let (before_fault, _) = log.split_once(" s fault starts").unwrap();
+        let fault_time = before_fault.rsplit(' ').next().unwrap();
+        assert!(fault_time.starts_with("1.6"), "{log}");
     }
+
     let dir =
         write_store("{ fault = 'crash', target = 'n1', at_ms = 1, for_ms = 100, when = { event = 'new_log_line' } }");
     assert_prints(&dir, "run listed.toml --system store.toml", 2, "never triggered");
+
     edit(
         &dir,
         "server.py",
@@ -156,6 +158,7 @@ fn sdk_assertions_are_violations_and_coverage() {
         1,
         "`the value is not 7` is false on n1",
     );
+
     edit(&dir, "server.py", "json.dumps({\"anti", "str({\"anti");
     assert_prints(&dir, "run listed.toml --system store.toml", 70, "that is not valid");
 }
@@ -177,36 +180,38 @@ fn replay_stops_to_copy_data_and_to_inspect_a_process() {
                 expected,
             )
         };
+
         replay("--at 1s --copy-data copy", 0, "stopped at 1.000 s n1 runs python");
-        assert!(
-            std::fs::read_to_string(dir.path().join("copy/n1/data"))
-                .unwrap()
-                .contains(r#""/k1": "7""#)
-        );
+        let data = std::fs::read_to_string(dir.path().join("copy/n1/data")).unwrap();
+        assert!(data.contains(r#""/k1": "7""#));
         replay("--at 1s --copy-data copy", 64, "copy exists");
+
         replay("--at 1s --node n1 --signal USR1", 0, "in serve_forever");
+
         // The state of a process that is stopped, but not by a tracer.
-        let (script, text) = (
-            dir.path().join("state"),
-            "until grep 'T (stopped)' /proc/$1/status; do sleep 0.1; done",
-        );
+        let script = dir.path().join("state");
+        let text = "until grep 'T (stopped)' /proc/$1/status; do sleep 0.1; done";
         std::fs::write(&script, text).unwrap();
         std::fs::set_permissions(script, PermissionsExt::from_mode(0o755)).unwrap();
         replay("--at 1s --node n1 --debug=./state", 0, "T (stopped)");
+
         replay("--at 1h", 64, "the run ends at");
     }
 }
 
 #[test]
 fn search_needs_no_scenario_and_its_failure_shrinks() {
-    let (dir, broken) = (write_store(""), "store.toml:bug=no-directory-sync");
+    let dir = write_store("");
+    let broken = "store.toml:bug=no-directory-sync";
     assert_prints(&dir, "fuzz --system store.toml --seeds 1..3", 0, "1 node");
+
     let found = assert_prints(
         &dir,
         &format!("fuzz --system {broken} --until-failure --seeds 1..21"),
         1,
         "linearizability",
     );
+
     let file = found
         .split(' ')
         .find(|word| word.starts_with("target/schism/"))
@@ -217,14 +222,10 @@ fn search_needs_no_scenario_and_its_failure_shrinks() {
         0,
         "power loss of n1",
     );
+
     let count = |field: &str| {
-        shrunk
-            .split(&format!("\"{field}\":"))
-            .nth(1)?
-            .split(',')
-            .next()?
-            .parse::<u32>()
-            .ok()
+        let (_, rest) = shrunk.split_once(&format!("\"{field}\":"))?;
+        rest.split(',').next()?.parse::<u32>().ok()
     };
     assert_eq!(count("faults_after"), Some(1), "{shrunk}");
     assert!(count("operations_after").unwrap() <= 20, "{shrunk}");
@@ -232,7 +233,10 @@ fn search_needs_no_scenario_and_its_failure_shrinks() {
 
 #[test]
 fn search_detects_a_program_that_depends_on_the_machine() {
-    let (dir, command) = (write_store(""), "fuzz listed.toml --system store.toml --seeds 4");
+    let dir = write_store("");
+    let command = "fuzz listed.toml --system store.toml --seeds 4";
+
+    // The delay of each response depends on the size of a file on the real machine.
     let input = dir.path().join("input");
     let delay = format!(
         "__import__('time').sleep(os.path.getsize('{}') % 97 / 1000); self.end_headers()",
@@ -241,6 +245,8 @@ fn search_detects_a_program_that_depends_on_the_machine() {
     edit(&dir, "server.py", "self.end_headers()", &delay);
     let mut file = std::fs::File::create(input).unwrap();
     assert_prints(&dir, command, 0, "gave the same digest");
+
+    // Repeat the search while that file keeps growing.
     std::thread::scope(|scope| {
         let search = scope.spawn(|| {
             assert_prints(&dir, command, 70, "1 seed not deterministic");

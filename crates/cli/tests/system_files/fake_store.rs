@@ -21,10 +21,8 @@ settings = { bug = "BUG" }
 /// Creates a directory with the scenario in `calm.toml`, and the fake store with the given bug in `store/fake.toml`.
 /// `prelude` is prepended to its source.
 pub(crate) fn write_store(bug: &str, prelude: &str, scenario: &str) -> TempDir {
-    let (system, store) = (
-        SYSTEM_FILE.replace("BUG", bug),
-        format!("{prelude}\n{}", include_str!("fake_store.py")),
-    );
+    let system = SYSTEM_FILE.replace("BUG", bug);
+    let store = format!("{prelude}\n{}", include_str!("fake_store.py"));
     write_files(&[
         ("store/fake.toml", &system),
         ("store/fake_store.py", &store),

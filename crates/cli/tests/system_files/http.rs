@@ -17,7 +17,8 @@ const SYSTEM: &str = "store/http_store.toml";
 
 /// Creates a directory with the scenario in `calm.toml` and the store in `store/`.
 fn write_store() -> TempDir {
-    let (server, system) = (include_str!("http_store.py"), include_str!("http_store.toml"));
+    let server = include_str!("http_store.py");
+    let system = include_str!("http_store.toml");
     write_files(&[
         ("calm.toml", SCENARIO),
         ("store/http_store.py", server),
@@ -39,10 +40,8 @@ fn assert_run(dir: &TempDir, options: &str, code: i32, expected: &str) {
 fn correct_store_passes_with_redirects_and_is_deterministic() {
     let sweep = format!("sweep calm.toml --system {SYSTEM} --seeds 1 --format json");
     let output = assert_prints(&write_store(), &sweep, 0, r#""failed":0,"unknown":0,"#);
-    assert!(
-        output.contains(r#""compared":1"#) && output.contains(r#""differing":[]"#),
-        "{output}"
-    );
+    assert!(output.contains(r#""compared":1"#), "{output}");
+    assert!(output.contains(r#""differing":[]"#), "{output}");
 }
 
 #[test]
@@ -61,6 +60,7 @@ fn wrong_responses_are_violations() {
 fn only_a_listed_status_is_definite() {
     let dir = write_store();
     assert_run(&dir, "--set bug=error-after-write", 0, "pass");
+
     edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
     assert_run(
         &dir,
@@ -72,13 +72,16 @@ fn only_a_listed_status_is_definite() {
 
 #[test]
 fn late_refusal_is_not_hidden_by_a_retry() {
-    let (dir, bug) = (write_store(), "--set bug=late-error-after-put");
+    let dir = write_store();
+    let bug = "--set bug=late-error-after-put";
     edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
     // No other client can read the value before the retry has succeeded.
     edit(&dir, "calm.toml", "clients = 3", "clients = 1");
     assert_run(&dir, bug, 0, "pass");
+
     edit(&dir, "calm.toml", "duration_ms", "late_refusal_ms = 300, duration_ms");
     assert_run(&dir, bug, 0, "pass");
+
     edit(&dir, "calm.toml", "late_refusal_ms = 300", "late_refusal_ms = 50");
     assert_run(&dir, bug, 1, "violation");
 }
@@ -92,16 +95,22 @@ fn requests_that_do_not_fit_the_store_are_explained() {
         70,
         r#"/get returned 401 Unauthorized with the body `{"error": "no token"}`"#,
     );
+
     edit(&dir, SYSTEM, "/item/value", "/item/typo");
     assert_run(&dir, "", 70, "which has no field `/item/typo`");
+
     edit(&dir, SYSTEM, r#"typo""#, r#"typo", optional = true"#);
     assert_run(&dir, "", 1, "the description of the system may be at fault");
+
     edit(&dir, SYSTEM, r#", value = "/item/typo", optional = true"#, "");
     assert_run(&dir, "", 70, "`get` needs a JSON pointer");
+
     edit(&dir, SYSTEM, "{node}/", "{node}:81/");
     assert_run(&dir, "", 70, ":81/get failed: ");
+
     edit(&dir, SYSTEM, r#""python3", "-I", "-S", "#, "");
     assert_run(&dir, "", 65, "write `./http_store.py`");
+
     edit(
         &dir,
         SYSTEM,
@@ -118,8 +127,10 @@ fn files_are_written_only_before_the_first_start_on_a_disk() {
         let faults = format!("faults = [{{ {fault}, target = 'n1', at_ms = 1200, for_ms = 100 }}]");
         std::fs::write(dir.path().join("calm.toml"), format!("{SCENARIO}{faults}")).unwrap();
     };
+
     add_fault("fault = 'crash'");
     assert_run(&dir, "", 0, "pass");
+
     // Without its file, the server would never start again.
     add_fault("fault = 'wipe'");
     assert_prints(
@@ -132,7 +143,8 @@ fn files_are_written_only_before_the_first_start_on_a_disk() {
 
 #[test]
 fn parameters_are_part_of_the_name_in_every_command() {
-    let (dir, broken) = (write_store(), format!("{SYSTEM}:bug=blind-cas"));
+    let dir = write_store();
+    let broken = format!("{SYSTEM}:bug=blind-cas");
     assert_run(
         &dir,
         "--set bug=blind-cas --out failure.toml",
@@ -146,6 +158,7 @@ fn parameters_are_part_of_the_name_in_every_command() {
         "identical",
     );
     assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM}"), 0, "pass");
+
     assert_prints(
         &dir,
         &format!("sweep calm.toml --system {SYSTEM} --set bug=blind-cas --seeds 1"),
@@ -164,6 +177,7 @@ fn parameters_are_part_of_the_name_in_every_command() {
         1,
         "seed 0: ",
     );
+
     let table = "title = ''\ntext = ''\nseeds = 1\nmetrics = ['anomalies']\nscenarios = [{ name = '../calm.toml' }]\n\
                  systems = [{ name = 'http_store.toml:bug=blind-cas' }]";
     std::fs::write(dir.path().join("store/table.toml"), table).unwrap();
@@ -174,6 +188,7 @@ fn parameters_are_part_of_the_name_in_every_command() {
         0,
         r#""anomalies":{}"#,
     );
+
     assert_run(&dir, "--set bugs=garbage", 65, "did you mean `bug`?");
     assert_run(&dir, "--set bug", 64, "expected NAME=VALUE");
     assert_prints(

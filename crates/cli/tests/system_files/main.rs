@@ -31,17 +31,24 @@ fn assert_prints(dir: &TempDir, arguments: &str, code: i32, expected: &str) -> S
     let output = command(dir, arguments).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        output.status.code() == Some(code) && line.contains(expected),
+
+    assert_eq!(
+        output.status.code(),
+        Some(code),
         "{arguments}: {}\n{text}",
         output.status
+    );
+    assert!(
+        line.contains(expected),
+        "{arguments}: `{expected}` is missing from\n{text}"
     );
     line
 }
 
 fn edit(dir: &TempDir, file: &str, from: &str, to: &str) {
     let path = dir.path().join(file);
-    std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(from, to)).unwrap();
+    let text = std::fs::read_to_string(&path).unwrap();
+    std::fs::write(&path, text.replace(from, to)).unwrap();
 }
 
 /// Creates a directory with these files, each given by its relative path and its contents.

@@ -15,7 +15,8 @@ const RUN: &str = "run faults.toml --system store.toml";
 const REMOVE_N3: &str = "{ fault = 'membership', voters = ['n1', 'n2', 'n4'], at_ms = 500, for_ms = 500 }";
 
 fn write_store(faults: &str) -> TempDir {
-    let (system, server) = (include_str!("operator.toml"), include_str!("operator.py"));
+    let system = include_str!("operator.toml");
+    let server = include_str!("operator.py");
     let scenario = format!("{SCENARIO}faults = [{faults}]");
     write_files(&[
         ("store.toml", system),
@@ -37,14 +38,9 @@ fn setup_runs_once_and_processes_run_only_on_their_nodes() {
         0,
         "founds 10.0.0.1 --member n1 --member n2 --member n3",
     );
-    assert_eq!(
-        (
-            log.matches("| founds").count(),
-            log.matches("/init returned 200").count()
-        ),
-        (4, 1),
-        "{log}"
-    );
+    assert_eq!(log.matches("| founds").count(), 4, "{log}");
+    assert_eq!(log.matches("/init returned 200").count(), 1, "{log}");
+
     edit(&dir, "store.toml", r#""mkdir", "#, r#""rmdir", "#);
     assert_prints(
         &dir,
@@ -56,15 +52,13 @@ fn setup_runs_once_and_processes_run_only_on_their_nodes() {
 
 #[test]
 fn command_is_logged_replayed_and_kept_by_shrinking_only_if_it_matters() {
-    let dir = write_store(
-        &[
-            command("probe", "n2", "n1").replace("500", "300"),
-            command("move", "n1", "n2"),
-        ]
-        .join(", "),
-    );
+    let probe = command("probe", "n2", "n1").replace("500", "300");
+    let move_data = command("move", "n1", "n2");
+    let dir = write_store(&format!("{probe}, {move_data}"));
+
     let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "command `move` succeeded");
     assert!(log.contains("POST http://10.0.0.1/get/k0 returned 200 OK"), "{log}");
+
     let broken = "--system store.toml:bug=copy-first";
     assert_prints(
         &dir,
@@ -73,6 +67,7 @@ fn command_is_logged_replayed_and_kept_by_shrinking_only_if_it_matters() {
         "linearizability",
     );
     assert_prints(&dir, &format!("replay run.toml {broken}"), 1, "identical");
+
     let shrunk = assert_prints(
         &dir,
         &format!("shrink run.toml {broken} --budget 8 --jobs 1"),
@@ -100,6 +95,7 @@ fn command_that_never_succeeds_is_not_tested() {
         );
         assert!(output.contains(reason), "{output}");
     }
+
     assert_prints(
         &write_store(&command("move", "n1", "n2")),
         "run faults.toml --system raft",
@@ -110,16 +106,15 @@ fn command_that_never_succeeds_is_not_tested() {
 
 #[test]
 fn search_draws_commands_and_lists_those_that_never_succeed() {
-    let (dir, search) = (
-        write_store(""),
-        "fuzz --determinism-samples 0 --seeds 2..6 --system store.toml",
-    );
+    let dir = write_store("");
+    let search = "fuzz --determinism-samples 0 --seeds 2..6 --system store.toml";
     edit(
         &dir,
         "store.toml",
         r#""membership","#,
         r#""membership", "crash_process", "pause_process","#,
     );
+
     let output = assert_prints(
         &dir,
         search,
@@ -127,6 +122,7 @@ fn search_draws_commands_and_lists_those_that_never_succeed() {
         "(commands that never succeeded) add_member, remove_member, stuck",
     );
     assert!(output.contains("(successes) move"), "{output}");
+
     assert_prints(
         &dir,
         &format!("{search}:bug=copy-first --until-failure"),
@@ -148,6 +144,7 @@ fn removed_node_joins_again_with_an_empty_disk() {
         r#"["{add}", "{peer_node}"]"#,
         r#"["sleep", "6"], env.A = "{add}""#,
     );
+
     for (order, start_follows) in [("", false), ("before_start = true, ", true)] {
         edit(
             &dir,
@@ -155,6 +152,7 @@ fn removed_node_joins_again_with_an_empty_disk() {
             "add_member = { ",
             &format!("add_member = {{ {order}"),
         );
+
         let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "n3 loses all data on its disk");
         let position = |text| log.find(text).unwrap_or_else(|| panic!("{text}: {log}"));
         assert_eq!(
@@ -198,7 +196,9 @@ fn fault_of_one_process_leaves_the_others_running() {
             let log = assert_prints(&dir, &format!("{RUN} --log {options}"), 0, count);
             log.matches("<- n1: refused: 200 OK").count()
         };
-        assert!(refusals("") > 10 && refusals("--set bug=ignore-lease") == 0, "{kind}");
+        assert!(refusals("") > 10, "{kind}");
+        assert_eq!(refusals("--set bug=ignore-lease"), 0, "{kind}");
+
         edit(&dir, "faults.toml", "'agent'", "'agnet'");
         assert_prints(&dir, RUN, 2, "n1 has no process `agnet`; it has: agent");
     }
@@ -208,6 +208,7 @@ fn fault_of_one_process_leaves_the_others_running() {
 fn wrong_description_is_shown_with_the_responses() {
     let dir = write_store("");
     assert_prints(&dir, RUN, 0, "pass");
+
     edit(&dir, "store.toml", "equals = 7", "equals = 8");
     let output = assert_prints(&dir, RUN, 1, "the description of the system may be at fault");
     assert!(

@@ -46,25 +46,23 @@ const REPLAY: &str = "replay run.toml --system project/system.toml";
 /// Writes a server that loses all writes if the Python expression `is_unlucky` is true.
 fn write_project(is_unlucky: &str) -> TempDir {
     let library = format!("import os\nis_unlucky = {is_unlucky}");
-    let project = [
+    write_files(&[
         ("project/system.toml", SYSTEM),
         ("project/server.py", SERVER),
         ("project/table.py", TABLE),
-    ];
-    write_files(&[&project[..], &[("one.toml", SCENARIO), (LIBRARY, &library)]].concat())
+        ("one.toml", SCENARIO),
+        (LIBRARY, &library),
+    ])
 }
 
 /// Writes the bytecode of `table.py`, after which Python no longer reads the source.
 fn compile(dir: &TempDir) {
-    let mut python = std::process::Command::new("python3");
-    assert!(
-        python
-            .args(["-m", "py_compile", "project/table.py"])
-            .current_dir(dir)
-            .status()
-            .unwrap()
-            .success()
-    );
+    let status = std::process::Command::new("python3")
+        .args(["-m", "py_compile", "project/table.py"])
+        .current_dir(dir)
+        .status()
+        .unwrap();
+    assert!(status.success());
 }
 
 fn record_failure(dir: &TempDir) {
@@ -80,9 +78,11 @@ fn record_failure(dir: &TempDir) {
 fn bytecode_and_another_directory_do_not_change_a_run() {
     let dir = write_project("True");
     record_failure(&dir);
+
     compile(&dir);
     assert_prints(&dir, REPLAY, 1, "identical");
     assert_prints(&dir, &REPLAY.replace("run.toml", "run.toml run.toml"), 0, "2 identical");
+
     std::fs::rename(dir.path().join("project"), dir.path().join("another-checkout")).unwrap();
     assert_prints(&dir, &REPLAY.replace("project", "another-checkout"), 1, "identical");
 }
@@ -103,10 +103,8 @@ fn vanished_failure_is_a_fix_only_after_a_change_of_the_system() {
     edit(&dir, LIBRARY, "False", "True");
     edit(&dir, "project/table.py", "not is_unlucky", "True");
     let output = assert_prints(&dir, REPLAY, 0, "20 of 20 other schedules passed");
-    assert!(
-        output.contains("table.py differs from the recorded file") && !output.contains("library.py"),
-        "{output}"
-    );
+    assert!(output.contains("table.py differs from the recorded file"), "{output}");
+    assert!(!output.contains("library.py"), "{output}");
 }
 
 #[test]
@@ -115,10 +113,12 @@ fn sweep_is_resumed_only_with_the_same_files() {
     let sweep = |seeds| format!("sweep one.toml --system project/system.toml --seeds {seeds} --out log.jsonl --resume");
     assert_prints(&dir, &sweep(1), 0, "1 seed");
     assert_prints(&dir, &sweep(2), 0, "2 seeds");
+
     assert_prints(&dir, "sweep merge log.jsonl --out log.jsonl.merged", 0, "2 seeds");
     std::fs::rename(dir.path().join("log.jsonl.merged"), dir.path().join("log.jsonl")).unwrap();
     let log = || std::fs::read(dir.path().join("log.jsonl")).unwrap();
     let before = log();
+
     // The logged seeds still give the same runs.
     edit(&dir, "project/table.py", "not is_unlucky", "value != '1000'");
     assert_prints(&dir, &sweep(3), 65, "table.py has changed");

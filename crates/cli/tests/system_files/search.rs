@@ -41,6 +41,7 @@ fn verdicts_do_not_depend_on_the_speed_of_the_system() {
 fn violation_in_a_measurement_fails_the_search_and_its_merged_log() {
     let dir = write_store();
     edit(&dir, "store.toml", "[3]", "[2, 3, 5]");
+
     let output = assert_prints(
         &dir,
         &format!("{SEARCH}:bug=second-primary --seeds 1 --out log"),
@@ -48,6 +49,7 @@ fn violation_in_a_measurement_fails_the_search_and_its_merged_log() {
         "3/5 nodes",
     );
     assert!(output.contains("a cluster of 2 is left out"), "{output}");
+
     let merged = assert_prints(&dir, "sweep merge log", 1, "seed 9000000000000000005: ");
     assert!(merged.contains("settings not covered: 3_nodes, 5_nodes"), "{merged}");
     assert_prints(
@@ -68,6 +70,7 @@ fn promise_of_failover_must_be_exercised() {
         1,
         "connected_majority: no operations are served",
     );
+
     assert_prints(
         &dir,
         "fuzz --system raft --seeds 2..3",
@@ -79,7 +82,8 @@ fn promise_of_failover_must_be_exercised() {
 
 #[test]
 fn failed_run_ends_early_and_replays_identically() {
-    let (dir, system) = (write_store(), "--system store.toml:bug=exit");
+    let dir = write_store();
+    let system = "--system store.toml:bug=exit";
     let output = assert_prints(
         &dir,
         &format!("run service {system} --out run.toml"),
@@ -87,17 +91,16 @@ fn failed_run_ends_early_and_replays_identically() {
         "the run ended early, at ",
     );
     assert!(!output.contains("liveness:"), "{output}");
-    assert!(
-        std::fs::read_to_string(dir.path().join("run.toml"))
-            .unwrap()
-            .contains("ended_early_ms = ")
-    );
+
+    let recording = std::fs::read_to_string(dir.path().join("run.toml")).unwrap();
+    assert!(recording.contains("ended_early_ms = "));
     assert_prints(&dir, &format!("replay run.toml {system}"), 1, "identical");
 }
 
 #[test]
 fn known_failure_is_counted_and_does_not_fail_the_search() {
-    let (dir, search) = (write_store(), format!("{SEARCH}:bug=second-primary --seeds 1"));
+    let dir = write_store();
+    let search = format!("{SEARCH}:bug=second-primary --seeds 1");
     edit(&dir, "store.toml", "[3]", "[3, 5]");
     let known = |symptom: &str| format!("{{ symptom = '{symptom}', because = 'n5 is misconfigured.' }}");
     let list = ["linearizability", "lost_write", "split_brain"].map(known).join(", ");
@@ -108,8 +111,10 @@ fn known_failure_is_counted_and_does_not_fail_the_search() {
         &format!("known_failures = [{list}]\nfailover"),
     );
     assert_prints(&dir, &search, 0, "): n5 is misconfigured.");
+
     edit(&dir, "store.toml", "'linearizability'", "'panic'");
     assert_prints(&dir, &search, 1, "failed linearizability: wrong result");
+
     edit(&dir, "store.toml", "'panic'", "'stale read'");
     assert_prints(&dir, &search, 65, "unknown check `stale read`");
 }

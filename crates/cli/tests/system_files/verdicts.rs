@@ -50,6 +50,7 @@ fn scenario_starts_when_the_cluster_is_ready() {
     let dir = write_store("");
     assert_run(&dir, "slow-start", 0, "90 in all: 90 served");
     assert_run(&dir, "never-ready", 70, "on n1: waiting for a licence");
+
     edit(&dir, "store.toml", "version = 1", "version = 1\nwarm_up = false");
     assert_run(&dir, "never-ready", 1, "violated liveness");
 }
@@ -59,6 +60,7 @@ fn exit_and_crash_of_a_child_fail_the_run_unless_they_are_expected() {
     let dir = write_store("");
     edit(&dir, "short.toml", "get = 1,", "get = 0,");
     assert_run(&dir, "exit", 1, "no fault explains it");
+
     edit(&dir, "store.toml", "[protocol]", "expected_exits = [3]\n[protocol]");
     assert_run(&dir, "exit", 0, "exit n1 at");
     assert_run(&dir, "child-crash", 1, "SIGABRT");
@@ -137,6 +139,7 @@ fn every_kind_of_write_must_succeed_again() {
         "refused",
         "delete = { url = 'http://{address}/{key}' }\nrefused",
     );
+
     assert_run(&dir, "correct", 0, "held");
     assert_run(&dir, "no-deletes", 1, "no delete that is sent to it succeeds");
     assert_run(&dir, "unreadable-key", 1, "violated liveness");
@@ -162,6 +165,7 @@ fn stop_lets_a_program_shut_down_until_the_fault_ends() {
     assert_run(&dir, "correct", 0, "during stop at 1 s");
     assert_run(&dir, "flush-on-stop", 0, "during stop at 1 s");
     assert_run(&dir, "abort-on-stop", 1, "SIGABRT");
+
     edit(&dir, "short.toml", "for_ms = 500", "for_ms = 50");
     assert_run(&dir, "flush-on-stop", 1, "lost_write");
 }
@@ -171,6 +175,7 @@ fn majority_must_serve_under_a_fault_that_never_ends() {
     let dir = write_store("{ fault = 'crash', target = 'n1', at_ms = 2500 }");
     edit(&dir, "short.toml", "get = 1,", "get = 30,");
     assert_run(&dir, "correct", 1, "although they could reach a connected majority");
+
     edit(&dir, "store.toml", "version = 1", "version = 1\nfailover = false");
     assert_run(&dir, "correct", 0, "the system does not promise failover");
 }
@@ -179,7 +184,9 @@ fn majority_must_serve_under_a_fault_that_never_ends() {
 fn split_brain_is_certified_without_roles() {
     let dir = write_store("");
     assert_run(&dir, "independent", 1, "neither knew of the other's operation");
-    assert!(!assert_run(&dir, "forgetful", 1, "linearizability").contains("neither knew"));
+
+    let output = assert_run(&dir, "forgetful", 1, "linearizability");
+    assert!(!output.contains("neither knew"));
 }
 
 #[test]
@@ -196,6 +203,7 @@ fn warm_up_tries_a_node_that_starts_late() {
 fn system_file_and_its_programs_are_protected_from_mistakes() {
     let dir = write_store("");
     assert_run(&dir, "correct --html verdicts.py", 64, "would overwrite");
+
     edit(
         &dir,
         "store.toml",

@@ -6,7 +6,6 @@ mod adapter_protocol;
 
 use crate::{command, write_files};
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -68,30 +67,36 @@ fn stderr_text(output: &Output) -> String {
         .join(" ")
 }
 
+/// Asserts the exit code of a command, and that its standard error contains `message`.
+#[track_caller]
+fn assert_fails(output: &Output, code: i32, message: &str) {
+    let stderr = stderr_text(output);
+    assert_eq!(output.status.code(), Some(code), "expected `{message}`: {stderr}");
+    assert!(stderr.contains(message), "`{message}` is missing from: {stderr}");
+}
+
 #[test]
 #[ignore = "needs python3, user namespaces and /dev/net/tun"]
 fn partition_exposes_local_reads() {
     let dir = scenario_dir();
-    let run = |bug: &str| {
+    for (bug, code, is_linearizable) in [("none", 0, true), ("local-reads", 1, false)] {
         let arguments =
             format!("real partition.toml --system system.toml --set bug={bug} --html page.html --format json");
         let output = command(&dir, &arguments).output().unwrap();
         let outcome: Value =
             serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {}", stderr_text(&output)));
+
         assert!(
             outcome["counters"]["messages_dropped"].as_u64().unwrap() > 0,
             "the partition dropped no packets"
         );
         assert!(stderr_text(&output).contains("routed: "));
-        (output.status.code(), outcome["linearizable"].as_bool())
-    };
-    assert_eq!(run("none"), (Some(0), Some(true)));
-    assert_eq!(run("local-reads"), (Some(1), Some(false)));
-    assert!(
-        std::fs::read_to_string(dir.path().join("page.html"))
-            .unwrap()
-            .contains("bug=local-reads")
-    );
+        assert_eq!(output.status.code(), Some(code), "{bug}");
+        assert_eq!(outcome["linearizable"], is_linearizable, "{bug}");
+    }
+
+    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
+    assert!(page.contains("bug=local-reads"));
 }
 
 #[test]
@@ -101,6 +106,7 @@ fn disk_faults_are_refused() {
     let fault = "[[faults]]\nat_ms = 2500\nfor_ms = 500\nfault = 'power_loss'\ntarget = 'n1'\n";
     let nemesis =
         "[nemesis]\nfaults = 1\nstart_ms = 1000\nuntil_ms = 4000\nmin_ms = 200\nmax_ms = 900\nkinds = ['power_loss']\n";
+
     for faults in [fault, nemesis] {
         std::fs::write(dir.path().join("power.toml"), format!("{before}{faults}")).unwrap();
         for arguments in [
@@ -108,20 +114,22 @@ fn disk_faults_are_refused() {
             "real compare power.toml --systems system.toml",
         ] {
             let output = command(&dir, arguments).output().unwrap();
-            let is_explained = stderr_text(&output).contains("`power_loss`, which only the simulator can inject");
-            assert!(
-                output.status.code() == Some(64) && is_explained,
-                "{arguments}: {}",
-                stderr_text(&output)
-            );
+            assert_fails(&output, 64, "`power_loss`, which only the simulator can inject");
         }
     }
 }
 
-/// Maps each process ID to its parent ID and its start time. The start time distinguishes a process from a later one
-/// with the same ID.
-fn processes() -> BTreeMap<u32, (u32, String)> {
-    let mut all = BTreeMap::new();
+#[derive(Debug, Clone)]
+struct Process {
+    id: u32,
+    parent: u32,
+    /// Distinguishes the process from a later one with the same ID.
+    start_time: String,
+}
+
+/// Returns all processes except zombies, sorted by ID.
+fn processes() -> Vec<Process> {
+    let mut all = Vec::new();
     for entry in std::fs::read_dir("/proc").unwrap().filter_map(Result::ok) {
         let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
             continue;
@@ -129,37 +137,46 @@ fn processes() -> BTreeMap<u32, (u32, String)> {
         let Ok(text) = std::fs::read_to_string(entry.path().join("stat")) else {
             continue;
         };
+
+        // The fields after the command name start with the state and the parent; see proc_pid_stat(5).
         let fields: Vec<&str> = text.rsplit(')').next().unwrap().split_whitespace().collect();
-        // Skip zombies.
         if fields[0] != "Z" {
-            all.insert(id, (fields[1].parse().unwrap(), fields[19].to_owned()));
+            all.push(Process {
+                id,
+                parent: fields[1].parse().unwrap(),
+                start_time: fields[19].to_owned(),
+            });
         }
     }
+
+    all.sort_by_key(|process| process.id);
     all
 }
 
-/// Returns the ID and start time of a process and of all its descendants.
-fn process_tree(root: u32) -> Vec<(u32, String)> {
+/// Returns a process and all its descendants, in breadth-first order.
+fn process_tree(root: u32) -> Vec<Process> {
     let all = processes();
-    let mut found = vec![root];
+    let mut tree: Vec<Process> = all.iter().filter(|process| process.id == root).cloned().collect();
+
     let mut index = 0;
-    while index < found.len() {
-        let current = found[index];
-        found.extend(
-            all.iter()
-                .filter(|(_, (parent, _))| *parent == current)
-                .map(|(id, _)| *id),
-        );
+    while index < tree.len() {
+        let parent = tree[index].id;
+        tree.extend(all.iter().filter(|process| process.parent == parent).cloned());
         index += 1;
     }
-    found
-        .iter()
-        .filter_map(|id| Some((*id, all.get(id)?.1.clone())))
-        .collect()
+    tree
+}
+
+fn has_survivors(tree: &[Process]) -> bool {
+    let is_in_tree = |running: &Process| {
+        tree.iter()
+            .any(|known| known.id == running.id && known.start_time == running.start_time)
+    };
+    processes().iter().any(is_in_tree)
 }
 
 /// Waits until all nodes of a run have started and returns its processes.
-fn wait_for_nodes(child: &Child) -> Vec<(u32, String)> {
+fn wait_for_nodes(child: &Child) -> Vec<Process> {
     for _ in 0..600 {
         let tree = process_tree(child.id());
         // The command, `unshare`, the supervisor and three nodes.
@@ -179,20 +196,22 @@ fn killing_any_process_ends_all_others() {
         let mut command = command(&dir, "real partition.toml --system system.toml");
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let tree = wait_for_nodes(&child);
-        let id = tree[victim].0.to_string();
-        assert!(Command::new("kill").args(["-9", &id]).status().unwrap().success());
-        let has_survivors = || {
-            let now = processes();
-            tree.iter()
-                .any(|(id, since)| now.get(id).is_some_and(|(_, started)| started == since))
-        };
-        let ended = (0..400).any(|_| {
-            // Reap the command so that it does not count as a survivor.
-            let _ = child.try_wait();
+
+        let id = tree[victim].id.to_string();
+        let kill = Command::new("kill").args(["-9", &id]).status().unwrap();
+        assert!(kill.success());
+
+        for _ in 0..400 {
             std::thread::sleep(Duration::from_millis(50));
-            !has_survivors()
-        });
-        assert!(ended, "processes survived after killing process {victim} of {tree:?}");
+            if !has_survivors(&tree) {
+                break;
+            }
+        }
+        assert!(
+            !has_survivors(&tree),
+            "processes survived after killing process {victim} of {tree:?}"
+        );
+        child.wait().unwrap();
     }
 }
 
@@ -203,11 +222,7 @@ fn assert_refused(system: &str, text: &str, code: i32, message: &str) {
     let output = command(&dir, &format!("real partition.toml --system {system}"))
         .output()
         .unwrap();
-    assert!(
-        output.status.code() == Some(code) && stderr_text(&output).contains(message),
-        "{}",
-        stderr_text(&output)
-    );
+    assert_fails(&output, code, message);
 }
 
 #[test]
@@ -228,10 +243,7 @@ fn html_does_not_overwrite_the_scenario() {
         let output = command(&dir, &format!("{arguments} --html partition.toml"))
             .output()
             .unwrap();
-        assert!(
-            output.status.code() == Some(64) && stderr_text(&output).contains("would overwrite"),
-            "{output:?}"
-        );
+        assert_fails(&output, 64, "would overwrite");
     }
 }
 

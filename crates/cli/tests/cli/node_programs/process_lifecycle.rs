@@ -55,11 +55,8 @@ fn find_processes(text: &str) -> Vec<String> {
 
 /// Sends a signal to a process. Returns `true` if the process exists.
 fn send_signal(pid: &str, signal: Signal) -> bool {
-    kill_process(
-        pid.parse().ok().and_then(Pid::from_raw).expect("invalid process ID"),
-        signal,
-    )
-    .is_ok()
+    let pid = pid.parse().ok().and_then(Pid::from_raw).expect("invalid process ID");
+    kill_process(pid, signal).is_ok()
 }
 
 /// Returns `true` if `condition` holds within 30 seconds.
@@ -80,21 +77,19 @@ fn looping_program_aborts_the_run_and_is_killed() {
         write_python_program("node.on('read')(lambda message: [None for _ in itertools.count()])\nnode.run()");
     let file = dir.path().join("one-node.toml");
     std::fs::write(&file, ONE_NODE).expect("cannot write the file");
-    let schism = || {
-        let mut schism = Command::new(env!("CARGO_BIN_EXE_schism"));
-        schism
-            .current_dir(dir.path())
-            .args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
-        schism.env("SCHISM_NODES_TIMEOUT", "1");
-        schism
-    };
-    let output = schism().output().expect("cannot start the command");
+
+    let mut schism = Command::new(env!("CARGO_BIN_EXE_schism"));
+    schism
+        .current_dir(dir.path())
+        .args(["run", "one-node.toml", "--system", &format!("nodes:{command}")]);
+    schism.env("SCHISM_NODES_TIMEOUT", "1");
+    let output = schism.output().expect("cannot start the command");
+
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(70), "{stderr}");
-    assert!(
-        stderr.contains("n1: did not respond within 1 s") && output.stdout.is_empty(),
-        "{stderr}"
-    );
+    assert!(stderr.contains("n1: did not respond within 1 s"), "{stderr}");
+    assert!(output.stdout.is_empty(), "{stderr}");
+
     let program = dir.path().join("program.py").display().to_string();
     assert!(
         eventually(|| find_processes(&program).is_empty()),
@@ -118,6 +113,7 @@ fn start_looping_run(dir: &Path, command: &str) -> (KillOnDrop, String) {
         .stderr(Stdio::null())
         .spawn()
         .expect("cannot start the command");
+
     let program = dir.join("program.py").display().to_string();
     // Match the child specifically, because the command lines of the simulator and of Python launchers also contain the
     // path.
@@ -171,19 +167,24 @@ fn killing_the_simulator_kills_its_nodes() {
 fn nodes_outlive_a_killed_simulator_without_the_guard() {
     let (dir, command) = write_python_program(LOOPING_PROGRAM);
     let (mut schism, program) = start_looping_run(dir.path(), &command);
+
     let is_from_this_run = |pid: &String| parent_pid(pid) == Some(schism.0.id().to_string());
     let guards: Vec<String> = find_processes("schism-guard")
         .into_iter()
         .filter(is_from_this_run)
         .collect();
     assert_eq!(guards.len(), 1, "expected one guard per simulator");
+
     let kill = |pid: &str| assert!(send_signal(pid, Signal::KILL));
     kill(&guards[0]);
     schism.kill();
+
     // Wait far longer than the few milliseconds that a guard would need.
     std::thread::sleep(Duration::from_millis(300));
     let survivors = find_processes(&program);
-    survivors.iter().for_each(|pid| kill(pid));
+    for pid in &survivors {
+        kill(pid);
+    }
     assert_eq!(survivors.len(), 2, "both processes should have survived");
 }
 
@@ -193,6 +194,7 @@ fn children_of_a_crashed_program_are_killed() {
         write_python_program(&LOOPING_PROGRAM.replace("while True:\n        pass\n", "raise RuntimeError('enough')\n"));
     let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900");
     let run = run_program(&short, &command, 1);
+
     let panic = run
         .outcome
         .violations
@@ -204,6 +206,7 @@ fn children_of_a_crashed_program_are_killed() {
         "{}",
         panic.certificate
     );
+
     let program = dir.path().join("program.py").display().to_string();
     assert!(
         eventually(|| find_processes(&program).is_empty()),
@@ -221,16 +224,15 @@ fn parent_pid(pid: &str) -> Option<String> {
 fn pause_randomly(program: &str, stop: &AtomicBool) {
     let mut state = 1_u64;
     while !stop.load(Ordering::Relaxed) {
-        for pid in find_processes(program)
-            .into_iter()
-            .filter(|pid| parent_pid(pid) == Some(std::process::id().to_string()))
-        {
+        let is_child = |pid: &String| parent_pid(pid) == Some(std::process::id().to_string());
+        for pid in find_processes(program).into_iter().filter(is_child) {
+            // A linear congruential generator selects one process in four, and a pause of up to 15 ms.
             state = state
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1_442_695_040_888_963_407);
             if state >> 62 == 0 {
                 send_signal(&pid, Signal::STOP);
-                std::thread::sleep(Duration::from_millis(state >> 40 & 15));
+                std::thread::sleep(Duration::from_millis((state >> 40) % 16));
                 send_signal(&pid, Signal::CONT);
             }
         }
@@ -245,12 +247,14 @@ fn digest_does_not_depend_on_machine_speed() {
     let runs = std::env::var("SCHISM_NODES_RUNS")
         .ok()
         .and_then(|text| text.parse::<u32>().ok());
+
     // Use a copy so that the processes of other tests are not disturbed.
     let dir = tempfile::tempdir().expect("cannot create the directory");
     for file in ["node.py", "dual_primary.py"] {
         std::fs::copy(example_path(&format!("python/{file}")), dir.path().join(file)).expect("cannot read the file");
     }
     let program = dir.path().join("dual_primary.py").display().to_string();
+
     let text = format!("{THREE_NODES}{PARTITION}");
     let digest = |prefix: &str| {
         let run = run_program(&text, &format!("{prefix}python3 '{program}'"), 5);
@@ -259,10 +263,12 @@ fn digest_does_not_depend_on_machine_speed() {
         run.outcome.digest
     };
     let idle = digest("");
+
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let _guard = SetOnDrop(&stop);
-        for _ in 0..runs.map_or(0, |_| 2) {
+        let busy_threads = if runs.is_some() { 2 } else { 0 };
+        for _ in 0..busy_threads {
             scope.spawn(|| {
                 while !stop.load(Ordering::Relaxed) {
                     std::hint::spin_loop()
@@ -270,6 +276,7 @@ fn digest_does_not_depend_on_machine_speed() {
             });
         }
         scope.spawn(|| pause_randomly(&program, &stop));
+
         for number in 0..runs.unwrap_or(1) {
             assert_eq!(digest(""), idle, "run {number}, with stops");
             assert_eq!(digest("nice -n 19 "), idle, "run {number}, nice, with stops");

@@ -1,6 +1,6 @@
 //! End-to-end tests of the adapter protocol, using the store and adapter in `fake_store.py`.
 
-use super::{command, process_tree, stderr_text};
+use super::{assert_fails, command, process_tree, stderr_text};
 use crate::fake_store::write_store;
 use serde_json::Value;
 use std::process::{Command, Output, Stdio};
@@ -19,10 +19,8 @@ workload = { operations = 120, start_ms = 100, keys = 2, get = 4, put = 3, delet
 /// Returns a command that runs the fake store on the wall clock.
 fn prepare(bug: &str, prelude: &str, scenario: &str) -> (Command, TempDir) {
     let dir = write_store(bug, prelude, scenario);
-    (
-        command(&dir, "real calm.toml --system store/fake.toml --seed 1 --format json"),
-        dir,
-    )
+    let command = command(&dir, "real calm.toml --system store/fake.toml --seed 1 --format json");
+    (command, dir)
 }
 
 fn run(bug: &str, prelude: &str, scenario: &str) -> Output {
@@ -56,11 +54,10 @@ fn correct_store_passes_and_lossy_store_fails() {
         correct["system_version"].as_str().unwrap().starts_with("Python 3."),
         "{correct}"
     );
+
     let broken = outcome("loses-writes");
-    assert!(
-        broken["verdict"] == "violation" && broken["lost_acked_writes"] != 0,
-        "{broken}"
-    );
+    assert_eq!(broken["verdict"], "violation", "{broken}");
+    assert_ne!(broken["lost_acked_writes"], 0, "{broken}");
 }
 
 #[test]
@@ -91,13 +88,10 @@ fn failed_adapter_ends_the_run_without_a_verdict() {
             "'fake_client' Install its dependencies with: pip install fake-client==1.0",
         ),
     ];
+
     for (bug, prelude, message) in cases {
         let output = run(bug, prelude, SCENARIO);
-        assert!(
-            output.status.code() == Some(70) && stderr_text(&output).contains(message),
-            "{bug}: {}",
-            stderr_text(&output)
-        );
+        assert_fails(&output, 70, message);
         assert!(!String::from_utf8_lossy(&output.stdout).contains("verdict"), "{bug}");
     }
 }
@@ -109,12 +103,7 @@ fn node_that_cannot_start_is_reported_with_its_error() {
     let error = "`python3` ended with exit status: 1; its last output: the log is corrupt";
     for verb in ["start", "restart"] {
         let output = run(&format!("cannot-{verb}"), "", &scenario);
-        let is_reported = stderr_text(&output).contains(&format!("n1 could not {verb}: {error}"));
-        assert!(
-            output.status.code() == Some(70) && is_reported,
-            "{}",
-            stderr_text(&output)
-        );
+        assert_fails(&output, 70, &format!("n1 could not {verb}: {error}"));
     }
 }
 
@@ -129,16 +118,18 @@ fn missed_recovery_deadline_is_a_violation_unless_the_run_was_suspended() {
     while !dir.path().join("store/serving").exists() && child.try_wait().unwrap().is_none() {
         std::thread::sleep(Duration::from_millis(10));
     }
-    let ids: Vec<String> = process_tree(child.id()).iter().map(|(id, _)| id.to_string()).collect();
+
+    let ids: Vec<String> = process_tree(child.id())
+        .iter()
+        .map(|process| process.id.to_string())
+        .collect();
     let signal = |name| assert!(Command::new("kill").arg(name).args(&ids).status().unwrap().success());
     signal("-STOP");
     std::thread::sleep(Duration::from_secs(7));
     signal("-CONT");
+
     let output = child.wait_with_output().unwrap();
     let outcome = parse_outcome(&output);
-    assert_eq!(
-        (output.status.code(), &outcome["overloaded"]),
-        (Some(2), &true.into()),
-        "{outcome}"
-    );
+    assert_eq!(output.status.code(), Some(2), "{outcome}");
+    assert_eq!(outcome["overloaded"], true, "{outcome}");
 }
