@@ -28,7 +28,7 @@ mod value_lineage;
 use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
 use crate::history::{History, Operation};
 use schism_trace::kv::{Key, Op};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use value_lineage::ValueFamilies;
 
 /// Returns a violation for each lost write in `history`, in order of invocation.
@@ -73,34 +73,39 @@ pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
         .iter()
         .filter(|other| other.start_ns >= proof.start_ns && other.observed_value().is_some());
     let (stale, newer): (Vec<&Operation>, Vec<_>) = observers.copied().partition(|other| families.misses(write, other));
-    let (later, earlier): (Vec<&Operation>, Vec<_>) = history
-        .operations
-        .iter()
-        .filter(|other| other.is_acknowledged_write())
-        .partition(|other| other.start_ns > write.end_ns);
 
     // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
-    let overwrites = later.iter().filter(|other| other.key() == write.key()).chain(&newer);
-    let until_ns = overwrites
-        .map(|other| other.end_ns)
-        .min()
-        .unwrap_or(u64::MAX)
-        .max(proof.end_ns);
+    let later_writes = on_key
+        .iter()
+        .filter(|other| other.is_acknowledged_write() && other.start_ns > write.end_ns);
+    let overwritten_ns = later_writes.chain(&newer).map(|other| other.end_ns).min();
+    let until_ns = overwritten_ns.unwrap_or(u64::MAX).max(proof.end_ns);
 
+    stale
+        .into_iter()
+        .filter(|read| read.start_ns <= until_ns)
+        .all(|read| may_have_lagged(history, write, read, until_ns))
+}
+
+/// Returns `true` if `read` may have missed `write` only because its node lagged. The key was not known to have been
+/// overwritten before `until_ns`.
+fn may_have_lagged(history: &History, write: &Operation, read: &Operation, until_ns: u64) -> bool {
     let node = |operation: &Operation| operation.acknowledger().map(|by| by.node);
-    let earlier_writers: BTreeSet<_> = earlier.into_iter().map(node).collect();
-    stale.into_iter().filter(|read| read.start_ns <= until_ns).all(|read| {
-        // A node that had acknowledged no earlier write takes over if it acknowledges one at any time in the period.
-        let limit_ns = if earlier_writers.contains(&node(read)) {
-            read.start_ns
-        } else {
-            until_ns
-        };
-        let is_current = later
-            .iter()
-            .any(|other| node(other) == node(read) && other.end_ns <= limit_ns);
-        !read.is_acknowledged_write() && node(read) != node(write) && !is_current
-    })
+    if read.is_acknowledged_write() || node(read) == node(write) {
+        return false;
+    }
+
+    let mut own_writes = history
+        .operations
+        .iter()
+        .filter(|other| other.is_acknowledged_write() && node(other) == node(read));
+    let is_later = |other: &Operation| other.start_ns > write.end_ns;
+
+    // A node that had acknowledged no earlier write takes over if it acknowledges one at any time in the period.
+    let has_earlier_write = !own_writes.clone().all(is_later);
+    let limit_ns = if has_earlier_write { read.start_ns } else { until_ns };
+    let is_current = own_writes.any(|other| is_later(other) && other.end_ns <= limit_ns);
+    !is_current
 }
 
 /// Returns the lost writes among the operations on one key, each with the earliest operation that proves the loss.

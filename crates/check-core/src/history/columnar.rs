@@ -654,6 +654,7 @@ mod tests {
             },
             RegisterCall::Append(7),
         ];
+
         let completions = [
             (CompletionType::Ok, 9),
             (CompletionType::Fail, 9),

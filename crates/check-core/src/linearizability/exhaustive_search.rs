@@ -27,46 +27,58 @@ use std::cmp::Reverse;
 pub(super) trait SearchMachine {
     /// Returns the initial state.
     fn initial(&self) -> u32;
+
     /// Returns the state after `operation`, or `None` if its response is illegal in `state`.
     fn step(&mut self, state: u32, operation: u32) -> Option<u32>;
+
     /// Returns `true` if `operation` leaves every state unchanged.
     fn is_read(&self, operation: u32) -> bool;
+
     /// Returns `true` if a read can refine `state`. If a state represents several model states, a read may rule some of
     /// them out.
     fn can_narrow(&self, _state: u32) -> bool {
         false
     }
+
     /// Returns the equivalence class of `operation`. Operations in one class have the same precondition and effect. The
     /// result must be less than the number of operations or [`MIN_CLASSES`], whichever is greater.
     fn class(&self, operation: u32) -> u32;
+
     /// Returns `true` if applying `operation` in `state` does not overwrite a value that a remaining operation must
     /// observe.
     fn may_leave(&self, _state: u32, _operation: u32) -> bool {
         true
     }
+
     /// Returns `true` if an optional operation is worth trying in `state`, given the operations that could come next.
     fn is_useful(&mut self, _state: u32, _operation: u32, _enabled: &[u32]) -> bool {
         true
     }
+
     /// Returns `true` if `operation` is illegal in `state` and in every state reachable from it.
     fn is_permanently_illegal(&mut self, _state: u32, _operation: u32) -> bool {
         false
     }
+
     /// Returns `true` if [`SearchMachine::step`] is expensive and there is no cheaper way to tell whether an operation
     /// is legal or useful.
     fn is_costly(&self) -> bool {
         false
     }
+
     /// Returns the extra work done since the last call, in steps.
     fn take_extra_steps(&mut self) -> u64 {
         0
     }
+
     /// Returns the approximate memory used by the states seen so far, in bytes.
     fn bytes(&self) -> usize {
         0
     }
+
     /// Called after `operation` is added to the linearization.
     fn on_linearize(&mut self, _operation: u32) {}
+
     /// Called after `operation` is removed from the linearization.
     fn on_backtrack(&mut self, _operation: u32) {}
 }

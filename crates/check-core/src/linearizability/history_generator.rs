@@ -47,38 +47,89 @@ pub enum OperationMix {
 
 /// Generates a history. The same arguments produce the same history on every platform.
 pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
-    let mut generator = rng::stream(seed, "linearizability/generate");
-    let mut store = Store {
-        values: vec![None; config.keys],
-        in_flight: BinaryHeap::new(),
-        interned: InternTable::default(),
-    };
-    let mut rows: Vec<OperationRow> = Vec::with_capacity(config.operations);
-    let mut free: Vec<u32> = (0..config.clients as u32).collect();
-    let mut busy = BinaryHeap::new();
-    let mut now_ns = 0u64;
-    let mut next_value = 1u64;
-
-    while rows.len() < config.operations {
+    let mut generator = Generator::new(config, seed);
+    let mut now_ns = 0;
+    while generator.rows.len() < config.operations {
         now_ns += 1;
-        while let Some(Reverse((end_ns, client))) = busy.peek().copied()
+        generator.advance_to(now_ns);
+        if !generator.idle.is_empty() {
+            generator.invoke(now_ns);
+        }
+    }
+    generator.advance_to(u64::MAX);
+
+    if config.stale {
+        inject_stale_read(&mut generator.rows);
+    }
+
+    let mut columns: ColumnarHistory = generator.rows.into_iter().collect();
+    columns.interned = generator.store.interned;
+    columns
+}
+
+/// Simulated clients, their store, and the operations that they have invoked so far.
+struct Generator {
+    config: GeneratorConfig,
+    random: RngStream,
+    store: Store,
+    rows: Vec<OperationRow>,
+    /// The clients without an operation.
+    idle: Vec<u32>,
+    /// The other clients, as `(end of the operation, client)`.
+    busy: BinaryHeap<Reverse<(u64, u32)>>,
+    /// The next unique value to write.
+    next_value: u64,
+}
+
+impl Generator {
+    fn new(config: GeneratorConfig, seed: u64) -> Generator {
+        Generator {
+            config,
+            random: rng::stream(seed, "linearizability/generate"),
+            store: Store {
+                values: vec![None; config.keys],
+                in_flight: BinaryHeap::new(),
+                interned: InternTable::default(),
+            },
+            rows: Vec::with_capacity(config.operations),
+            idle: (0..config.clients as u32).collect(),
+            busy: BinaryHeap::new(),
+            next_value: 1,
+        }
+    }
+
+    /// Ends the operations and applies the effects that precede `now_ns`.
+    fn advance_to(&mut self, now_ns: u64) {
+        while let Some(Reverse((end_ns, client))) = self.busy.peek().copied()
             && end_ns < now_ns
         {
-            busy.pop();
-            free.push(client);
+            self.busy.pop();
+            self.idle.push(client);
         }
-        store.advance_to(now_ns, &mut rows);
-        if free.is_empty() {
-            continue;
+        self.store.advance_to(now_ns, &mut self.rows);
+    }
+
+    /// Makes an idle client invoke a random operation, and schedules its effect.
+    fn invoke(&mut self, now_ns: u64) {
+        let config = self.config;
+        let chosen = self.random.random_range(0..self.idle.len());
+        let client = self.idle.swap_remove(chosen);
+        let length = self.random.random_range(2..=2 * config.clients as u64 + 2);
+        self.busy.push(Reverse((now_ns + length, client)));
+
+        let key = self.random.random_range(0..config.keys);
+        let unknown = self.random.random_range(0..1_000_000) < config.unknown_ppm;
+        let call = random_call(config, &mut self.random, &mut self.next_value, self.store.values[key]);
+        if config.mix == OperationMix::Appends
+            && let RegisterCall::Put(value) | RegisterCall::Append(value) = call
+        {
+            let text = InternedValue::Text(format!("<{value}>"));
+            self.store.interned.values.insert(value, text);
         }
 
-        let client = free.swap_remove(generator.random_range(0..free.len()));
-        let length = generator.random_range(2..=2 * config.clients as u64 + 2);
-        let key = generator.random_range(0..config.keys);
-        let unknown = generator.random_range(0..1_000_000) < config.unknown_ppm;
-        let call = random_call(config, &mut generator, &mut next_value, store.values[key]);
-        let row = OperationRow {
-            id: rows.len() as u32,
+        let id = self.rows.len() as u32;
+        self.rows.push(OperationRow {
+            id,
             client,
             key: key as u32,
             call,
@@ -89,32 +140,15 @@ pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
             } else {
                 CompletionType::Ok
             },
-        };
-        if config.mix == OperationMix::Appends
-            && let RegisterCall::Put(value) | RegisterCall::Append(value) = call
-        {
-            let text = InternedValue::Text(format!("<{value}>"));
-            store.interned.values.insert(value, text);
-        }
+        });
 
         // Half of the indeterminate operations never take effect.
-        let takes_effect = !unknown || generator.random_bool(0.5);
+        let takes_effect = !unknown || self.random.random_bool(0.5);
         if takes_effect {
-            let effect_ns = now_ns + generator.random_range(0..=length);
-            store.in_flight.push(Reverse((effect_ns, row.id)));
+            let effect_ns = now_ns + self.random.random_range(0..=length);
+            self.store.in_flight.push(Reverse((effect_ns, id)));
         }
-        busy.push(Reverse((now_ns + length, client)));
-        rows.push(row);
     }
-
-    store.advance_to(u64::MAX, &mut rows);
-    if config.stale {
-        inject_stale_read(&mut rows);
-    }
-
-    let mut columns: ColumnarHistory = rows.into_iter().collect();
-    columns.interned = store.interned;
-    columns
 }
 
 /// A simulated store: the value of each key, and the in-flight operations as `(effect time, row)`.

@@ -538,17 +538,23 @@ fn count_omitted(text: &str) -> usize {
         .sum()
 }
 
-/// The witness needs all of the writes, so it is too long to show in full. The read that breaks linearizability comes
-/// last and must still be shown.
-#[test]
-fn truncated_timeline_keeps_the_breaking_operation() {
+/// Returns a history whose last read breaks linearizability, and its witness. The witness needs all of the writes, so
+/// it is too long to show in full.
+fn long_witness() -> (ColumnarHistory, Witness) {
     let mut calls: Vec<RegisterCall> = (0..60).map(|at| RegisterCall::Put(at / 20)).collect();
     calls.insert(30, UNMATCHED_CAS);
     calls.push(RegisterCall::Get(Some(0)));
     let rows = sequential(&calls);
 
     let witness = witness_of(&rows);
-    let culprit = rows.len() as u32 - 1;
+    (rows.into_iter().collect(), witness)
+}
+
+#[test]
+fn long_witness_names_the_breaking_operation() {
+    let (columns, witness) = long_witness();
+    let culprit = columns.len() as u32 - 1;
+
     let WitnessReason::NoLinearization { breaking_operation, .. } = &witness.reason else {
         panic!("{witness:?}")
     };
@@ -564,9 +570,14 @@ fn truncated_timeline_keeps_the_breaking_operation() {
         "{}",
         witness.explanation
     );
+}
 
-    let columns: ColumnarHistory = rows.into_iter().collect();
+#[test]
+fn truncated_timeline_keeps_the_breaking_operation() {
+    let (columns, witness) = long_witness();
+    let culprit = columns.len() as u32 - 1;
     let omitted = witness.operations.len() - explain::TimelineDetail::MAX_OPERATIONS;
+
     // If the breaking operation is unknown, the timeline shows the last response. If the breaking operation comes
     // first, the timeline omits the last operations.
     for (breaking, last) in [(Some(culprit), "get k7 -> 0"), (None, "get k7 -> 0"), (Some(0), "... ")] {

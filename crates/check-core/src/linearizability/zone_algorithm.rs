@@ -136,29 +136,48 @@ pub(super) fn decide(operations: &[PackedOp]) -> ZoneResult {
     ZoneResult::Compatible(layout)
 }
 
-/// Creates one cluster per write. Returns `None` if the zone algorithm does not apply.
-fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflict> {
-    let mut min = u64::MAX;
-    let mut max = 0;
-    let mut writes = 0;
-    let mut has_deletes = false;
-    let mut expressible = true;
+/// The facts about a key that determine whether and how its clusters are built.
+struct KeySummary {
+    /// The number of written values, and their range.
+    writes: usize,
+    min: u64,
+    max: u64,
+    has_deletes: bool,
+    /// Whether zones can express every operation. They cannot express appends, or responses that only exclude a value.
+    is_expressible: bool,
+}
+
+/// Summarizes `operations`, or returns a conflict for a response that no state explains.
+fn summarize(operations: &[PackedOp]) -> Result<KeySummary, Conflict> {
+    let mut summary = KeySummary {
+        writes: 0,
+        min: u64::MAX,
+        max: 0,
+        has_deletes: false,
+        is_expressible: true,
+    };
+
     for (at, operation) in operations.iter().enumerate() {
         let effect = operation.effect;
         if effect.is_special() && !effect.writes() {
             return Err(Conflict::Impossible { operation: at as u32 });
         }
 
-        expressible &= !effect.is_negated() && !effect.is_special();
+        summary.is_expressible &= !effect.is_negated() && !effect.is_special();
+        summary.has_deletes |= effect.writes_absent();
         if operation.writes_value() {
-            writes += 1;
-            min = min.min(operation.written);
-            max = max.max(operation.written);
-        } else {
-            has_deletes |= effect.writes_absent();
+            summary.writes += 1;
+            summary.min = summary.min.min(operation.written);
+            summary.max = summary.max.max(operation.written);
         }
     }
-    if !expressible {
+    Ok(summary)
+}
+
+/// Creates one cluster per write. Returns `None` if the zone algorithm does not apply.
+fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflict> {
+    let summary = summarize(operations)?;
+    if !summary.is_expressible {
         return Ok(None);
     }
 
@@ -167,13 +186,13 @@ fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflic
         writer: NO_INDEX,
         previous: NO_INDEX,
         next: NO_INDEX,
-        took_effect: !has_deletes,
+        took_effect: !summary.has_deletes,
         reads: Extent::EMPTY,
     };
-    let mut clusters = Vec::with_capacity(writes + 1);
+    let mut clusters = Vec::with_capacity(summary.writes + 1);
     clusters.push(blank);
 
-    let mut index = ValueIndex::new(writes, min, max);
+    let mut index = ValueIndex::new(summary.writes, summary.min, summary.max);
     for (at, operation) in operations.iter().enumerate() {
         if !operation.writes_value() {
             continue;
@@ -195,7 +214,7 @@ fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflic
         index,
         forward: Vec::new(),
         backward: Vec::new(),
-        has_deletes,
+        has_deletes: summary.has_deletes,
         has_creates: false,
     }))
 }

@@ -23,6 +23,7 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
     let mut random = rng::stream(seed, "linearizability/appends");
     let count = random.random_range(2..=max_operations);
     let alphabet = seed as usize % ALPHABETS.len();
+    // The higher this number, the more of the kinds below occur in addition to gets and appends.
     let call_kinds = random.random_range(8..=16);
     let spread_ns = random.random_range(1..8);
 
@@ -47,28 +48,15 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
             _ => current,
         };
 
+        let mismatch = |expected, found| RegisterCall::CasMismatch { expected, new, found };
         let (call, next) = match random.random_range(0..call_kinds) {
             0..3 => (RegisterCall::Get(seen), current),
             8 | 9 => (RegisterCall::Put(new), Some(new)),
             10 if alphabet == NUMERIC => (RegisterCall::Put(1), Some(1)),
             10 | 11 => (RegisterCall::Delete, None),
             12 => (RegisterCall::Cas { expected: seen, new }, Some(new)),
-            13 => (
-                RegisterCall::CasMismatch {
-                    expected: Some(appended),
-                    new,
-                    found: Some(seen),
-                },
-                current,
-            ),
-            14 => (
-                RegisterCall::CasMismatch {
-                    expected: other,
-                    new,
-                    found: None,
-                },
-                current,
-            ),
+            13 => (mismatch(Some(appended), Some(seen)), current),
+            14 => (mismatch(other, None), current),
             15 => (RegisterCall::DeleteWithResult { found: seen.is_some() }, None),
             _ => (RegisterCall::Append(new), Some(appended)),
         };

@@ -19,60 +19,76 @@ const CORE_LOGGER: &[u8] = b"jepsen.core";
 
 /// Parses the events of a log or a `history.txt`.
 pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
-    let mut builder = HistoryBuilder::default();
-    // A `history.txt` contains only events and their errors.
-    let is_log = find(text, b"jepsen.").is_some();
-    let mut filter = LogFilter::default();
-    // Free text is an error or a message of another logger. It may quote requests and operations.
-    let mut is_free_text = false;
-    let mut has_events = false;
-    let mut start = 0;
+    let mut parser = LogParser {
+        is_log: find(text, b"jepsen.").is_some(),
+        ..LogParser::default()
+    };
 
+    let mut start = 0;
     for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
         let rest = &text[start..];
         start += line.len() + 1;
+        if at < parser.filter.skip_until || line.trim_ascii().is_empty() {
+            continue;
+        }
+        let Some(event_line) = split_event(line) else {
+            parser.skip_line(at, line, rest)?;
+            continue;
+        };
+
         let is_unfinished = start > text.len();
+        if is_unfinished && may_be_truncated(event_line.rest) {
+            let reason = "the last line is unterminated, so its value may be truncated; if the value is complete, add \
+                          a line break";
+            return Err(FormatError::new(at + 1, reason));
+        }
+
+        let ends_with_error = parse_event(at + 1, event_line, &mut parser.builder)?;
+        parser.is_free_text = ends_with_error;
+        parser.has_events = true;
+    }
+
+    parser.builder.finish()
+}
+
+/// The state of the parser between lines.
+#[derive(Default)]
+struct LogParser {
+    builder: HistoryBuilder,
+    filter: LogFilter,
+    /// `false` for a `history.txt`, which contains only events and their errors.
+    is_log: bool,
+    /// Whether the line continues an error or a message of another logger, which may quote requests and operations.
+    is_free_text: bool,
+    has_events: bool,
+}
+
+impl LogParser {
+    /// Checks that the line with index `at`, which is not an event, can be skipped. `rest` is the input from its start.
+    fn skip_line(&mut self, at: usize, line: &[u8], rest: &[u8]) -> Result<(), FormatError> {
         let invalid = |reason: &str| Err(FormatError::new(at + 1, reason));
-        if at < filter.skip_until || line.trim_ascii().is_empty() {
-            continue;
-        }
-
-        if let Some(event_line) = split_event(line) {
-            if is_unfinished && may_be_truncated(event_line.rest) {
-                return invalid(
-                    "the last line is unterminated, so its value may be truncated; if the value is complete, add \
-                     a line break",
-                );
-            }
-            let ends_with_error = parse_event(at + 1, event_line, &mut builder)?;
-            is_free_text = ends_with_error;
-            has_events = true;
-            continue;
-        }
-
         let (prefix, message) = line.split_at(line.len() - log_message(line).len());
-        if is_log && names_logger(prefix) {
-            is_free_text = find(prefix, LOGGER).is_none();
-        }
         let starts_test = find(prefix, CORE_LOGGER).is_some() && message.starts_with(b"Running test");
-        if has_events && starts_test {
+        if self.has_events && starts_test {
             return invalid("a second test starts here; check the log of each test separately");
         }
-        if is_free_text && !is_acknowledged_operation(line) {
-            continue;
+
+        if self.is_log && names_logger(prefix) {
+            self.is_free_text = find(prefix, LOGGER).is_none();
+        }
+        if self.is_free_text && !is_acknowledged_operation(line) {
+            return Ok(());
         }
 
-        if !is_log {
+        if !self.is_log {
             return invalid("expected an event: a process, :invoke, :ok, :fail or :info, the operation and its value");
         }
         let is_event = |line: &[u8]| split_event(line).is_some();
-        let is_name = |f: &str| builder.is_known_op(f);
-        filter
+        let is_name = |f: &str| self.builder.is_known_op(f);
+        self.filter
             .check_line(at, rest, is_event, &is_name)
-            .map_err(|reason| FormatError::new(at + 1, reason))?;
+            .map_err(|reason| FormatError::new(at + 1, reason))
     }
-
-    builder.finish()
 }
 
 /// Returns `true` if `line` is in the format of a log or a `history.txt`.
