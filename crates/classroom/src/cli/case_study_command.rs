@@ -19,35 +19,31 @@ pub(crate) fn run_case_study(
     let case = &case.shuffled(seed);
     let (mut cause, mut fix) = steps.validate(case).map_err(usage_error)?;
     let is_first_step = *steps == CaseStudySteps::default();
+    let is_interactive = is_first_step && !terminal.json && std::io::stdin().is_terminal();
+
     if is_first_step && !terminal.json {
-        print_text(
-            terminal,
-            &format_introduction(
-                &case.name,
-                &case.title,
-                std::slice::from_ref(&case.background),
-                terminal.style,
-            ),
-        );
+        let background = std::slice::from_ref(&case.background);
+        let introduction = format_introduction(&case.name, &case.title, background, terminal.style);
+        print_text(terminal, &introduction);
     }
+
     let mut view = with_progress(terminal, 1, |_| CaseStudyView::new(case, seed))?;
     view.reveal_findings(&steps.requested_evidence).map_err(usage_error)?;
     print_view(&view, terminal);
-    let is_interactive = is_first_step && !terminal.json && std::io::stdin().is_terminal();
+
     if is_interactive {
         prompt_for_evidence(case, &mut view, terminal)?;
-        cause = Some(prompt(terminal, "Cause: ", |text| {
-            parse_choice(text, case.causes.len())
-        })?);
+        let choice = prompt(terminal, "Cause: ", |text| parse_choice(text, case.causes.len()))?;
+        cause = Some(choice);
     }
     if let Some(cause) = cause {
         view.choose_cause(cause);
         print_view(&view, terminal);
     }
+
     if is_interactive {
-        fix = Some(prompt(terminal, "Fix: ", |text| {
-            parse_choice(text, case.fix.choices.len())
-        })?);
+        let choice = prompt(terminal, "Fix: ", |text| parse_choice(text, case.fix.choices.len()))?;
+        fix = Some(choice);
     }
     if let Some(fix) = fix {
         with_progress(terminal, 1, |_| view.choose_fix(fix))?;
@@ -56,6 +52,7 @@ pub(crate) fn run_case_study(
         let (hint, next) = next_step(steps.clone());
         terminal.line(&format!("\n{hint} with:\n  {}", next.to_command(&case.name, seed)));
     }
+
     Ok(CommandStatus::Expected)
 }
 
@@ -68,29 +65,16 @@ fn print_view(view: &CaseStudyView<'_>, terminal: &mut Terminal) {
 }
 
 /// Returns a label for the next step and example arguments for it.
-fn next_step(steps: CaseStudySteps) -> (&'static str, CaseStudySteps) {
-    match (&steps.cause, steps.requested_evidence.is_empty()) {
-        (Some(_), _) => (
-            "Choose a fix",
-            CaseStudySteps {
-                fix: Some("a".into()),
-                ..steps
-            },
-        ),
-        (None, true) => (
-            "Request evidence",
-            CaseStudySteps {
-                requested_evidence: vec![1, 2],
-                ..steps
-            },
-        ),
-        (None, false) => (
-            "Choose a cause",
-            CaseStudySteps {
-                cause: Some("a".into()),
-                ..steps
-            },
-        ),
+fn next_step(mut steps: CaseStudySteps) -> (&'static str, CaseStudySteps) {
+    if steps.cause.is_some() {
+        steps.fix = Some("a".into());
+        ("Choose a fix", steps)
+    } else if steps.requested_evidence.is_empty() {
+        steps.requested_evidence = vec![1, 2];
+        ("Request evidence", steps)
+    } else {
+        steps.cause = Some("a".into());
+        ("Choose a cause", steps)
     }
 }
 
@@ -102,29 +86,42 @@ fn prompt_for_evidence(
 ) -> Result<(), CliError> {
     let mut requested: Vec<usize> = Vec::new();
     terminal.line("");
+
     loop {
         let text = format!(
             "{} minutes left. Evidence number (or press Enter to choose a cause): ",
             case.minutes - view.used
         );
-        let number = prompt(terminal, &text, |text| {
-            if text.is_empty() {
-                return case.require_evidence(&requested).map(|()| None);
+        let revealed = prompt(terminal, &text, |input| {
+            if input.is_empty() {
+                case.require_evidence(&requested)?;
+                return Ok(None);
             }
-            let number = text.parse().map_err(|_| {
-                ValidationError::new(format!("`{text}` is not a number"), "enter a number from the list")
-            })?;
-            let updated: Vec<usize> = requested
-                .iter()
-                .copied()
-                .filter(|other| *other != number)
-                .chain([number])
-                .collect();
-            view.reveal_findings(&updated)?;
-            requested = updated;
-            Ok(Some(number))
+            request_evidence(input, &mut requested, view).map(Some)
         })?;
-        let Some(number) = number else { return Ok(()) };
-        print_text(terminal, &view.format_finding(number));
+
+        match revealed {
+            Some(number) => print_text(terminal, &view.format_finding(number)),
+            None => return Ok(()),
+        }
     }
+}
+
+/// Reveals the finding whose number is `text`, and returns that number. Updates `requested` only on success.
+fn request_evidence(
+    text: &str,
+    requested: &mut Vec<usize>,
+    view: &mut CaseStudyView<'_>,
+) -> Result<usize, ValidationError> {
+    let number = text
+        .parse()
+        .map_err(|_| ValidationError::new(format!("`{text}` is not a number"), "enter a number from the list"))?;
+
+    let mut updated = requested.clone();
+    updated.retain(|other| *other != number);
+    updated.push(number);
+    view.reveal_findings(&updated)?;
+
+    *requested = updated;
+    Ok(number)
 }

@@ -1,6 +1,6 @@
 //! `schism lesson grade`: verifies and scores a class's submissions by rerunning them.
 
-use super::submission_file::read_submission;
+use super::submission_file::{ReadError, read_submission};
 use super::terminal_io::with_progress;
 use crate::lessons::lesson_text::{grade_answers, score, student_seed};
 use crate::lessons::question::GradedAnswer;
@@ -9,6 +9,7 @@ use crate::report::class_report;
 use crate::report::student_submission::Submission;
 use clap::Args;
 use schism::history::text_escaping::escape_spreadsheet_cell;
+use schism::trace::digest::Digest;
 use schism_commands::output_file_errors::DeferredWriteErrors;
 use schism_commands::overwrite_guard::ensure_no_overwrite;
 use schism_commands::recording_files;
@@ -55,8 +56,61 @@ enum SubmissionStatus {
     Unreadable,
 }
 
-/// The graded answers of a valid submission, or the status and reason of an invalid one.
-type VerificationResult = Result<Vec<GradedAnswer>, (SubmissionStatus, String)>;
+/// The reason why a submission that could be read is not scored.
+#[derive(Debug, thiserror::Error)]
+enum Rejection {
+    #[error("the same student also submitted {other_file}")]
+    Duplicate { other_file: String },
+    #[error("expected the name {expected}")]
+    Renamed { expected: String },
+    #[error("unknown lesson `{name}`")]
+    UnknownLesson { name: String },
+    #[error("submitted for lesson version {submitted}, but this build has version {current}")]
+    WrongVersion { submitted: u32, current: u32 },
+    #[error("the checksum does not match the file's contents")]
+    WrongChecksum,
+    #[error("the seed does not match the student ID")]
+    WrongSeed,
+    #[error("the answers do not match the questions")]
+    InvalidAnswers,
+    #[error("expected digest {expected}; the file was edited or created by a different build")]
+    WrongDigest { expected: Digest },
+}
+
+impl Rejection {
+    fn status(&self) -> SubmissionStatus {
+        match self {
+            Self::Duplicate { .. } => SubmissionStatus::Duplicate,
+            Self::Renamed { .. } => SubmissionStatus::Renamed,
+            Self::UnknownLesson { .. } => SubmissionStatus::Unreadable,
+            Self::WrongVersion { .. } => SubmissionStatus::WrongVersion,
+            Self::WrongChecksum | Self::WrongSeed | Self::InvalidAnswers | Self::WrongDigest { .. } => {
+                SubmissionStatus::Edited
+            }
+        }
+    }
+}
+
+/// The graded answers of a valid submission, or the reason to reject it.
+type VerificationResult = Result<Vec<GradedAnswer>, Rejection>;
+
+/// A JSON file in the graded directory.
+struct SubmissionFile {
+    path: PathBuf,
+    contents: Result<Submission, ReadError>,
+}
+
+impl SubmissionFile {
+    fn read(path: PathBuf) -> SubmissionFile {
+        let contents = read_submission(&path);
+        SubmissionFile { path, contents }
+    }
+
+    fn is_named_after(&self, submission: &Submission) -> bool {
+        let name = self.path.file_name().and_then(|name| name.to_str());
+        name == Some(&submission.file_name())
+    }
+}
 
 /// The grading result for one file.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -73,6 +127,20 @@ struct GradeRow {
     graded_answers: Vec<GradedAnswer>,
 }
 
+impl GradeRow {
+    /// Returns the score, or the status and reason of a rejection.
+    fn result_text(&self) -> String {
+        let result = match (self.score, self.max_score) {
+            (Some(score), Some(total)) => format!("{score} of {total}"),
+            _ => self.state.to_string(),
+        };
+        match &self.reason {
+            Some(reason) => format!("{result}: {reason}"),
+            None => result,
+        }
+    }
+}
+
 impl GradeArgs {
     /// Grades every file. The exit code is 0 if all files were scored, and 1 otherwise.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
@@ -85,220 +153,204 @@ impl GradeArgs {
                 command_name()
             )));
         }
+
         let lessons: BTreeMap<String, LessonFile> = lessons::builtin_lessons()
             .into_iter()
             .map(|lesson_file| (lesson_file.name.clone(), lesson_file))
             .collect();
-        let submissions: Vec<(PathBuf, Result<Submission, String>)> = files
-            .into_iter()
-            .map(|file| (file.clone(), read_submission(&file)))
-            .collect();
-        let rows = with_progress(terminal, submissions.len(), |on_progress| {
-            let grade = |(file, submission): &(PathBuf, _)| {
-                self.grade(file, submission, &submissions, &lessons)
-                    .inspect(|_| on_progress())
-            };
-            submissions
-                .iter()
-                .map(grade)
-                .collect::<Result<Vec<GradeRow>, CliError>>()
+        let files: Vec<SubmissionFile> = files.into_iter().map(SubmissionFile::read).collect();
+        let rows = with_progress(terminal, files.len(), |on_progress| -> Result<_, CliError> {
+            let mut rows = Vec::new();
+            for file in &files {
+                rows.push(self.grade(file, &files, &lessons)?);
+                on_progress();
+            }
+            Ok(rows)
         })?;
+
         self.print(&rows, terminal)?;
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = &self.html {
             let page = self.render_html(&rows, &lessons);
             write_errors.write_html(&page, path, terminal)?;
         }
-        Ok(
-            write_errors.final_status(if rows.iter().all(|row| row.state == SubmissionStatus::Ok) {
-                CommandStatus::Expected
-            } else {
-                CommandStatus::Violation
-            }),
-        )
+
+        let status = if rows.iter().all(|row| row.state == SubmissionStatus::Ok) {
+            CommandStatus::Expected
+        } else {
+            CommandStatus::Violation
+        };
+        Ok(write_errors.final_status(status))
     }
 
     /// Renders the class's predictions as an HTML page.
     fn render_html(&self, rows: &[GradeRow], lessons: &BTreeMap<String, LessonFile>) -> String {
-        let to_submission = |row: &GradeRow| {
-            let GradeRow {
-                student,
-                lesson,
-                graded_answers: grades,
-                reason,
-                file,
-                ..
-            } = row.clone();
-            class_report::GradedSubmission {
-                student,
-                lesson,
-                grades,
-                reason,
-                file,
-            }
-        };
-        let submissions: Vec<class_report::GradedSubmission> = rows.iter().map(to_submission).collect();
-        let dir = recording_files::portable_scenario_arg(&self.directory.display().to_string());
+        let submissions: Vec<_> = rows
+            .iter()
+            .cloned()
+            .map(|row| class_report::GradedSubmission {
+                student: row.student,
+                lesson: row.lesson,
+                grades: row.graded_answers,
+                reason: row.reason,
+                file: row.file,
+            })
+            .collect();
         let in_order: Vec<&LessonFile> = lessons::lesson_registry::lesson_names()
             .iter()
             .filter_map(|name| lessons.get(*name))
             .collect();
-        class_report::render_class_report(
-            &in_order,
-            &submissions,
-            &format!("{} lesson grade {dir} --html FILE", command_name()),
-        )
+
+        let dir = recording_files::portable_scenario_arg(&self.directory.display().to_string());
+        let command = format!("{} lesson grade {dir} --html FILE", command_name());
+        class_report::render_class_report(&in_order, &submissions, &command)
     }
 
     fn display_path(&self, file: &Path) -> String {
         file.strip_prefix(&self.directory).unwrap_or(file).display().to_string()
     }
 
+    /// Returns the score of `file`, or the reason why it has none.
     fn grade(
         &self,
-        file: &Path,
-        submission: &Result<Submission, String>,
-        all_submissions: &[(PathBuf, Result<Submission, String>)],
+        file: &SubmissionFile,
+        all_files: &[SubmissionFile],
         lessons: &BTreeMap<String, LessonFile>,
     ) -> Result<GradeRow, CliError> {
-        let display_path = self.display_path(file);
-        let submission = match submission {
+        let mut row = GradeRow {
+            file: self.display_path(&file.path),
+            ..GradeRow::default()
+        };
+
+        let submission = match &file.contents {
             Ok(submission) => submission,
-            Err(reason) => {
-                return Ok(GradeRow {
-                    file: display_path,
-                    state: SubmissionStatus::Unreadable,
-                    reason: Some(reason.clone()),
-                    ..GradeRow::default()
-                });
+            Err(error) => {
+                row.state = SubmissionStatus::Unreadable;
+                row.reason = Some(error.to_string());
+                return Ok(row);
             }
         };
-        let has_expected_name =
-            |file: &Path| file.file_name().and_then(|name| name.to_str()) == Some(&submission.file_name());
-        // Of several files with the same content, the first counts as the original.
-        let index = all_submissions.iter().position(|(other, _)| other == file);
-        let duplicate = all_submissions.iter().enumerate().find(|(other, (path, candidate))| {
-            let is_same_student_and_lesson = |candidate: &Submission| {
-                candidate.student == submission.student && candidate.lesson == submission.lesson
-            };
-            let is_copy = |candidate: &Submission| candidate == submission && index.is_some_and(|index| index < *other);
-            path != file
-                && has_expected_name(path)
-                && candidate
-                    .as_ref()
-                    .is_ok_and(|candidate| is_same_student_and_lesson(candidate) && !is_copy(candidate))
-        });
-        let result = match duplicate.map(|(_, (other, _))| self.display_path(other)) {
-            Some(other) => Err((
-                SubmissionStatus::Duplicate,
-                format!("the same student also submitted {other}"),
-            )),
-            None if has_expected_name(file) => self.verify(submission, lessons)?,
-            None => Err((
-                SubmissionStatus::Renamed,
-                format!("expected the name {}", submission.file_name()),
-            )),
-        };
-        let (state, grades, reason) = match result {
-            Ok(grades) => (SubmissionStatus::Ok, Some(grades), None),
-            Err((state, reason)) => (state, None, Some(reason)),
-        };
-        Ok(GradeRow {
-            file: display_path,
-            student: Some(submission.student.clone()),
-            lesson: Some(submission.lesson.clone()),
-            state,
-            score: grades.as_deref().map(score),
-            max_score: grades.as_ref().map(Vec::len),
-            answer: Some(submission.answer.join(",")),
-            reason,
-            graded_answers: grades.unwrap_or_default(),
-        })
-    }
+        row.student = Some(submission.student.clone());
+        row.lesson = Some(submission.lesson.clone());
+        row.answer = Some(submission.answer.join(","));
 
-    /// Verifies a submission by rerunning its lesson, and grades it.
-    fn verify(
-        &self,
-        submission: &Submission,
-        lessons: &BTreeMap<String, LessonFile>,
-    ) -> Result<VerificationResult, CliError> {
-        let Some(lesson_file) = lessons.get(&submission.lesson) else {
-            return Ok(Err((
-                SubmissionStatus::Unreadable,
-                format!("unknown lesson `{}`", submission.lesson),
-            )));
+        let result = if let Some(other) = find_duplicate(&file.path, submission, all_files) {
+            let other_file = self.display_path(other);
+            Err(Rejection::Duplicate { other_file })
+        } else if !file.is_named_after(submission) {
+            let expected = submission.file_name();
+            Err(Rejection::Renamed { expected })
+        } else {
+            verify(submission, lessons)?
         };
-        if submission.lesson_version != lesson_file.lesson.version {
-            let (submitted, current) = (submission.lesson_version, lesson_file.lesson.version);
-            return Ok(Err((
-                SubmissionStatus::WrongVersion,
-                format!("submitted for lesson version {submitted}, but this build has version {current}"),
-            )));
+
+        match result {
+            Ok(grades) => {
+                row.state = SubmissionStatus::Ok;
+                row.score = Some(score(&grades));
+                row.max_score = Some(grades.len());
+                row.graded_answers = grades;
+            }
+            Err(rejection) => {
+                row.state = rejection.status();
+                row.reason = Some(rejection.to_string());
+            }
         }
-        let edited = |reason: &str| Ok(Err((SubmissionStatus::Edited, reason.to_string())));
-        if submission.checksum != submission.compute_checksum() {
-            return edited("the checksum does not match the file's contents");
-        }
-        if submission.seed != student_seed(&submission.student, &submission.lesson) {
-            return edited("the seed does not match the student ID");
-        }
-        let lesson_file = lesson_file.with_shuffled_choices(submission.seed);
-        if lesson_file.lesson.parse_answers(&submission.answer.join(",")).as_ref() != Ok(&submission.answer) {
-            return edited("the answers do not match the questions");
-        }
-        let comparison = lessons::compare_variants(&*lesson_file.model, lesson_file.model.variants(), submission.seed)?;
-        let digest = comparison.digest();
-        if digest != submission.digest {
-            return edited(&format!(
-                "expected digest {digest}; the file was edited or created by a different build"
-            ));
-        }
-        Ok(Ok(grade_answers(
-            &lesson_file.lesson,
-            &submission.answer,
-            &comparison.claims,
-        )))
+        Ok(row)
     }
 
     fn print(&self, rows: &[GradeRow], terminal: &mut Terminal) -> Result<(), CliError> {
-        let count = |state: SubmissionStatus| rows.iter().filter(|row| row.state == state).count();
         if self.csv {
             terminal.print(&to_csv(rows)?);
-            return Ok(());
+        } else if terminal.json {
+            print_json(rows, terminal);
+        } else {
+            print_table(rows, terminal);
         }
-        if terminal.json {
-            for row in rows {
-                terminal.line(&json_lines::to_json_line("grade", row));
-            }
-            let counts = SubmissionStatus::VARIANTS
-                .iter()
-                .map(|state| (state.to_string(), count(*state)));
-            let summary = BTreeMap::from_iter(counts.chain([("files".to_owned(), rows.len())]));
-            terminal.line(&json_lines::to_json_line("grades", summary));
-            return Ok(());
-        }
-        let cells = rows.iter().map(|row| {
-            let score = row
-                .score
-                .zip(row.max_score)
-                .map_or(row.state.to_string(), |(score, total)| format!("{score} of {total}"));
-            let reason = row
-                .reason
-                .as_ref()
-                .map_or(String::new(), |reason| format!(": {reason}"));
-            [row.file.clone(), score + &reason]
-        });
-        format_rows(&[Column::Left], cells, terminal.style)
-            .iter()
-            .for_each(|line| terminal.line(line));
-        let ok = count(SubmissionStatus::Ok);
-        terminal.line(&format!(
-            "{}, {ok} scored, {} rejected",
-            pluralize(rows.len() as u64, "file"),
-            rows.len() - ok
-        ));
         Ok(())
     }
+}
+
+/// Returns another file that the student submitted for the same lesson as `submission`, which was read from `path`.
+fn find_duplicate<'a>(path: &Path, submission: &Submission, all_files: &'a [SubmissionFile]) -> Option<&'a Path> {
+    let own_index = all_files.iter().position(|file| file.path == path)?;
+
+    for (index, file) in all_files.iter().enumerate() {
+        let Ok(other) = &file.contents else { continue };
+        if index == own_index || !file.is_named_after(submission) {
+            continue;
+        }
+
+        // Of several files with the same content, the first counts as the original.
+        let is_later_copy = index > own_index && other == submission;
+        if other.student == submission.student && other.lesson == submission.lesson && !is_later_copy {
+            return Some(&file.path);
+        }
+    }
+    None
+}
+
+/// Verifies a submission by rerunning its lesson, and grades it. The outer error means that the lesson failed to run.
+fn verify(submission: &Submission, lessons: &BTreeMap<String, LessonFile>) -> Result<VerificationResult, CliError> {
+    let Some(lesson_file) = lessons.get(&submission.lesson) else {
+        let name = submission.lesson.clone();
+        return Ok(Err(Rejection::UnknownLesson { name }));
+    };
+    if submission.lesson_version != lesson_file.lesson.version {
+        return Ok(Err(Rejection::WrongVersion {
+            submitted: submission.lesson_version,
+            current: lesson_file.lesson.version,
+        }));
+    }
+    if submission.checksum != submission.compute_checksum() {
+        return Ok(Err(Rejection::WrongChecksum));
+    }
+    if submission.seed != student_seed(&submission.student, &submission.lesson) {
+        return Ok(Err(Rejection::WrongSeed));
+    }
+
+    let lesson_file = lesson_file.with_shuffled_choices(submission.seed);
+    let parsed_answers = lesson_file.lesson.parse_answers(&submission.answer.join(","));
+    if parsed_answers.as_ref() != Ok(&submission.answer) {
+        return Ok(Err(Rejection::InvalidAnswers));
+    }
+
+    let comparison = lessons::compare_variants(&*lesson_file.model, lesson_file.model.variants(), submission.seed)?;
+    let digest = comparison.digest();
+    if digest != submission.digest {
+        return Ok(Err(Rejection::WrongDigest { expected: digest }));
+    }
+
+    let grades = grade_answers(&lesson_file.lesson, &submission.answer, &comparison.claims);
+    Ok(Ok(grades))
+}
+
+fn count_with_status(rows: &[GradeRow], status: SubmissionStatus) -> usize {
+    rows.iter().filter(|row| row.state == status).count()
+}
+
+fn print_json(rows: &[GradeRow], terminal: &mut Terminal) {
+    for row in rows {
+        terminal.line(&json_lines::to_json_line("grade", row));
+    }
+
+    let mut summary = BTreeMap::from([("files".to_owned(), rows.len())]);
+    for &status in SubmissionStatus::VARIANTS {
+        summary.insert(status.to_string(), count_with_status(rows, status));
+    }
+    terminal.line(&json_lines::to_json_line("grades", summary));
+}
+
+fn print_table(rows: &[GradeRow], terminal: &mut Terminal) {
+    let cells = rows.iter().map(|row| [row.file.clone(), row.result_text()]);
+    for line in format_rows(&[Column::Left], cells, terminal.style) {
+        terminal.line(&line);
+    }
+
+    let files = pluralize(rows.len() as u64, "file");
+    let scored = count_with_status(rows, SubmissionStatus::Ok);
+    let rejected = rows.len() - scored;
+    terminal.line(&format!("{files}, {scored} scored, {rejected} rejected"));
 }
 
 /// Returns every JSON file under `dir`, listing a directory's files before those of its subdirectories.
@@ -307,7 +359,9 @@ impl GradeArgs {
 /// files, such as pipes. These are rejected when the submissions are read, because reading one could block forever.
 fn find_submissions(dir: &Path) -> Result<Vec<PathBuf>, CliError> {
     let read_error = |error| CliError::input(format!("cannot read {}: {error}", dir.display()));
-    let (mut files, mut dirs) = (Vec::new(), Vec::new());
+
+    let mut files = Vec::new();
+    let mut dirs = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(read_error)? {
         let entry = entry.map_err(read_error)?;
         let path = entry.path();
@@ -317,6 +371,7 @@ fn find_submissions(dir: &Path) -> Result<Vec<PathBuf>, CliError> {
             files.push(path);
         }
     }
+
     files.sort();
     dirs.sort();
     for dir in dirs {
@@ -327,6 +382,7 @@ fn find_submissions(dir: &Path) -> Result<Vec<PathBuf>, CliError> {
 
 fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
     let csv_error = |error: &dyn std::fmt::Display| CliError::Harness(error.to_string());
+
     let mut writer = csv::Writer::from_writer(Vec::new());
     writer
         .write_record([
@@ -340,6 +396,7 @@ fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
             "file",
         ])
         .map_err(|error| csv_error(&error))?;
+
     for row in rows {
         let number = |number: Option<usize>| number.map_or(String::new(), |number| number.to_string());
         let text = |text: &Option<String>| text.clone().unwrap_or_default();
@@ -357,6 +414,7 @@ fn to_csv(rows: &[GradeRow]) -> Result<String, CliError> {
             .write_record(cells.map(|text: String| escape_spreadsheet_cell(&text)))
             .map_err(|error| csv_error(&error))?;
     }
+
     let bytes = writer.into_inner().map_err(|error| csv_error(&error))?;
     String::from_utf8(bytes).map_err(|error| csv_error(&error))
 }

@@ -81,6 +81,29 @@ impl PredictionArgs {
             .into_iter()
             .find_map(|(option, is_given)| is_given.then_some(option))
     }
+
+    /// Parses `--answer`, if it was given.
+    fn parse_answers(&self, lesson_file: &LessonFile) -> Result<Option<Vec<String>>, CliError> {
+        let Some(text) = &self.answer else { return Ok(None) };
+        let answers = lesson_file.lesson.parse_answers(text).map_err(usage_error)?;
+        Ok(Some(answers))
+    }
+}
+
+/// The runs of all variants of a lesson, and the student's answers, if any.
+struct LessonResults {
+    comparison: VariantComparison,
+    answer: Option<Vec<String>>,
+}
+
+impl LessonResults {
+    fn status(&self) -> CommandStatus {
+        if self.comparison.all_claims_hold() {
+            CommandStatus::Expected
+        } else {
+            CommandStatus::Violation
+        }
+    }
 }
 
 #[derive(Subcommand)]
@@ -101,126 +124,127 @@ impl LessonArgs {
             Some(LessonSubcommand::Grade(grade)) => return grade.run(terminal),
             None => {}
         }
+
         // clap requires a name if there is no subcommand.
         let name = self.name.as_deref().unwrap_or_default();
-        let wrong_option = |kind: &str, option: &str, help: &str| {
-            CliError::Usage(format!("`{name}` is a {kind} and does not accept {option}; {help}"))
-        };
-        let case_option = if self.steps.requested_evidence.is_empty() {
-            self.steps.cause.as_ref().map(|_| "--cause")
-        } else {
-            Some("--ask")
-        };
-        match (case_study::find_case(name), self.prediction.first_option(), case_option) {
-            (Some(_), Some(option), _) => Err(wrong_option("case", option, "use --ask, --cause and --fix")),
-            (Some(case), None, _) => run_case_study(case, self.seed.seed, &self.steps, terminal),
-            (None, _, Some(option)) => {
-                let lesson_file = load_lesson(name)?;
-                Err(wrong_option(
-                    "lesson",
-                    option,
-                    &format!("answer with --answer {}", lesson_file.lesson.example_answers()),
-                ))
+        if let Some(case) = case_study::find_case(name) {
+            if let Some(option) = self.prediction.first_option() {
+                return Err(CliError::Usage(format!(
+                    "`{name}` is a case and does not accept {option}; use --ask, --cause and --fix"
+                )));
             }
-            (None, ..) => self.run_lesson(name, &load_lesson(name)?, terminal),
+            return run_case_study(case, self.seed.seed, &self.steps, terminal);
+        }
+
+        let lesson_file = load_lesson(name)?;
+        if let Some(option) = self.first_case_option() {
+            let example = lesson_file.lesson.example_answers();
+            return Err(CliError::Usage(format!(
+                "`{name}` is a lesson and does not accept {option}; answer with --answer {example}"
+            )));
+        }
+        self.run_lesson(name, &lesson_file, terminal)
+    }
+
+    /// Returns the first case study option that was given, if any.
+    fn first_case_option(&self) -> Option<&'static str> {
+        if !self.steps.requested_evidence.is_empty() {
+            Some("--ask")
+        } else if self.steps.cause.is_some() {
+            Some("--cause")
+        } else {
+            None
         }
     }
 
+    /// Presents a lesson, and shows its results if the student answers or passes `--reveal`.
     fn run_lesson(
         &self,
         name: &str,
         lesson_file: &LessonFile,
         terminal: &mut Terminal,
     ) -> Result<CommandStatus, CliError> {
-        let PredictionArgs {
-            student,
-            answer,
-            reveal,
-            html,
-            ..
-        } = &self.prediction;
-        ensure_no_overwrite([name], &[("--html", html)])?;
-        let seed = student
-            .as_deref()
-            .map_or(self.seed.seed, |student| student_seed(student, &lesson_file.name));
+        let options = &self.prediction;
+        ensure_no_overwrite([name], &[("--html", &options.html)])?;
+
+        let seed = match &options.student {
+            Some(student) => student_seed(student, &lesson_file.name),
+            None => self.seed.seed,
+        };
         let mut lesson_file = lesson_file.with_shuffled_choices(seed);
-        let file = self.submission_path(name, &lesson_file)?;
+        let submission_path = self.submission_path(name, &lesson_file)?;
+
         // Reject invalid answers before any output, unless the questions depend on the runs.
-        if let Some(answer) = answer.as_ref().filter(|_| !lesson_file.lesson.needs_answer_key()) {
-            lesson_file.lesson.parse_answers(answer).map_err(usage_error)?;
+        if !lesson_file.lesson.needs_answer_key() {
+            options.parse_answers(&lesson_file)?;
         }
+
         // A student who passes `--answer` has already read the introduction and the questions.
-        if answer.is_none() && !terminal.json {
+        if options.answer.is_none() && !terminal.json {
             let background = split_paragraphs(&lesson_file.lesson.background);
             let text = format_introduction(&lesson_file.name, &lesson_file.title, &background, terminal.style);
             print_text(terminal, &text);
         }
         update_answer_key(&mut lesson_file, seed, terminal)?;
-        let lesson_file = &lesson_file;
-        let answer = answer
-            .as_deref()
-            .map(|text| lesson_file.lesson.parse_answers(text))
-            .transpose()
-            .map_err(usage_error)?;
-        let needs_all_variants = answer.is_some() || *reveal;
-        let all_variants = lesson_file.model.variants();
-        let selected: Vec<_> = all_variants
-            .iter()
-            .filter(|variant| needs_all_variants || variant.name == lesson_file.lesson.evidence)
-            .collect();
-        let run = |variants: Vec<&'static LessonVariant>, terminal: &Terminal| {
-            let steps = variants.len();
-            with_progress(terminal, steps, |on_progress| {
-                lessons::compare_with_progress(&*lesson_file.model, variants, seed, on_progress)
-            })
-        };
-        let comparison = run(selected, terminal)?;
-        if answer.is_none() || terminal.json {
-            print_questions(lesson_file, &comparison, terminal);
-        }
-        let answer = match answer {
-            None if !reveal && !terminal.json && std::io::stdin().is_terminal() => {
-                Some(prompt_for_answers(lesson_file, terminal)?)
-            }
-            answer => answer,
-        };
-        if answer.is_none() && !reveal {
-            self.print_answer_command(name, lesson_file, terminal);
+
+        let Some(results) = self.ask_and_simulate(&lesson_file, seed, terminal)? else {
+            self.print_answer_command(name, &lesson_file, terminal);
             return Ok(CommandStatus::Expected);
-        }
-        let comparison = if needs_all_variants {
-            comparison
-        } else {
-            run(all_variants.iter().collect(), terminal)?
         };
-        if let (Some(path), Some(student), Some(answer)) = (&file, student, &answer) {
-            write_submission(
-                &Submission::new(lesson_file, student, seed, answer.clone(), comparison.digest()),
-                path,
-            )?;
+
+        if let (Some(path), Some(student), Some(answer)) = (&submission_path, &options.student, &results.answer) {
+            let submission = Submission::new(&lesson_file, student, seed, answer.clone(), results.comparison.digest());
+            write_submission(&submission, path)?;
         }
-        let reveal_command = format!(
-            "{} lesson {} --seed {seed} --reveal",
-            command_name(),
-            portable_scenario_arg(name)
-        );
-        self.print_results(
-            lesson_file,
-            &comparison,
-            answer.as_deref(),
-            (file.as_deref(), &reveal_command),
-            terminal,
-        );
+
+        if terminal.json {
+            self.print_results_as_json(&lesson_file, &results, submission_path.as_deref(), terminal);
+        } else {
+            self.print_results(name, &lesson_file, &results, submission_path.as_deref(), terminal);
+        }
+
         let mut write_errors = DeferredWriteErrors::default();
-        if let Some(path) = html {
-            let page = render_html(name, lesson_file, &comparison)?;
+        if let Some(path) = &options.html {
+            let page = render_html(name, &lesson_file, &results.comparison)?;
             write_errors.write_html(&page, path, terminal)?;
         }
-        Ok(write_errors.final_status(if comparison.all_claims_hold() {
-            CommandStatus::Expected
-        } else {
-            CommandStatus::Violation
-        }))
+        Ok(write_errors.final_status(results.status()))
+    }
+
+    /// Shows the questions, takes the answers from `--answer` or from the terminal, and simulates all variants. Returns
+    /// `None` if the results must stay hidden, because there are neither answers nor `--reveal`.
+    fn ask_and_simulate(
+        &self,
+        lesson_file: &LessonFile,
+        seed: u64,
+        terminal: &mut Terminal,
+    ) -> Result<Option<LessonResults>, CliError> {
+        let variants = lesson_file.model.variants();
+
+        let answer = self.prediction.parse_answers(lesson_file)?;
+        if answer.is_some() || self.prediction.reveal {
+            let comparison = simulate(lesson_file, variants.iter(), seed, terminal)?;
+            if answer.is_none() || terminal.json {
+                print_questions(lesson_file, &comparison, terminal);
+            }
+            return Ok(Some(LessonResults { comparison, answer }));
+        }
+
+        // The questions need only the variant that provides the evidence.
+        let evidence_variant = variants
+            .iter()
+            .filter(|variant| variant.name == lesson_file.lesson.evidence);
+        let evidence = simulate(lesson_file, evidence_variant, seed, terminal)?;
+        print_questions(lesson_file, &evidence, terminal);
+
+        let is_interactive = !terminal.json && std::io::stdin().is_terminal();
+        if !is_interactive {
+            return Ok(None);
+        }
+
+        let answer = Some(prompt_for_answers(lesson_file, terminal)?);
+        let comparison = simulate(lesson_file, variants.iter(), seed, terminal)?;
+        Ok(Some(LessonResults { comparison, answer }))
     }
 
     /// Prints an example of the command that answers the questions.
@@ -228,11 +252,13 @@ impl LessonArgs {
         if terminal.json {
             return;
         }
-        let student = self.prediction.student.as_ref();
-        let seed_option = student.map_or(format!("--seed {}", self.seed.seed), |student| {
-            format!("--student {student}")
-        });
-        let (name, example) = (portable_scenario_arg(name), lesson_file.lesson.example_answers());
+
+        let seed_option = match &self.prediction.student {
+            Some(student) => format!("--student {student}"),
+            None => format!("--seed {}", self.seed.seed),
+        };
+        let name = portable_scenario_arg(name);
+        let example = lesson_file.lesson.example_answers();
         terminal.line(&format!(
             "\nAnswer with:\n  {} lesson {name} {seed_option} --answer {example}",
             command_name()
@@ -244,46 +270,63 @@ impl LessonArgs {
         let Some(student) = &self.prediction.student else {
             return Ok(None);
         };
+
         let path = self
             .prediction
             .out
             .join(submission_file_name(student, &lesson_file.name));
         if path.exists() {
             let path = path.display();
+            let command = reveal_command(name, student_seed(student, &lesson_file.name));
             return Err(CliError::Usage(format!(
-                "{path} already exists and is not overwritten; to see the results, run:\n  {} lesson {} --seed {} --reveal",
-                command_name(),
-                portable_scenario_arg(name),
-                student_seed(student, &lesson_file.name)
+                "{path} already exists and is not overwritten; to see the results, run:\n  {command}"
             )));
         }
         Ok(Some(path))
     }
 
-    fn print_results(
+    fn print_results_as_json(
         &self,
         lesson_file: &LessonFile,
-        comparison: &VariantComparison,
-        answer: Option<&[String]>,
-        (file, reveal_command): (Option<&Path>, &str),
+        results: &LessonResults,
+        submission_path: Option<&Path>,
         terminal: &mut Terminal,
     ) {
-        let (review, lesson, seed) = (
-            LessonReview::new(lesson_file, comparison, answer),
-            &lesson_file.lesson,
-            comparison.seed,
-        );
-        let LessonReview { score, digest, .. } = review;
+        let LessonResults { comparison, answer } = results;
+        let lesson = &lesson_file.lesson;
+        let review = LessonReview::new(lesson_file, comparison, answer.as_deref());
         let grades = if answer.is_some() { &review.grades[..] } else { &[] };
-        if terminal.json {
-            let revealed = json!({
-                "name": lesson_file.name, "version": lesson.version, "seed": seed, "student": self.prediction.student,
-                "answer": answer, "grades": grades, "score": score, "max_score": lesson.questions.len(), "claims": comparison.claims,
-                "takeaway": lesson.takeaway, "digest": digest, "file": file.map(|file| file.display().to_string()),
-            });
-            return terminal.line(&to_json_line("revealed", revealed));
-        }
+
+        let revealed = json!({
+            "name": lesson_file.name,
+            "version": lesson.version,
+            "seed": comparison.seed,
+            "student": self.prediction.student,
+            "answer": answer,
+            "grades": grades,
+            "score": review.score,
+            "max_score": lesson.questions.len(),
+            "claims": comparison.claims,
+            "takeaway": lesson.takeaway,
+            "digest": review.digest,
+            "file": submission_path.map(|path| path.display().to_string()),
+        });
+        terminal.line(&to_json_line("revealed", revealed));
+    }
+
+    fn print_results(
+        &self,
+        name: &str,
+        lesson_file: &LessonFile,
+        results: &LessonResults,
+        submission_path: Option<&Path>,
+        terminal: &mut Terminal,
+    ) {
+        let LessonResults { comparison, answer } = results;
+        let review = LessonReview::new(lesson_file, comparison, answer.as_deref());
+        let seed = comparison.seed;
         let style = terminal.style;
+
         let mut text = format!("\n{}\n", style.paint(Highlight::Strong, "Results"));
         // Show the full table only on request, or if a prediction does not hold.
         if self.prediction.reveal || !comparison.all_claims_hold() {
@@ -293,20 +336,44 @@ impl LessonArgs {
                 format_assumptions(lesson_file)
             );
         }
+
         text += &review.to_text(style);
         if !self.prediction.reveal {
-            text += &format!("\nTo see all measurements:\n  {reveal_command}\n");
+            text += &format!("\nTo see all measurements:\n  {}\n", reveal_command(name, seed));
         }
-        if !grades.is_empty() {
-            let suffix = file.map_or(".".into(), |file| format!("; submission saved to {}", file.display()));
-            text += &format!("\n{score} of {} correct{suffix}\n", grades.len());
+
+        if answer.is_some() && !review.grades.is_empty() {
+            let suffix = match submission_path {
+                Some(path) => format!("; submission saved to {}", path.display()),
+                None => ".".into(),
+            };
+            text += &format!("\n{} of {} correct{suffix}\n", review.score, review.grades.len());
         }
-        text += &style.paint(
-            Highlight::Dim,
-            &format!("seed {seed}, lesson version {}, digest {digest}", lesson.version),
-        );
+
+        let version = lesson_file.lesson.version;
+        let footer = format!("seed {seed}, lesson version {version}, digest {}", review.digest);
+        text += &style.paint(Highlight::Dim, &footer);
         print_text(terminal, &(text + "\n"));
     }
+}
+
+/// Runs `variants` of a lesson with a progress bar.
+fn simulate(
+    lesson_file: &LessonFile,
+    variants: impl Iterator<Item = &'static LessonVariant>,
+    seed: u64,
+    terminal: &Terminal,
+) -> Result<VariantComparison, run::RunError> {
+    let variants: Vec<_> = variants.collect();
+    with_progress(terminal, variants.len(), |on_progress| {
+        lessons::compare_with_progress(&*lesson_file.model, variants, seed, on_progress)
+    })
+}
+
+/// Returns the command that shows all results of a lesson.
+fn reveal_command(name: &str, seed: u64) -> String {
+    let name = portable_scenario_arg(name);
+    format!("{} lesson {name} --seed {seed} --reveal", command_name())
 }
 
 /// Loads the built-in lesson called `name`, or else the lesson file at that path.
@@ -314,6 +381,7 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
     if let Some(builtin) = lessons::find_lesson(name) {
         return Ok(builtin);
     }
+
     let path = Path::new(name);
     if !path.exists() {
         let names = [lessons::lesson_registry::lesson_names(), case_study::case_names()].concat();
@@ -322,6 +390,7 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
             "no lesson, case study or file named `{name}`; {allowed}"
         )));
     }
+
     let text = size_limits::read_scenario_file(path)
         .map_err(|error| CliError::input(format!("cannot read {name}: {error}")))?;
     if !is_lesson_file(&text) {
@@ -332,6 +401,7 @@ fn load_lesson(name: &str) -> Result<LessonFile, CliError> {
         );
         return Err(CliError::input(format!("{name} is not a lesson file; {help}")));
     }
+
     LessonFile::parse(name, &text).map_err(CliError::from)
 }
 
@@ -342,27 +412,19 @@ fn render_html(name: &str, lesson_file: &LessonFile, comparison: &VariantCompari
     if let Some(page) = render_raft_report(lesson_file, seed)? {
         return Ok(page);
     }
+
     let Some(scenario) = scenario::find_built_in(name).map(scenario::Scenario::prefer_fast) else {
-        let command = format!(
-            "{} lesson {} --seed {seed} --reveal",
-            command_name(),
-            portable_scenario_arg(name)
-        );
+        let command = reveal_command(name, seed);
         return Ok(lesson_html::render_lesson_report(lesson_file, comparison, &command));
     };
+
     let mut systems = crate::lessons::raft_script::classroom_systems();
     systems.retain(|system| scenario.settings.expect.contains_key(system.name()));
-    let runs = run::compare(
-        scenario.clone(),
-        &systems,
-        seed,
-        &RunOptions::default().with_message_descriptions(true),
-    )?;
-    Ok(render_html_report(
-        &runs.runs,
-        Some(&runs),
-        &format!("schism compare {name} --seed {seed} --sim fast"),
-    ))
+    let options = RunOptions::default().with_message_descriptions(true);
+    let runs = run::compare(scenario, &systems, seed, &options)?;
+
+    let command = format!("schism compare {name} --seed {seed} --sim fast");
+    Ok(render_html_report(&runs.runs, Some(&runs), &command))
 }
 
 /// For a modified lesson, determines the correct choices by simulation and lists the questions that no longer apply.
@@ -371,6 +433,7 @@ fn update_answer_key(lesson_file: &mut LessonFile, seed: u64, terminal: &mut Ter
     if !lesson.needs_answer_key() {
         return Ok(());
     }
+
     with_progress(terminal, 1, |_| lesson.compute_answer_key(&**model, seed))?;
     if !terminal.json {
         for Question { prompt, .. } in &lesson.skipped {
@@ -387,10 +450,17 @@ fn print_questions(lesson_file: &LessonFile, comparison: &VariantComparison, ter
     if !terminal.json {
         return print_text(terminal, &view.to_text());
     }
+
     let tables: Vec<_> = view.evidence.iter().map(|chart| &chart.table).collect();
     let fields = json!({
-        "name": lesson_file.name, "title": lesson_file.title, "version": lesson_file.lesson.version, "seed": comparison.seed,
-        "variants": lesson_file.model.variant_names(), "background": lesson_file.lesson.background, "evidence": tables, "questions": view.questions,
+        "name": lesson_file.name,
+        "title": lesson_file.title,
+        "version": lesson_file.lesson.version,
+        "seed": comparison.seed,
+        "variants": lesson_file.model.variant_names(),
+        "background": lesson_file.lesson.background,
+        "evidence": tables,
+        "questions": view.questions,
     });
     terminal.line(&to_json_line("lesson", fields));
 }
@@ -398,12 +468,12 @@ fn print_questions(lesson_file: &LessonFile, comparison: &VariantComparison, ter
 /// Prompts for an answer to each question.
 fn prompt_for_answers(lesson_file: &LessonFile, terminal: &mut Terminal) -> Result<Vec<String>, CliError> {
     terminal.line("");
-    let questions = (1..).zip(&lesson_file.lesson.questions);
-    questions
-        .map(|(number, question)| {
-            prompt(terminal, &format!("Your answer to {number}: "), |text| {
-                question.parse_answer(text)
-            })
-        })
-        .collect()
+
+    let mut answers = Vec::new();
+    for (number, question) in (1..).zip(&lesson_file.lesson.questions) {
+        let label = format!("Your answer to {number}: ");
+        let answer = prompt(terminal, &label, |text| question.parse_answer(text))?;
+        answers.push(answer);
+    }
+    Ok(answers)
 }

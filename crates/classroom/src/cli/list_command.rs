@@ -9,42 +9,17 @@ use serde_json::json;
 
 /// Prints the lessons, followed by the case studies.
 pub(crate) fn list(terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
-    let (lessons, cases) = (lessons::builtin_lessons(), case_study::all_cases());
+    let lessons = lessons::builtin_lessons();
+    let cases = case_study::all_cases();
     if terminal.json {
-        for LessonFile {
-            name,
-            title,
-            lesson,
-            model,
-            ..
-        } in &lessons
-        {
-            let variants = model.variant_names();
-            terminal.line(&to_json_line(
-                "lesson",
-                json!({"name": name, "title": title, "version": lesson.version, "variants": variants}),
-            ));
-        }
-        for case in &cases {
-            terminal.line(&to_json_line(
-                "case",
-                json!({"name": case.name, "title": case.title, "minutes": case.minutes}),
-            ));
-        }
-        terminal.line(&to_json_line(
-            "lessons",
-            json!({"lessons": lessons.len(), "cases": cases.len()}),
-        ));
+        print_json(&lessons, &cases, terminal);
         return Ok(CommandStatus::Expected);
     }
-    print_table(
-        lessons
-            .iter()
-            .map(|lesson_file| (&*lesson_file.name, &*lesson_file.title)),
-        terminal,
-    );
+
+    print_table(lessons.iter().map(|file| (&*file.name, &*file.title)), terminal);
     terminal.line("\nCase studies:");
     print_table(cases.iter().map(|case| (&*case.name, &*case.title)), terminal);
+
     let program = command_name();
     terminal.line(&format!("\nTo start a lesson or case study:\n  {program} lesson NAME"));
     terminal.line(&format!(
@@ -53,13 +28,30 @@ pub(crate) fn list(terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
     Ok(CommandStatus::Expected)
 }
 
+fn print_json(lessons: &[LessonFile], cases: &[case_study::CaseStudy], terminal: &mut Terminal) {
+    for file in lessons {
+        let fields = json!({
+            "name": file.name,
+            "title": file.title,
+            "version": file.lesson.version,
+            "variants": file.model.variant_names(),
+        });
+        terminal.line(&to_json_line("lesson", fields));
+    }
+
+    for case in cases {
+        let fields = json!({"name": case.name, "title": case.title, "minutes": case.minutes});
+        terminal.line(&to_json_line("case", fields));
+    }
+
+    let counts = json!({"lessons": lessons.len(), "cases": cases.len()});
+    terminal.line(&to_json_line("lessons", counts));
+}
+
 fn print_table<'a>(rows: impl Iterator<Item = (&'a str, &'a str)> + Clone, terminal: &mut Terminal) {
     let width = rows.clone().map(|(name, _)| name.len()).max().unwrap_or(0) + 2;
     for (name, title) in rows {
-        terminal.line(&terminal.style.replace_unsupported_chars(&wrap_with_prefix(
-            &format!("{name:width$}"),
-            title,
-            width,
-        )));
+        let row = wrap_with_prefix(&format!("{name:width$}"), title, width);
+        terminal.line(&terminal.style.replace_unsupported_chars(&row));
     }
 }

@@ -43,6 +43,26 @@ struct ServerAddresses {
     phones: Option<String>,
 }
 
+impl ServerAddresses {
+    fn print(&self, site_url: &str, terminal: &mut Terminal) {
+        if terminal.json {
+            terminal.line(&json_lines::to_json_line("playground", self));
+            return;
+        }
+
+        let address = &self.address;
+        terminal.line(&format!("playground: {address} (press Ctrl-C to stop)"));
+        if let Some(phones) = &self.phones {
+            terminal.line(&format!(
+                "class:      {address}/class (project this page); phones: {phones}"
+            ));
+        }
+        if !site_url.is_empty() {
+            terminal.line(&format!("links:      {site_url}"));
+        }
+    }
+}
+
 impl PlaygroundArgs {
     /// Serves until the process is terminated.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
@@ -50,48 +70,31 @@ impl PlaygroundArgs {
             .worker_threads(1)
             .enable_all()
             .build()?;
+        runtime.block_on(self.listen_and_serve(terminal))
+    }
+
+    async fn listen_and_serve(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let jobs = self.jobs.count();
-        runtime.block_on(async {
-            let listener = bind(Ipv4Addr::LOCALHOST.into(), self.port).await?;
-            let port = listener.local_addr()?.port();
-            let address = format!("http://{}", listener.local_addr()?);
-            let phones = if self.class {
-                Some(self.open_game(port).await?)
-            } else {
-                None
-            };
-            let site_url = phones
-                .as_ref()
-                .map(|(_, game)| &game.site_url)
-                .or(self.site_url.as_ref())
-                .cloned()
-                .unwrap_or_default();
-            if terminal.json {
-                let phones = phones.as_ref().map(|(_, game)| game.join_url.clone());
-                terminal.line(&json_lines::to_json_line(
-                    "playground",
-                    ServerAddresses { address, phones },
-                ));
-            } else {
-                terminal.line(&format!("playground: {address} (press Ctrl-C to stop)"));
-                if let Some((_, game)) = &phones {
-                    terminal.line(&format!(
-                        "class:      {address}/class (project this page); phones: {}",
-                        game.join_url
-                    ));
-                }
-                if !site_url.is_empty() {
-                    terminal.line(&format!("links:      {site_url}"));
-                }
-            }
-            let Some((phone_listener, game)) = phones else {
-                match serve(listener, jobs, &site_url, Router::new()).await {}
-            };
-            tokio::select! {
-                never = serve(listener, jobs, &site_url, game.teacher) => match never {},
-                never = serve_with_limits(phone_listener, game.phones, &game::CONNECTION_LIMITS) => match never {},
-            }
-        })
+        let listener = bind(Ipv4Addr::LOCALHOST.into(), self.port).await?;
+        let port = listener.local_addr()?.port();
+        let address = format!("http://{}", listener.local_addr()?);
+
+        if !self.class {
+            let site_url = self.site_url.as_deref().unwrap_or_default();
+            ServerAddresses { address, phones: None }.print(site_url, terminal);
+
+            let never = serve(listener, jobs, site_url, Router::new()).await;
+            match never {}
+        }
+
+        let (phone_listener, game) = self.open_game(port).await?;
+        let phones = Some(game.join_url);
+        ServerAddresses { address, phones }.print(&game.site_url, terminal);
+
+        tokio::select! {
+            never = serve(listener, jobs, &game.site_url, game.teacher) => match never {},
+            never = serve_with_limits(phone_listener, game.phones, &game::CONNECTION_LIMITS) => match never {},
+        }
     }
 
     /// Listens for phones, only on the address in the join URL. The port is the playground's plus one, or any free port
@@ -102,6 +105,7 @@ impl PlaygroundArgs {
         } else {
             port.checked_add(1).unwrap_or(0)
         };
+
         let host = match self.address {
             Some(address) => address.to_canonical(),
             None => local_address().await.ok_or_else(|| {
@@ -114,19 +118,22 @@ impl PlaygroundArgs {
         if host.is_unspecified() || host.is_multicast() || host == Ipv4Addr::BROADCAST {
             return Err(not_a_local_address(host));
         }
+
         let phone_listener = bind(host, phone_port).await?;
         let address = phone_listener.local_addr()?;
-        Ok((
-            phone_listener,
-            game::create_session(address, self.sale * 1000, self.site_url.as_deref()),
-        ))
+        let session = game::create_session(address, self.sale * 1000, self.site_url.as_deref());
+        Ok((phone_listener, session))
     }
 }
 
-fn parse_site_url(text: &str) -> Result<String, &'static str> {
+#[derive(Debug, thiserror::Error)]
+#[error("expected an http or https URL without `#`, such as https://example.edu/schism/")]
+struct InvalidSiteUrl;
+
+fn parse_site_url(text: &str) -> Result<String, InvalidSiteUrl> {
     let is_absolute = |uri: Uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host() != Some("");
     if text.contains('#') || !text.parse().is_ok_and(is_absolute) {
-        return Err("expected an http or https URL without `#`, such as https://example.edu/schism/");
+        return Err(InvalidSiteUrl);
     }
     Ok(text.to_owned())
 }

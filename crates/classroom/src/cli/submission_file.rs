@@ -2,7 +2,7 @@
 
 use crate::report::student_submission::Submission;
 use schism_commands::CliError;
-use std::io::Read;
+use std::io::{self, Read, Write};
 use std::path::Path;
 
 /// Writes a submission to a new file.
@@ -15,34 +15,47 @@ pub(crate) fn write_submission(submission: &Submission, path: &Path) -> Result<(
         std::fs::create_dir_all(dir).map_err(write_error)?;
     }
     let mut file = std::fs::File::create_new(path).map_err(write_error)?;
-    std::io::Write::write_all(&mut file, submission.to_json().as_bytes()).map_err(write_error)
+    file.write_all(submission.to_json().as_bytes()).map_err(write_error)
 }
 
 /// The maximum size of a submission. Genuine submissions are smaller than 1,000 bytes.
 const MAX_SUBMISSION_BYTES: u64 = 64 << 10;
 
+/// The reason why a file cannot be read as a submission.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error(transparent)]
+    Open(io::Error),
+    #[error("not a regular file")]
+    NotRegularFile,
+    #[error("cannot read it as UTF-8 text: {0}")]
+    NotText(io::Error),
+    #[error("exceeds the size limit for submissions ({} KiB)", MAX_SUBMISSION_BYTES >> 10)]
+    TooLarge,
+    #[error("invalid submission: {0}")]
+    Invalid(serde_json::Error),
+}
+
 /// Reads a submission from `file`.
 ///
 /// # Errors
-/// Returns an error message if the file cannot be read, is not a regular file, is too large, or is not a valid
-/// submission.
-pub(crate) fn read_submission(file: &Path) -> Result<Submission, String> {
-    let metadata = file.metadata().map_err(|error| error.to_string())?;
+/// Returns an error if the file cannot be read, is not a regular file, is too large, or is not a valid submission.
+pub(crate) fn read_submission(file: &Path) -> Result<Submission, ReadError> {
+    let metadata = file.metadata().map_err(ReadError::Open)?;
     if !metadata.is_file() {
-        return Err("not a regular file".to_owned());
+        return Err(ReadError::NotRegularFile);
     }
+
     let mut text = String::new();
-    let opened = std::fs::File::open(file).map_err(|error| error.to_string())?;
+    let opened = std::fs::File::open(file).map_err(ReadError::Open)?;
     let length = opened
         .take(MAX_SUBMISSION_BYTES + 1)
         .read_to_string(&mut text)
-        .map_err(|error| format!("cannot read it as UTF-8 text: {error}"))?;
+        .map_err(ReadError::NotText)?;
     if length as u64 > MAX_SUBMISSION_BYTES {
-        return Err(format!(
-            "exceeds the size limit for submissions ({} KiB)",
-            MAX_SUBMISSION_BYTES >> 10
-        ));
+        return Err(ReadError::TooLarge);
     }
+
     // Editors on Windows may add a byte order mark.
-    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| format!("invalid submission: {error}"))
+    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(ReadError::Invalid)
 }

@@ -17,6 +17,7 @@ pub(crate) fn with_progress<T>(terminal: &Terminal, steps: usize, work: impl FnO
     if !stderr().is_terminal() {
         warn(&format!("{LABEL} ..."));
     }
+
     let bar = terminal.progress_bar(steps as u64, LABEL);
     bar.tick();
     let result = work(&|| bar.inc(1));
@@ -38,10 +39,13 @@ pub(crate) fn prompt<T>(
     loop {
         terminal.print(text);
         terminal.flush();
+
         let mut line = String::new();
-        if stdin().read_line(&mut line)? == 0 {
+        let bytes_read = stdin().read_line(&mut line)?;
+        if bytes_read == 0 {
             return Err(CliError::Usage("input ended before all questions were answered".into()));
         }
+
         match parse(line.trim()) {
             Ok(answer) => return Ok(answer),
             Err(error) => terminal.line(&error.to_string()),
