@@ -10,7 +10,7 @@
 use super::choice_simulation::{self, CriterionResult};
 use super::lesson_file::find_lesson;
 use super::model_trait::{LessonModel, ValidationError};
-use super::predictions::format_quantity;
+use super::predictions::{Measurement, Prediction, claim_unit, format_quantity, measured_value};
 use super::question::{ChoiceSimulation, Question, SuccessCriterion, shuffle};
 use super::variant_comparison::run_variant;
 use schism::rng;
@@ -169,6 +169,21 @@ fn parse_embedded(name: &str, text: &str) -> CaseStudy {
     case
 }
 
+impl EvidenceTemplate {
+    /// Looks up the value and the unit of the statement's claim.
+    fn fill(&self, measured: &[Measurement], predictions: &[Prediction]) -> MeasuredEvidence {
+        let value = self.claim.as_ref().map(|claim| {
+            let value = measured_value(measured, claim).expect("the case refers only to measured claims");
+            let unit = claim_unit(predictions, claim).expect("the case refers only to predicted claims");
+            (value, unit)
+        });
+        MeasuredEvidence {
+            text: self.text.trim().to_string(),
+            value,
+        }
+    }
+}
+
 impl MeasuredEvidence {
     /// Returns the statement with the value inserted.
     pub(crate) fn to_text(&self) -> String {
@@ -187,12 +202,10 @@ impl CaseRun {
             ended.partition(|request| request.served == Some(true));
         served.sort_by_key(|request| (request.latency_ns(), request.at_ns));
         unserved.sort_by_key(|request| (request.latency_ns(), request.at_ns));
-        unserved
-            .last()
-            .into_iter()
-            .chain(served.get(served.len() / 2))
-            .copied()
-            .collect()
+
+        let slowest_unserved = unserved.last().copied();
+        let median_served = served.get(served.len() / 2).copied();
+        [slowest_unserved, median_served].into_iter().flatten().collect()
     }
 }
 
@@ -231,11 +244,7 @@ impl CaseStudy {
     /// # Panics
     /// Panics if the case names an unknown lesson or invalid parameters.
     pub fn claim_unit(&self, claim: &str) -> &'static str {
-        self.model()
-            .predict()
-            .iter()
-            .find(|prediction| prediction.claim == claim)
-            .map_or("", |prediction| prediction.unit)
+        claim_unit(&self.model().predict(), claim).unwrap_or("")
     }
 
     /// Runs the incident and measures the evidence.
@@ -251,24 +260,9 @@ impl CaseStudy {
             .variant(&self.incident.variant)
             .expect("the case names a variant of its lesson");
         let run = run_variant(&*model, model.setup(variant, seed))?;
+
         let predictions = model.predict();
-        let measure = |template: &EvidenceTemplate| {
-            let value = template.claim.as_ref().map(|claim| {
-                let measured = run.results.measured.iter().find(|measured| measured.claim == claim);
-                let unit = predictions
-                    .iter()
-                    .find(|measure| measure.claim == claim)
-                    .map(|measure| measure.unit);
-                measured
-                    .map(|measured| measured.value)
-                    .zip(unit)
-                    .expect("the case refers only to measured claims")
-            });
-            MeasuredEvidence {
-                text: template.text.trim().to_string(),
-                value,
-            }
-        };
+        let measure = |template: &EvidenceTemplate| template.fill(&run.results.measured, &predictions);
         Ok(CaseRun {
             symptom: measure(&self.symptom),
             findings: self.inquiries.iter().map(|inquiry| measure(&inquiry.finding)).collect(),
@@ -297,14 +291,13 @@ impl CaseStudy {
         let mut minutes = 0;
         for number in requested {
             let inquiry = number.checked_sub(1).and_then(|index| self.inquiries.get(index));
-            let unknown = || {
-                ValidationError::new(
-                    format!("unknown inquiry {number}"),
-                    format!("allowed: 1 to {}", self.inquiries.len()),
-                )
+            let Some(inquiry) = inquiry else {
+                let help = format!("allowed: 1 to {}", self.inquiries.len());
+                return Err(ValidationError::new(format!("unknown inquiry {number}"), help));
             };
-            minutes += inquiry.ok_or_else(unknown)?.minutes;
+            minutes += inquiry.minutes;
         }
+
         if minutes > self.minutes {
             let help = format!("only {} minutes are available, so request less evidence", self.minutes);
             return Err(ValidationError::new(
@@ -338,29 +331,24 @@ mod tests {
 
     #[test]
     fn correct_letters_differ_between_cases() {
-        let correct_letters = |case: &CaseStudy| {
-            [
-                find_choice_letter(&case.causes, |cause| cause.correct),
-                find_choice_letter(&case.fix.choices, |choice| choice.correct),
-            ]
-        };
         // For each case, collect the letters of the correct cause and the correct fix under ten seeds.
-        let letters: Vec<Vec<String>> = all_cases()
-            .into_iter()
-            .flat_map(|case| {
-                let per_seed: Vec<_> = (0..10)
-                    .map(|seed| correct_letters(&case.clone().shuffled(seed)))
-                    .collect();
-                [0, 1].map(|index| per_seed.iter().map(|letters| letters[index].clone()).collect())
-            })
-            .collect();
+        let mut letters: Vec<Vec<String>> = Vec::new();
+        for case in all_cases() {
+            let mut cause_letters = Vec::new();
+            let mut fix_letters = Vec::new();
+            for seed in 0..10 {
+                let shuffled = case.clone().shuffled(seed);
+                cause_letters.push(find_choice_letter(&shuffled.causes, |cause| cause.correct));
+                fix_letters.push(find_choice_letter(&shuffled.fix.choices, |choice| choice.correct));
+            }
+            letters.push(cause_letters);
+            letters.push(fix_letters);
+        }
+
         for (number, sequence) in letters.iter().enumerate() {
-            assert!(
-                ["a", "b", "c"]
-                    .iter()
-                    .all(|letter| sequence.iter().any(|correct_letters| correct_letters == letter)),
-                "{letters:?}"
-            );
+            for letter in ["a", "b", "c"] {
+                assert!(sequence.contains(&letter.to_string()), "{letters:?}");
+            }
             assert!(!letters[..number].contains(sequence), "{letters:?}");
         }
     }
@@ -369,29 +357,22 @@ mod tests {
     fn every_number_in_the_evidence_is_measured() {
         for case in all_cases() {
             let run_result = case.run_incident(SEED).unwrap();
+
             for evidence in run_result.findings.iter().chain([&run_result.symptom]) {
                 let context = format!("{}: {}", case.name, evidence.text);
-                assert_eq!(
-                    evidence.text.matches("{}").count(),
-                    usize::from(evidence.value.is_some()),
-                    "{context}"
-                );
-                let unmeasured = if evidence.value.is_none() {
-                    evidence.text.as_str()
+                let placeholders = evidence.text.matches("{}").count();
+                if evidence.value.is_some() {
+                    assert_eq!(placeholders, 1, "{context}");
                 } else {
-                    ""
-                };
-                assert!(
-                    !unmeasured.contains(|c: char| c.is_ascii_digit()),
-                    "unmeasured number: {context}"
-                );
+                    assert_eq!(placeholders, 0, "{context}");
+                    let has_number = evidence.text.contains(|c: char| c.is_ascii_digit());
+                    assert!(!has_number, "unmeasured number: {context}");
+                }
             }
-            assert_eq!(
-                case.run_incident(SEED).unwrap().digest,
-                run_result.digest,
-                "{}",
-                case.name
-            );
+
+            let rerun = case.run_incident(SEED).unwrap();
+            assert_eq!(rerun.digest, run_result.digest, "{}", case.name);
+
             if case.inquiries.iter().any(|inquiry| inquiry.shows_traces) {
                 let served: Vec<_> = run_result
                     .representative_requests()
@@ -408,43 +389,39 @@ mod tests {
         }
     }
 
+    fn assert_shows_symptom(lookalike: &LookalikeRun, context: &str) {
+        let model = model_with_parameters(&lookalike.lesson, &lookalike.simulation);
+        let variant = model.variant(&lookalike.simulation.variant).unwrap();
+        let run = run_variant(&*model, model.setup(variant, SEED)).unwrap();
+
+        let claim = &lookalike.symptom.claim;
+        let Some(value) = measured_value(&run.results.measured, claim) else {
+            panic!("{context}: {claim} is not measured");
+        };
+        assert!(lookalike.symptom.is_met(value), "{context}: {claim} is {value}");
+    }
+
     #[test]
     fn every_cause_fits_the_symptom_and_is_decided_by_evidence() {
         for case in all_cases() {
-            assert_eq!(
-                case.causes.iter().filter(|cause| cause.correct).count(),
-                1,
-                "{}",
-                case.name
-            );
+            let correct_causes = case.causes.iter().filter(|cause| cause.correct).count();
+            assert_eq!(correct_causes, 1, "{}", case.name);
+
             for cause in &case.causes {
                 let context = format!("{}: {}", case.name, cause.text);
                 assert!(!cause.decided_by.is_empty(), "{context}: no inquiry decides this cause");
                 let exists = |number: &usize| (1..=case.inquiries.len()).contains(number);
                 assert!(cause.decided_by.iter().all(exists), "{context}");
+
                 assert_eq!(
                     cause.correct,
                     cause.lookalike.is_none(),
                     "{context}: exactly the incorrect causes need a lookalike run"
                 );
+
                 let Some(lookalike) = &cause.lookalike else { continue };
                 assert_ne!(lookalike.lesson, case.lesson, "{context}");
-                let model = model_with_parameters(&lookalike.lesson, &lookalike.simulation);
-                let variant = model.variant(&lookalike.simulation.variant).unwrap();
-                let run = run_variant(&*model, model.setup(variant, SEED)).unwrap();
-                let measured = run
-                    .results
-                    .measured
-                    .iter()
-                    .find(|measured| measured.claim == lookalike.symptom.claim);
-                let value = measured
-                    .unwrap_or_else(|| panic!("{context}: {} is not measured", lookalike.symptom.claim))
-                    .value;
-                assert!(
-                    lookalike.symptom.is_met(value),
-                    "{context}: {} is {value}",
-                    lookalike.symptom.claim
-                );
+                assert_shows_symptom(lookalike, &context);
             }
         }
     }
@@ -460,12 +437,16 @@ mod tests {
                 let is_fixed = results.iter().all(|results| results.met);
                 assert_eq!(is_fixed, choice.correct, "{}: {}: {results:?}", case.name, choice.text);
             }
+
             let all: Vec<usize> = (1..=case.inquiries.len()).collect();
             assert!(case.minutes_for(&all).is_err(), "{}", case.name);
             let needed = &case.causes.iter().find(|cause| cause.correct).unwrap().decided_by;
             assert!(case.minutes_for(needed).is_ok(), "{}", case.name);
-            assert!(case.minutes_for(&[0]).is_err() && case.minutes_for(&[99]).is_err());
+
+            assert!(case.minutes_for(&[0]).is_err());
+            assert!(case.minutes_for(&[99]).is_err());
         }
+
         assert_eq!(parse_choice(" B", 2), Ok(1));
         assert!(parse_choice("c", 2).unwrap_err().help.contains("a, b"));
     }

@@ -12,9 +12,11 @@ use super::components::{self, BalancingPolicy, FifoQueue, HealthCheck, ServerPic
 use super::evidence_tables::{EvidenceTable, mean};
 use super::http::{HttpResponse, get_ok, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
-use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
-use super::simulation_helpers::{blackhole, count_in, paced_arrivals_with_surge, secs_to_ns, timed_fault};
+use super::simulation_helpers::{
+    LoadPhase, Period, blackhole, count_in, paced_arrivals_with_surge, secs_to_ns, timed_fault,
+};
 use hyper::StatusCode;
 use schism::host::Host;
 use schism::rng;
@@ -37,7 +39,7 @@ const SERVED_IN_SURGE: &str = "served in time, during the surge";
 /// The maximum number of attempts per request.
 const MAX_ATTEMPTS: u32 = 2;
 /// The fault-free period used as a baseline, in seconds.
-const BASELINE_WINDOW_S: (f64, f64) = (2.0, 8.0);
+const BASELINE_WINDOW: Period = Period::new(2.0, 8.0);
 /// The time at which the first server crashes, in seconds.
 const SERVER_CRASH_AT_S: f64 = 9.0;
 /// The time between a machine's restart and the next disturbance, in seconds. Long enough for every client to notice
@@ -45,6 +47,11 @@ const SERVER_CRASH_AT_S: f64 = 9.0;
 const RECOVERY_S: f64 = 6.0;
 /// The length of the measurement window at the end of the surge, in seconds.
 const SURGE_WINDOW_S: f64 = 4.0;
+
+/// The tolerance for times and numbers of attempts.
+const TOLERANCE: Tolerance = Relative(0.15);
+/// The tolerance for the share of requests that are served, in percentage points.
+const SERVED_TOLERANCE: Tolerance = Absolute(2.0);
 
 /// The lesson's parameters. `central-or-peer.toml` documents them and their symbols.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -67,6 +74,10 @@ pub(super) struct CentralOrPeer {
 }
 
 impl CentralOrPeer {
+    fn round_trip_ms(&self) -> f64 {
+        2.0 * self.latency_ms as f64
+    }
+
     fn balancer_crash_at_s(&self) -> f64 {
         SERVER_CRASH_AT_S + self.down_s + RECOVERY_S
     }
@@ -86,8 +97,8 @@ impl CentralOrPeer {
 
     /// Returns the measurement window for an outage that starts at `at_s`. The window covers only requests that finish
     /// all their attempts before the machine restarts.
-    fn outage_window(&self, at_s: f64) -> (f64, f64) {
-        (at_s, at_s + self.down_s - self.total_timeout_s())
+    fn outage_window(&self, at_s: f64) -> Period {
+        Period::new(at_s, at_s + self.down_s - self.total_timeout_s())
     }
 
     /// Returns the mean time until a balancer ejects a crashed server. The crash occurs at a random point in the check
@@ -96,50 +107,146 @@ impl CentralOrPeer {
         (f64::from(self.failed_checks) + 0.5) * self.check_interval_s
     }
 
-    /// Returns two rates at which attempts reach the crashed server before the crash is detected. The first counts only
-    /// first attempts, and the second also counts retries.
-    fn failed_attempts_per_s(&self) -> (f64, f64) {
-        let first = self.requests_per_s / f64::from(self.servers);
-        (first, first * (1.0 + 1.0 / f64::from(self.servers)))
+    /// Returns the time during which retries also reach the crashed server: from the first timeout until its ejection.
+    fn retry_window_s(&self) -> f64 {
+        (self.detection_time_s() - self.timeout_s).max(0.0)
     }
 
     /// Returns the predicted percentage of requests that `balancers` serve at the end of the surge, or `None` if the
     /// load is too close to capacity to predict.
     fn served_in_surge(&self, balancers: u32) -> Option<f64> {
         let each_per_s = self.surge_per_s / f64::from(balancers);
+        if each_per_s <= 0.9 * self.balanced_per_s {
+            return Some(100.0);
+        }
+
         let growing_per_s = each_per_s - self.balanced_per_s;
         // The time until the queueing delay exceeds the timeout, plus a 20% margin.
         let saturated_s = 1.2 * self.balanced_per_s * self.timeout_s / growing_per_s;
-        match growing_per_s {
-            _ if each_per_s <= 0.9 * self.balanced_per_s => Some(100.0),
-            growing if growing > 0.0 && saturated_s + SURGE_WINDOW_S <= self.surge_s => Some(0.0),
-            _ => None,
+        let is_saturated_before_window = growing_per_s > 0.0 && saturated_s + SURGE_WINDOW_S <= self.surge_s;
+        is_saturated_before_window.then_some(0.0)
+    }
+
+    /// Adds the predictions for a variant whose requests pass through one of `balancers` central load balancers.
+    fn predict_central(&self, claims: &mut Predictions, variant: &'static str, balancers: u32) {
+        let network_time = (4.0 * self.round_trip_ms(), "ms");
+        let explanation = "a handshake and a request, first to the balancer and then to the server";
+        claims.add(NETWORK_TIME, variant, network_time, TOLERANCE, explanation);
+
+        self.predict_server_crash_behind_balancer(claims, variant);
+
+        let (served_percent, explanation) = match balancers {
+            1 => (0.0, "all requests pass through the balancer"),
+            _ => (100.0, "the retry goes to the other balancer"),
+        };
+        claims.add(
+            SERVED_BALANCER_DOWN,
+            variant,
+            (served_percent, "%"),
+            SERVED_TOLERANCE,
+            explanation,
+        );
+
+        if let Some(percent) = self.served_in_surge(balancers) {
+            let explanation = match percent {
+                0.0 => "the surge exceeds the balancer's capacity, so requests time out in its queue",
+                _ => "each balancer's load is below its capacity",
+            };
+            claims.add(SERVED_IN_SURGE, variant, (percent, "%"), SERVED_TOLERANCE, explanation);
+        }
+    }
+
+    /// Predicts the attempts and the requests that fail before a balancer ejects the crashed server.
+    fn predict_server_crash_behind_balancer(&self, claims: &mut Predictions, variant: &'static str) {
+        let servers = f64::from(self.servers);
+        let first_attempts_per_s = self.requests_per_s / servers;
+        let all_attempts_per_s = first_attempts_per_s * (1.0 + 1.0 / servers);
+        let retries_per_s = all_attempts_per_s - first_attempts_per_s;
+        let failed_attempts = first_attempts_per_s * self.detection_time_s() + retries_per_s * self.retry_window_s();
+
+        // The phase of the health checks and the round-robin position are unknown.
+        let tolerance = Absolute(all_attempts_per_s * self.check_interval_s / 2.0 + 0.1 * failed_attempts);
+        let explanation =
+            "the crashed server gets an equal fraction of all requests and retries until its health checks fail";
+        claims.add(
+            ATTEMPTS_AT_CRASHED_SERVER,
+            variant,
+            (failed_attempts, "attempts"),
+            tolerance,
+            explanation,
+        );
+
+        let measured_s = self.down_s - self.total_timeout_s();
+        let lost_fraction = self.retry_window_s() / measured_s / servers.powi(2);
+        let served = (100.0 * (1.0 - lost_fraction), "%");
+        let explanation = "a request fails if both attempts reach the crashed server before it is ejected";
+        claims.add(SERVED_SERVER_DOWN, variant, served, SERVED_TOLERANCE, explanation);
+    }
+
+    /// Adds the predictions for a variant in which each client picks a server itself.
+    fn predict_client_side(&self, claims: &mut Predictions, variant: &'static str) {
+        let network_time = (2.0 * self.round_trip_ms(), "ms");
+        let explanation = "a handshake and a request";
+        claims.add(NETWORK_TIME, variant, network_time, TOLERANCE, explanation);
+
+        let clients = f64::from(self.clients);
+        let (failed_attempts, explanation) = if variant == ROUND_ROBIN {
+            (
+                clients,
+                "each client tries the crashed server once and then excludes it",
+            )
+        } else {
+            let picks_per_client = self.requests_per_s * self.down_s / f64::from(self.servers) / clients;
+            let chance_of_any_pick = 1.0 - (-picks_per_client).exp();
+            (
+                clients * chance_of_any_pick,
+                "each client that picks the crashed server during the outage makes one attempt on it",
+            )
+        };
+        let attempts = (failed_attempts, "attempts");
+        claims.add(ATTEMPTS_AT_CRASHED_SERVER, variant, attempts, TOLERANCE, explanation);
+
+        for (claim, explanation) in [
+            (SERVED_SERVER_DOWN, "the retry goes to another server"),
+            (SERVED_BALANCER_DOWN, "no request passes through a balancer"),
+            (SERVED_IN_SURGE, "the surge is below the servers' total capacity"),
+        ] {
+            claims.add(claim, variant, (100.0, "%"), SERVED_TOLERANCE, explanation);
         }
     }
 }
 
-/// The simulation state. The log holds the time of each attempt that was sent to the first server. Each request records
-/// its queueing and service time in nanoseconds.
-type Sim = components::LessonSim<CentralOrPeer, Vec<u64>, u64>;
+/// The simulation state.
+type Sim = components::LessonSim<CentralOrPeer, RunLog, RequestDetail>;
+
+#[derive(Default)]
+struct RunLog {
+    /// The time of each attempt that was sent to the first server, which is the one that crashes.
+    first_server_attempts_ns: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct RequestDetail {
+    queueing_and_service_ns: u64,
+}
 
 impl LessonModel for CentralOrPeer {
     fn bounds(&self) -> Vec<ParameterBound> {
-        let (server_capacity, total_capacity) = (self.served_per_s, f64::from(self.servers) * self.served_per_s);
+        let total_capacity = f64::from(self.servers) * self.served_per_s;
+        let capacity_after_crash = total_capacity - self.served_per_s;
+        let max_requests_per_s = (0.8 * self.balanced_per_s).min(0.8 * capacity_after_crash);
+        let max_failed_checks = (self.down_s / self.check_interval_s - 2.0).floor();
+
         // Bound the number of clients. Each client's turn to use the crashed server must come up at least twice during
         // the outage, and its turns must be at least one timeout apart.
         let per_server = self.requests_per_s / f64::from(self.servers);
         let clients = (2.0 * self.timeout_s * per_server).ceil()..=(self.down_s * per_server / 2.0).floor();
+
         vec![
-            (
-                "requests_per_s",
-                10.0..=(0.8 * self.balanced_per_s).min(0.8 * (total_capacity - server_capacity)),
-            ),
+            ("requests_per_s", 10.0..=max_requests_per_s),
             ("down_s", 3.0 * self.total_timeout_s()..=30.0),
             ("clients", clients),
-            (
-                "failed_checks",
-                1.0..=(self.down_s / self.check_interval_s - 2.0).floor(),
-            ),
+            ("failed_checks", 1.0..=max_failed_checks),
             ("exclude_s", self.down_s..=self.down_s + 4.0),
             ("surge_per_s", self.requests_per_s..=0.85 * total_capacity),
             ("surge_s", SURGE_WINDOW_S + 2.0..=60.0),
@@ -161,115 +268,22 @@ impl LessonModel for CentralOrPeer {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let round_trip_ms = 2.0 * self.latency_ms as f64;
-        let (relative, served) = (Relative(0.15), Absolute(2.0));
-        let (servers, clients) = (f64::from(self.servers), f64::from(self.clients));
-        for (variant, balancers) in [(ONE_BALANCER, 1), (TWO_BALANCERS, 2)] {
-            let network_time = (4.0 * round_trip_ms, "ms");
-            let explanation = "a handshake and a request, first to the balancer and then to the server";
-            claims.add(NETWORK_TIME, variant, network_time, relative, explanation);
-            let (first_per_s, all_per_s) = self.failed_attempts_per_s();
-            let retry_window_s = (self.detection_time_s() - self.timeout_s).max(0.0);
-            let failed_attempts = first_per_s * self.detection_time_s() + (all_per_s - first_per_s) * retry_window_s;
-            // The phase of the health checks and the round-robin position are unknown.
-            let tolerance = Absolute(all_per_s * self.check_interval_s / 2.0 + 0.1 * failed_attempts);
-            let explanation =
-                "the crashed server gets an equal fraction of all requests and retries until its health checks fail";
-            claims.add(
-                ATTEMPTS_AT_CRASHED_SERVER,
-                variant,
-                (failed_attempts, "attempts"),
-                tolerance,
-                explanation,
-            );
-            let lost = retry_window_s / (self.down_s - self.total_timeout_s()) / servers.powi(2);
-            let explanation = "a request fails if both attempts reach the crashed server before it is ejected";
-            claims.add(
-                SERVED_SERVER_DOWN,
-                variant,
-                (100.0 * (1.0 - lost), "%"),
-                served,
-                explanation,
-            );
-            let (served_percent, explanation) = match balancers {
-                1 => (0.0, "all requests pass through the balancer"),
-                _ => (100.0, "the retry goes to the other balancer"),
-            };
-            claims.add(
-                SERVED_BALANCER_DOWN,
-                variant,
-                (served_percent, "%"),
-                served,
-                explanation,
-            );
-            if let Some(late_served_percent) = self.served_in_surge(balancers) {
-                let explanation = match late_served_percent {
-                    0.0 => "the surge exceeds the balancer's capacity, so requests time out in its queue",
-                    _ => "each balancer's load is below its capacity",
-                };
-                claims.add(
-                    SERVED_IN_SURGE,
-                    variant,
-                    (late_served_percent, "%"),
-                    served,
-                    explanation,
-                );
-            }
-        }
-        let sampled = clients * (1.0 - (-self.requests_per_s * self.down_s / servers / clients).exp());
-        for (variant, failed_attempts, explanation) in [
-            (
-                ROUND_ROBIN,
-                clients,
-                "each client tries the crashed server once and then excludes it",
-            ),
-            (
-                TWO_CHOICES,
-                sampled,
-                "each client that picks the crashed server during the outage makes one attempt on it",
-            ),
-        ] {
-            claims.add(
-                NETWORK_TIME,
-                variant,
-                (2.0 * round_trip_ms, "ms"),
-                relative,
-                "a handshake and a request",
-            );
-            claims.add(
-                ATTEMPTS_AT_CRASHED_SERVER,
-                variant,
-                (failed_attempts, "attempts"),
-                relative,
-                explanation,
-            );
-            claims.add(
-                SERVED_SERVER_DOWN,
-                variant,
-                (100.0, "%"),
-                served,
-                "the retry goes to another server",
-            );
-            claims.add(
-                SERVED_BALANCER_DOWN,
-                variant,
-                (100.0, "%"),
-                served,
-                "no request passes through a balancer",
-            );
-            claims.add(
-                SERVED_IN_SURGE,
-                variant,
-                (100.0, "%"),
-                served,
-                "the surge is below the servers' total capacity",
-            );
-        }
+        self.predict_central(claims, ONE_BALANCER, 1);
+        self.predict_central(claims, TWO_BALANCERS, 2);
+        self.predict_client_side(claims, ROUND_ROBIN);
+        self.predict_client_side(claims, TWO_CHOICES);
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
-        let normal_load = (self.requests_per_s, self.surge_at_s());
-        paced_arrivals_with_surge(seed, normal_load, (self.surge_per_s, self.surge_s), self.clients)
+        let normal = LoadPhase {
+            per_s: self.requests_per_s,
+            duration_s: self.surge_at_s(),
+        };
+        let surge = LoadPhase {
+            per_s: self.surge_per_s,
+            duration_s: self.surge_s,
+        };
+        paced_arrivals_with_surge(seed, normal, surge, self.clients)
     }
 
     fn faults(&self) -> Vec<Fault> {
@@ -281,18 +295,13 @@ impl LessonModel for CentralOrPeer {
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(
-            self,
-            setup,
-            self.tick_ms,
-            self.surge_ends_s() + self.total_timeout_s() + 1.0,
-            self.latency_ms,
-        )
-        .hosts(self.servers as usize, server_name, |sim, host, _| sim.server(host))
-        // Deploy the balancers in every variant, so that the fault schedule is the same.
-        .hosts(2, balancer_name, |sim, host, _| sim.balancer(host))
-        .host("clients", Sim::clients)
-        .run(Sim::measure, Sim::evidence)
+        let duration_s = self.surge_ends_s() + self.total_timeout_s() + 1.0;
+        Sim::deploy(self, setup, self.tick_ms, duration_s, self.latency_ms)
+            .hosts(self.servers as usize, server_name, |sim, host, _| sim.server(host))
+            // Deploy the balancers in every variant, so that the fault schedule is the same.
+            .hosts(2, balancer_name, |sim, host, _| sim.balancer(host))
+            .host("clients", Sim::clients)
+            .run(Sim::measure, Sim::evidence)
     }
 }
 
@@ -309,14 +318,15 @@ impl Sim {
     /// Makes one attempt. Returns its queueing and service time in nanoseconds, or `None` if it failed.
     async fn attempt(&self, host: &Host, name: &str) -> Option<u64> {
         if name == server_name(0) {
-            self.log().push(host.now_ns());
+            self.log().first_server_attempts_ns.push(host.now_ns());
         }
         let reply = get_ok(host, name, WORK_PATH, self.params.timeout_s).await?;
         String::from_utf8_lossy(&reply.body).parse().ok()
     }
 
     async fn server(self: Rc<Self>, host: Host) {
-        let (queue, work_ns) = (FifoQueue::default(), secs_to_ns(1.0 / self.params.served_per_s));
+        let queue = FifoQueue::default();
+        let work_ns = secs_to_ns(1.0 / self.params.served_per_s);
         serve(host, async move |host, path| match path.as_str() {
             WORK_PATH => timing_reply(queue.work(host, work_ns).await),
             _ => HttpResponse::ok(),
@@ -326,34 +336,27 @@ impl Sim {
 
     /// Forwards requests round-robin to the servers that pass their health checks.
     async fn balancer(self: Rc<Self>, host: Host) {
-        let (picker, queue) = (
-            Rc::new(ServerPicker::new(
-                BalancingPolicy::RoundRobin,
-                self.params.servers as usize,
-                0,
-            )),
-            FifoQueue::default(),
-        );
+        let servers = self.params.servers as usize;
+        let picker = Rc::new(ServerPicker::new(BalancingPolicy::RoundRobin, servers, 0));
+        let queue = FifoQueue::default();
+
         // An unused balancer sends no health checks.
         if self.targets().iter().any(|target| target == host.name()) {
-            let (interval_s, failures) = (self.params.check_interval_s, self.params.failed_checks);
-            picker.start_checks(
-                &host,
-                HealthCheck {
-                    path: "/health",
-                    interval_s,
-                    failures,
-                },
-            );
+            let check = HealthCheck {
+                path: "/health",
+                interval_s: self.params.check_interval_s,
+                failures: self.params.failed_checks,
+            };
+            picker.start_checks(&host, check);
         }
+
         serve(host, async move |host, _| {
             let own_ns = queue.work(host, secs_to_ns(1.0 / self.params.balanced_per_s)).await;
-            let result = self
-                .attempt(host, &server_name(picker.pick(0, &picker.available(host))))
-                .await;
-            result.map_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT), |spent_ns| {
-                timing_reply(own_ns + spent_ns)
-            })
+            let server = picker.pick(0, &picker.available(host));
+            match self.attempt(host, &server_name(server)).await {
+                Some(spent_ns) => timing_reply(own_ns + spent_ns),
+                None => HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT),
+            }
         })
         .await;
     }
@@ -361,17 +364,24 @@ impl Sim {
     /// Runs all clients, each with its own view of the targets.
     async fn clients(self: Rc<Self>, host: Host) {
         let targets = self.targets();
-        let first =
-            |client: u32| rng::scale_below(rng::hash(self.seed, &[client.into()]), targets.len() as u64) as usize;
-        let pickers: Vec<ServerPicker> = (0..self.params.clients)
-            .map(|client| ServerPicker::new(BalancingPolicy::RoundRobin, targets.len(), first(client)))
-            .collect();
+        let mut pickers = Vec::new();
+        for client in 0..self.params.clients {
+            let hash = rng::hash(self.seed, &[client.into()]);
+            let first_target = rng::scale_below(hash, targets.len() as u64) as usize;
+            pickers.push(ServerPicker::new(
+                BalancingPolicy::RoundRobin,
+                targets.len(),
+                first_target,
+            ));
+        }
+
         self.offer(host, async move |sim, host, number| {
             sim.request(host, &targets, &pickers, number).await
         })
         .await;
     }
 
+    /// Sends the request with index `number` from its client, with retries. Returns whether it was served.
     async fn request(&self, host: &Host, targets: &[String], pickers: &[ServerPicker], number: usize) -> bool {
         let picker = &pickers[self.load[number].kind as usize];
         for _ in 0..MAX_ATTEMPTS {
@@ -381,12 +391,14 @@ impl Sim {
             } else {
                 picker.pick(0, &available)
             };
+
             let result = self.attempt(host, &targets[target]).await;
             picker.finish_request(target);
             if let Some(spent_ns) = result {
-                *self.detail(number) = spent_ns;
+                self.detail(number).queueing_and_service_ns = spent_ns;
                 return true;
             }
+
             // This also sends the retry to another target, if there is one.
             picker.exclude(target, host.now_ns() + secs_to_ns(self.params.exclude_s));
         }
@@ -394,33 +406,27 @@ impl Sim {
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (p, requests) = (&self.params, self.requests());
-        let baseline = requests.offered_in(BASELINE_WINDOW_S).served();
+        let params = &self.params;
+        let requests = self.requests();
+
+        let baseline = requests.offered_in(BASELINE_WINDOW).served();
         let network_ns = baseline
             .iter()
-            .filter_map(|request| Some(request.ended_ns? - request.at_ns - request.detail));
+            .filter_map(|request| Some(request.latency_ns()? - request.detail.queueing_and_service_ns));
+
+        let server_outage = Period::starting_at(SERVER_CRASH_AT_S, params.down_s);
+        let failed_attempts = count_in(&self.log().first_server_attempts_ns, server_outage);
+
+        let server_down = requests.offered_in(params.outage_window(SERVER_CRASH_AT_S));
+        let balancer_down = requests.offered_in(params.outage_window(params.balancer_crash_at_s()));
+        let end_of_surge = requests.offered_in(Period::ending_at(params.surge_ends_s(), SURGE_WINDOW_S));
+
         vec![
             Measurement::new(NETWORK_TIME, mean(network_ns) / 1e6),
-            Measurement::new(
-                ATTEMPTS_AT_CRASHED_SERVER,
-                count_in(&self.log(), (SERVER_CRASH_AT_S, SERVER_CRASH_AT_S + p.down_s)) as f64,
-            ),
-            Measurement::new(
-                SERVED_SERVER_DOWN,
-                requests.offered_in(p.outage_window(SERVER_CRASH_AT_S)).percent_served(),
-            ),
-            Measurement::new(
-                SERVED_BALANCER_DOWN,
-                requests
-                    .offered_in(p.outage_window(p.balancer_crash_at_s()))
-                    .percent_served(),
-            ),
-            Measurement::new(
-                SERVED_IN_SURGE,
-                requests
-                    .offered_in((p.surge_ends_s() - SURGE_WINDOW_S, p.surge_ends_s()))
-                    .percent_served(),
-            ),
+            Measurement::new(ATTEMPTS_AT_CRASHED_SERVER, failed_attempts as f64),
+            Measurement::new(SERVED_SERVER_DOWN, server_down.percent_served()),
+            Measurement::new(SERVED_BALANCER_DOWN, balancer_down.percent_served()),
+            Measurement::new(SERVED_IN_SURGE, end_of_surge.percent_served()),
         ]
     }
 
@@ -435,15 +441,19 @@ impl Sim {
             "p99 ms",
         ];
         let mut table = EvidenceTable::new("client metrics while one server is down", &header);
+
         for second in (-2..5).map(|after| SERVER_CRASH_AT_S + f64::from(after)) {
-            let offered = self.requests().offered_in((second, second + 1.0));
+            let period = Period::starting_at(second, 1.0);
+            let offered = self.requests().offered_in(period);
             let is_down = (SERVER_CRASH_AT_S..SERVER_CRASH_AT_S + self.params.down_s).contains(&second);
             let failed_attempts = if is_down {
-                count_in(&self.log(), (second, second + 1.0))
+                count_in(&self.log().first_server_attempts_ns, period)
             } else {
                 0
             };
-            let (median, p99) = (offered.latency_ms(0.5), offered.latency_ms(0.99));
+
+            let median = offered.latency_ms(0.5);
+            let p99 = offered.latency_ms(0.99);
             table.push_cells(&[
                 &second,
                 &offered.count(),

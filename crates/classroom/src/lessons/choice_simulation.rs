@@ -6,13 +6,14 @@
 //! with modified parameters, the runs determine which choices are correct.
 
 use super::model_trait::{LessonModel, ValidationError};
-use super::predictions::{Measurement, boolean_statement, claim_names, format_quantity, is_predicted};
+use super::predictions::{
+    Measurement, Prediction, boolean_statement, claim_names, claim_unit, format_quantity, is_predicted, measured_value,
+};
 use super::question::{AnswerChoice, ChoiceSimulation, Question, SuccessCriterion};
 use super::variant_comparison::run_variant;
 use schism::run::RunError;
 use schism::scenario::name_suggestions::allowed_names_help;
 use serde::Serialize;
-use std::sync::Arc;
 
 /// The result of checking one success criterion.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -34,12 +35,16 @@ impl CriterionResult {
             (Some(0.0), Some(statement)) => format!("no {statement}"),
             (Some(_), Some(statement)) => statement.to_owned(),
         };
-        let first = finding
-            .chars()
-            .next()
-            .map_or(String::new(), |first| first.to_uppercase().to_string());
         let verdict = if self.met { "Good." } else { "Not good enough." };
-        format!("{first}{}. {verdict}", finding.chars().skip(1).collect::<String>())
+        format!("{}. {verdict}", capitalize(&finding))
+    }
+}
+
+fn capitalize(text: &str) -> String {
+    let mut chars = text.chars();
+    match chars.next() {
+        Some(first) => first.to_uppercase().chain(chars).collect(),
+        None => String::new(),
     }
 }
 
@@ -49,76 +54,83 @@ impl CriterionResult {
 /// Returns an error if a choice does neither, or if a criterion or simulation is invalid.
 pub(crate) fn validate_simulations(model: &dyn LessonModel, question: &Question) -> Result<(), ValidationError> {
     if question.criteria.is_empty() {
-        return match question.choices.iter().any(|choice| choice.simulation.is_some()) {
-            true => Err(ValidationError::new(
+        if question.choices.iter().any(|choice| choice.simulation.is_some()) {
+            return Err(ValidationError::new(
                 "a choice has a `simulation`, but the question has no criteria",
                 "add `criteria`",
-            )),
-            false => Ok(()),
-        };
+            ));
+        }
+        return Ok(());
     }
+
     let predictions = model.predict();
     for criterion in &question.criteria {
-        if !is_predicted(&predictions, &criterion.claim) {
-            let help = allowed_names_help(&criterion.claim, claim_names(&predictions));
+        validate_criterion(criterion, &predictions)?;
+    }
+    for choice in &question.choices {
+        validate_choice(model, choice, &question.criteria)?;
+    }
+    Ok(())
+}
+
+fn validate_criterion(criterion: &SuccessCriterion, predictions: &[Prediction]) -> Result<(), ValidationError> {
+    let claim = &criterion.claim;
+    if !is_predicted(predictions, claim) {
+        let help = allowed_names_help(claim, claim_names(predictions));
+        return Err(ValidationError::new(format!("unknown claim `{claim}`"), help));
+    }
+
+    if criterion.at_least.is_none() && criterion.at_most.is_none() {
+        let problem = format!("the criterion for `{claim}` has no bound");
+        return Err(ValidationError::new(problem, "set `at_least` or `at_most`"));
+    }
+    Ok(())
+}
+
+fn validate_choice(
+    model: &dyn LessonModel,
+    choice: &AnswerChoice,
+    criteria: &[SuccessCriterion],
+) -> Result<(), ValidationError> {
+    let simulation = match (&choice.simulation, &choice.not_simulated) {
+        (Some(simulation), None) => simulation,
+        (None, Some(_)) if !choice.correct => return Ok(()),
+        _ => {
+            let help =
+                "set `simulation`; for a wrong choice that cannot be simulated, give the reason in `not_simulated`";
             return Err(ValidationError::new(
-                format!("unknown claim `{}`", criterion.claim),
+                format!("choice `{}` has no simulation", choice.text),
                 help,
             ));
         }
-        if criterion.at_least.is_none() && criterion.at_most.is_none() {
-            return Err(ValidationError::new(
-                format!("the criterion for `{}` has no bound", criterion.claim),
-                "set `at_least` or `at_most`",
-            ));
-        }
+    };
+
+    if model.variant(&simulation.variant).is_none() {
+        let help = allowed_names_help(&simulation.variant, model.variant_names());
+        return Err(ValidationError::new(
+            format!("unknown variant `{}`", simulation.variant),
+            help,
+        ));
     }
-    for choice in &question.choices {
-        match (&choice.simulation, &choice.not_simulated) {
-            (Some(simulation), None) => {
-                if model.variant(&simulation.variant).is_none() {
-                    let help = allowed_names_help(&simulation.variant, model.variant_names());
-                    return Err(ValidationError::new(
-                        format!("unknown variant `{}`", simulation.variant),
-                        help,
-                    ));
-                }
-                question
-                    .criteria
-                    .iter()
-                    .try_for_each(|criterion| apply_overrides(model, simulation, criterion).map(drop))?;
-            }
-            (None, Some(_)) if !choice.correct => {}
-            _ => {
-                let help =
-                    "set `simulation`; for a wrong choice that cannot be simulated, give the reason in `not_simulated`";
-                return Err(ValidationError::new(
-                    format!("choice `{}` has no simulation", choice.text),
-                    help,
-                ));
-            }
-        }
+
+    // The model must accept the parameters of every run that the choice needs.
+    for criterion in criteria {
+        model.with_parameters(&merged_overrides(simulation, criterion))?;
     }
     Ok(())
 }
 
 /// Merges the parameter overrides of a criterion and a choice. The choice takes precedence.
 fn merged_overrides(simulation: &ChoiceSimulation, criterion: &SuccessCriterion) -> toml::Table {
-    criterion
-        .parameters
-        .clone()
-        .into_iter()
-        .chain(simulation.parameters.clone())
-        .collect()
+    let mut overrides = criterion.parameters.clone();
+    overrides.extend(simulation.parameters.clone());
+    overrides
 }
 
-/// Returns the model with the overrides of a choice and a criterion applied.
-fn apply_overrides(
-    model: &dyn LessonModel,
-    simulation: &ChoiceSimulation,
-    criterion: &SuccessCriterion,
-) -> Result<Arc<dyn LessonModel>, ValidationError> {
-    model.with_parameters(&merged_overrides(simulation, criterion))
+/// The measurements of a choice under one set of parameter overrides.
+struct ChoiceRun {
+    overrides: toml::Table,
+    measured: Vec<Measurement>,
 }
 
 /// Simulates a choice against its question's criteria, stopping at the first that fails. Returns `None` if the choice
@@ -141,23 +153,25 @@ pub fn simulate_choice(
     let variant = model
         .variant(&simulation.variant)
         .expect("choices are validated when the file is parsed");
-    let mut runs: Vec<(toml::Table, Vec<Measurement>)> = Vec::new();
+
+    let mut runs: Vec<ChoiceRun> = Vec::new();
     let mut results = Vec::new();
     for criterion in &question.criteria {
         let overrides = merged_overrides(simulation, criterion);
-        let known = runs.iter().position(|(known, _)| *known == overrides);
-        let index = known.unwrap_or(runs.len());
-        if known.is_none() {
-            let model =
-                apply_overrides(model, simulation, criterion).expect("choices are validated when the file is parsed");
-            let run = run_variant(&*model, model.setup(variant, seed))?;
-            runs.push((overrides, run.results.measured));
-        }
-        let measured = runs[index]
-            .1
-            .iter()
-            .find(|measurement| measurement.claim == criterion.claim)
-            .map(|measurement| measurement.value);
+        let index = match runs.iter().position(|run| run.overrides == overrides) {
+            Some(index) => index,
+            None => {
+                let model = model
+                    .with_parameters(&overrides)
+                    .expect("choices are validated when the file is parsed");
+                let run = run_variant(&*model, model.setup(variant, seed))?;
+                let measured = run.results.measured;
+                runs.push(ChoiceRun { overrides, measured });
+                runs.len() - 1
+            }
+        };
+
+        let measured = measured_value(&runs[index].measured, &criterion.claim);
         let met = measured.is_some_and(|measured| criterion.is_met(measured));
         results.push(CriterionResult {
             claim: criterion.claim.clone(),
@@ -182,35 +196,49 @@ pub fn simulate_choice(
 /// # Panics
 /// Panics if a choice has not been validated or the lesson's code panics.
 pub fn mark_correct_choices(model: &dyn LessonModel, question: &mut Question, seed: u64) -> Result<bool, RunError> {
-    let shared = &*question;
-    let outcomes: Vec<_> = std::thread::scope(|scope| {
-        let start = |choice| scope.spawn(move || simulate_choice(model, shared, choice, seed));
-        let threads: Vec<_> = shared.choices.iter().map(start).collect();
+    let outcomes = simulate_all_choices(model, question, seed);
+
+    let predictions = model.predict();
+    for (choice, outcome) in question.choices.iter_mut().zip(outcomes) {
+        let Some(results) = outcome? else { continue };
+        choice.correct = results.iter().all(|result| result.met);
+        if choice.explanation.is_empty() {
+            choice.explanation = describe_results(&results, &predictions);
+        }
+    }
+
+    let simulated = || question.choices.iter().filter(|choice| choice.simulation.is_some());
+    let has_correct = simulated().any(|choice| choice.correct);
+    let has_wrong = simulated().any(|choice| !choice.correct);
+    Ok(has_correct && has_wrong)
+}
+
+/// Runs [`simulate_choice`] for each choice, in parallel.
+fn simulate_all_choices(
+    model: &dyn LessonModel,
+    question: &Question,
+    seed: u64,
+) -> Vec<Result<Option<Vec<CriterionResult>>, RunError>> {
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for choice in &question.choices {
+            threads.push(scope.spawn(move || simulate_choice(model, question, choice, seed)));
+        }
+
         threads
             .into_iter()
             .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
             .collect()
-    });
-    let predictions = model.predict();
-    let unit = |claim: &str| {
-        predictions
-            .iter()
-            .find(|prediction| prediction.claim == claim)
-            .map_or("", |prediction| prediction.unit)
-    };
-    for (choice, outcome) in question.choices.iter_mut().zip(outcomes) {
-        let Some(outcome) = outcome? else { continue };
-        choice.correct = outcome.iter().all(|outcome| outcome.met);
-        if choice.explanation.is_empty() {
-            choice.explanation = outcome
-                .iter()
-                .map(|outcome| outcome.describe(unit(&outcome.claim)))
-                .collect::<Vec<_>>()
-                .join(" ");
-        }
+    })
+}
+
+fn describe_results(results: &[CriterionResult], predictions: &[Prediction]) -> String {
+    let mut sentences = Vec::new();
+    for result in results {
+        let unit = claim_unit(predictions, &result.claim).unwrap_or("");
+        sentences.push(result.describe(unit));
     }
-    let mut simulated = question.choices.iter().filter(|choice| choice.simulation.is_some());
-    Ok(simulated.clone().any(|choice| choice.correct) && !simulated.all(|choice| choice.correct))
+    sentences.join(" ")
 }
 
 #[cfg(test)]
@@ -241,10 +269,9 @@ mod tests {
             let message = LessonFile::parse("own.toml", &text.replacen(from, to, 1))
                 .unwrap_err()
                 .to_plain_text();
-            assert!(
-                message.starts_with("own.toml:") && message.contains(expected),
-                "{expected} in:\n{message}"
-            );
+
+            assert!(message.starts_with("own.toml:"), "{message}");
+            assert!(message.contains(expected), "{expected} in:\n{message}");
         }
     }
 }

@@ -12,11 +12,11 @@
 use super::components;
 use super::evidence_tables::{EvidenceTable, mean, ns_to_secs_or_nan, percent};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
-use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard, CallKey};
 use super::simulation_helpers::{
-    host_id, period_ns, poisson_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng,
+    Period, host_id, poisson_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng,
 };
 use crate::tcp::events::DropCounters;
 use crate::tcp::{RTO, State, TcpError, TcpHandle, TcpSettings, TcpStream};
@@ -57,6 +57,11 @@ const SAMPLE_INTERVAL_S: f64 = 0.01;
 /// The period covered by one row of the evidence table, in seconds.
 const ROW_S: f64 = 0.4;
 
+/// The tolerance for latencies and numbers of connections.
+const TOLERANCE: Tolerance = Relative(0.1);
+/// The tolerance for percentages, in percentage points.
+const PERCENT_TOLERANCE: Tolerance = Absolute(3.0);
+
 const CLIENT: &str = "gateway";
 const API: &str = "api";
 const PORT: u16 = 80;
@@ -87,7 +92,11 @@ pub(super) struct ConnectionStorm {
 
 /// Returns the blocking probability of a system with `slots` servers and no waiting room (the Erlang B formula).
 fn erlang_b(slots: u32, load: f64) -> f64 {
-    (1..=slots).fold(1.0, |lost, slots| load * lost / (f64::from(slots) + load * lost))
+    let mut lost = 1.0;
+    for slot in 1..=slots {
+        lost = load * lost / (f64::from(slot) + load * lost);
+    }
+    lost
 }
 
 impl ConnectionStorm {
@@ -135,19 +144,92 @@ impl ConnectionStorm {
     }
 
     fn settings(&self, variant: &str) -> TcpSettings {
-        let has_longer_backlog = matches!(variant, LONGER_QUEUE | SLOW_ACCEPT | SERVER_CLOSES | RESET);
+        let syn_backlog = match variant {
+            LONGER_QUEUE | SLOW_ACCEPT | SERVER_CLOSES | RESET => self.longer_backlog,
+            _ => self.syn_backlog,
+        };
         TcpSettings {
-            syn_backlog: if has_longer_backlog {
-                self.longer_backlog
-            } else {
-                self.syn_backlog
-            } as usize,
+            syn_backlog: syn_backlog as usize,
             accept_backlog: self.accept_backlog as usize,
             ports: FIRST_PORT..=FIRST_PORT + (self.ports - 1),
             time_wait: Duration::from_secs_f64(self.time_wait_s),
             buffer_bytes: BUFFER_BYTES,
             ..TcpSettings::default()
         }
+    }
+
+    /// Predicts that the default SYN queue overflows with one connection per request.
+    fn add_syn_queue_predictions(&self, claims: &mut Predictions) {
+        let drop_probability = erlang_b(self.syn_backlog, self.half_open());
+        claims.add(
+            SYNS_DROPPED,
+            PER_REQUEST,
+            (100.0 * drop_probability, "%"),
+            PERCENT_TOLERANCE,
+            "Erlang-B(SYN queue length, arrival rate x RTT)",
+        );
+
+        let offered = self.requests_per_s * self.storm_s;
+        let ports = f64::from(self.ports);
+        let ports_used = offered * (1.0 - drop_probability);
+        // If the ports run out as well, the two causes cannot be separated.
+        if ports_used < 0.9 * ports {
+            claims.add(
+                SERVED_AT_END,
+                PER_REQUEST,
+                (100.0 * (1.0 - drop_probability), "%"),
+                PERCENT_TOLERANCE,
+                "a request is served only if its SYN is not dropped",
+            );
+            claims.add(
+                CLIENT_TIME_WAIT,
+                PER_REQUEST,
+                (ports_used, "ports"),
+                TOLERANCE,
+                "each closed connection stays in TIME-WAIT until after the storm",
+            );
+        }
+    }
+
+    /// Predicts that with a longer SYN queue, the client runs out of ports instead.
+    fn add_port_exhaustion_predictions(&self, claims: &mut Predictions) {
+        claims.add(
+            SYNS_DROPPED,
+            LONGER_QUEUE,
+            (0.0, "%"),
+            PERCENT_TOLERANCE,
+            "the SYN queue has far more slots than are needed",
+        );
+        claims.add(
+            HALF_OPEN,
+            LONGER_QUEUE,
+            (self.half_open(), "slots"),
+            TOLERANCE,
+            "arrival rate x RTT (Little's law)",
+        );
+
+        let ports = f64::from(self.ports);
+        claims.add(
+            PORTS_EXHAUSTED_AFTER,
+            LONGER_QUEUE,
+            (ports / self.requests_per_s, "s"),
+            Relative(0.05),
+            "number of ports / arrival rate",
+        );
+        claims.add(
+            SERVED_AT_END,
+            LONGER_QUEUE,
+            (0.0, "%"),
+            PERCENT_TOLERANCE,
+            "no port is released until TIME-WAIT ends",
+        );
+        claims.add(
+            CLIENT_TIME_WAIT,
+            LONGER_QUEUE,
+            (ports, "ports"),
+            TOLERANCE,
+            "every available port ends up in TIME-WAIT",
+        );
     }
 
     /// Predicts that an undersized connection pool eventually serves nothing in time.
@@ -159,7 +241,7 @@ impl ConnectionStorm {
                 SERVED_AT_END,
                 FEW_CONNECTIONS,
                 (0.0, "%"),
-                Absolute(3.0),
+                PERCENT_TOLERANCE,
                 "the pool is too small for the load, so the wait for a connection grows until requests time out",
             );
         }
@@ -170,9 +252,11 @@ impl ConnectionStorm {
         let ports = f64::from(self.ports);
         let growing_per_s = self.requests_per_s - self.accepts_per_s;
         let queue_full_s = f64::from(self.accept_backlog) / growing_per_s;
+
         // Arrivals are random, so allow four standard deviations of their count, and at least 10 %.
         let relative_noise = 4.0 * (self.requests_per_s * queue_full_s).sqrt() / f64::from(self.accept_backlog);
-        if relative_noise <= 0.15 && queue_full_s < 0.9 * ports / self.requests_per_s {
+        let fills_before_ports_run_out = queue_full_s < 0.9 * ports / self.requests_per_s;
+        if relative_noise <= 0.15 && fills_before_ports_run_out {
             claims.add(
                 QUEUE_FULL_AFTER,
                 SLOW_ACCEPT,
@@ -185,21 +269,19 @@ impl ConnectionStorm {
 
     /// Adds the predictions for the variants in which the client never runs out of ports.
     fn add_port_reuse_predictions(&self, claims: &mut Predictions) {
-        let (relative, percent_points) = (Relative(0.1), Absolute(3.0));
-        let (offered, ports) = (self.requests_per_s * self.storm_s, f64::from(self.ports));
         for variant in [SERVER_CLOSES, RESET, POOL] {
             claims.add(
                 SYNS_DROPPED,
                 variant,
                 (0.0, "%"),
-                percent_points,
+                PERCENT_TOLERANCE,
                 "the SYN queue has far more slots than there are half-open connections",
             );
             claims.add(
                 SERVED_AT_END,
                 variant,
                 (100.0, "%"),
-                percent_points,
+                PERCENT_TOLERANCE,
                 "every request gets a port",
             );
             claims.add(
@@ -210,12 +292,15 @@ impl ConnectionStorm {
                 "the client never sends the first FIN",
             );
         }
+
+        let offered = self.requests_per_s * self.storm_s;
+        let ports = f64::from(self.ports);
         let time_wait = (offered.min(ports), "ports");
         claims.add(
             SERVER_TIME_WAIT,
             SERVER_CLOSES,
             time_wait,
-            relative,
+            TOLERANCE,
             "the side that closes first enters TIME-WAIT, and each port is counted at most once",
         );
         claims.add(
@@ -225,18 +310,25 @@ impl ConnectionStorm {
             Absolute(5.0),
             "a reset skips TIME-WAIT",
         );
+
         claims.add(
             LATENCY,
             POOL,
             (1000.0 * self.pooled_latency_s(), "ms"),
-            relative,
+            TOLERANCE,
             "one round trip plus the service time",
         );
     }
 }
 
-/// The lesson's simulation state. Each request records whether it failed because no port was free.
-type Sim = components::LessonSim<ConnectionStorm, RunLog, bool>;
+/// The lesson's simulation state.
+type Sim = components::LessonSim<ConnectionStorm, RunLog, RequestDetail>;
+
+#[derive(Clone, Copy, Default)]
+struct RequestDetail {
+    /// Whether the request failed because no port was free.
+    had_no_port: bool,
+}
 
 /// A sample of the server's TCP stack.
 #[derive(Debug, Clone, Copy, Default)]
@@ -250,14 +342,26 @@ struct StackSample {
 struct RunLog {
     samples: Vec<StackSample>,
     first_accepted_ns: Option<u64>,
-    /// The number of connections in TIME-WAIT at the end, on the client and on the server.
-    time_wait: [usize; 2],
+    /// The number of the client's connections in TIME-WAIT at the end.
+    client_time_wait: usize,
+    /// The number of the server's connections in TIME-WAIT at the end.
+    server_time_wait: usize,
+}
+
+impl RunLog {
+    /// Returns the time from the first accepted connection until the accept queue first overflowed.
+    fn accept_queue_full_after_ns(&self) -> Option<u64> {
+        let full = self.samples.iter().find(|sample| sample.counts.accept_queue_full > 0)?;
+        Some(full.at_ns - self.first_accepted_ns?)
+    }
 }
 
 impl LessonModel for ConnectionStorm {
     fn bounds(&self) -> Vec<ParameterBound> {
+        // Five standard deviations above the mean of a Poisson distribution.
         let with_headroom = |mean: f64| mean + 5.0 * mean.sqrt();
         let rate = self.requests_per_s;
+
         vec![
             // Clients must time out before the kernel retransmits a dropped SYN.
             ("timeout_s", 2.0 * self.unpooled_latency_s()..=RTO.as_secs_f64() - 0.1),
@@ -281,80 +385,19 @@ impl LessonModel for ConnectionStorm {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let (relative, percent_points) = (Relative(0.1), Absolute(3.0));
-        let drop_probability = erlang_b(self.syn_backlog, self.half_open());
-        let offered = self.requests_per_s * self.storm_s;
-        let ports = f64::from(self.ports);
         let unpooled_latency = (1000.0 * self.unpooled_latency_s(), "ms");
         for variant in [PER_REQUEST, LONGER_QUEUE, SERVER_CLOSES, RESET] {
             claims.add(
                 LATENCY,
                 variant,
                 unpooled_latency,
-                relative,
+                TOLERANCE,
                 "service time plus two round trips: one to connect and one for the request",
             );
         }
-        claims.add(
-            SYNS_DROPPED,
-            PER_REQUEST,
-            (100.0 * drop_probability, "%"),
-            percent_points,
-            "Erlang-B(SYN queue length, arrival rate x RTT)",
-        );
-        let ports_used = offered * (1.0 - drop_probability);
-        // If the ports run out as well, the two causes cannot be separated.
-        if ports_used < 0.9 * ports {
-            claims.add(
-                SERVED_AT_END,
-                PER_REQUEST,
-                (100.0 * (1.0 - drop_probability), "%"),
-                percent_points,
-                "a request is served only if its SYN is not dropped",
-            );
-            claims.add(
-                CLIENT_TIME_WAIT,
-                PER_REQUEST,
-                (ports_used, "ports"),
-                relative,
-                "each closed connection stays in TIME-WAIT until after the storm",
-            );
-        }
-        claims.add(
-            SYNS_DROPPED,
-            LONGER_QUEUE,
-            (0.0, "%"),
-            percent_points,
-            "the SYN queue has far more slots than are needed",
-        );
-        claims.add(
-            HALF_OPEN,
-            LONGER_QUEUE,
-            (self.half_open(), "slots"),
-            relative,
-            "arrival rate x RTT (Little's law)",
-        );
-        claims.add(
-            PORTS_EXHAUSTED_AFTER,
-            LONGER_QUEUE,
-            (ports / self.requests_per_s, "s"),
-            Relative(0.05),
-            "number of ports / arrival rate",
-        );
-        claims.add(
-            SERVED_AT_END,
-            LONGER_QUEUE,
-            (0.0, "%"),
-            percent_points,
-            "no port is released until TIME-WAIT ends",
-        );
-        claims.add(
-            CLIENT_TIME_WAIT,
-            LONGER_QUEUE,
-            (ports, "ports"),
-            relative,
-            "every available port ends up in TIME-WAIT",
-        );
+
+        self.add_syn_queue_predictions(claims);
+        self.add_port_exhaustion_predictions(claims);
         self.add_accept_queue_prediction(claims);
         self.add_small_pool_prediction(claims);
         self.add_port_reuse_predictions(claims);
@@ -362,8 +405,9 @@ impl LessonModel for ConnectionStorm {
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut load = poisson_arrivals(&mut workload_rng(seed), self.requests_per_s, self.storm_s, 0);
-        load.iter_mut()
-            .for_each(|arrival| arrival.at_us += (STORM_START_S * 1e6) as u64);
+        for arrival in &mut load {
+            arrival.at_us += (STORM_START_S * 1e6) as u64;
+        }
         load
     }
 
@@ -377,20 +421,30 @@ impl LessonModel for ConnectionStorm {
 
 impl Sim {
     /// Starts a host's TCP stack and counts its TIME-WAIT connections at the end of the run.
-    fn start_stack(self: &Rc<Self>, host: &Host, side: usize) -> TcpHandle {
+    fn start_stack(self: &Rc<Self>, host: &Host) -> TcpHandle {
         let tcp =
             TcpHandle::start(host, self.params.settings(self.variant)).expect("each process starts only one TCP stack");
-        let (task_host, task_tcp, sim) = (host.clone(), tcp.clone(), self.clone());
+
+        let task_host = host.clone();
+        let task_tcp = tcp.clone();
+        let sim = self.clone();
         host.spawn(async move {
             sleep_until(&task_host, secs_to_ns(sim.params.duration_s() - 0.01)).await;
-            sim.log().time_wait[side] = task_tcp.with_stack(|stack, _| stack.count_in_state(State::TimeWait));
+            let count = task_tcp.with_stack(|stack, _| stack.count_in_state(State::TimeWait));
+            if task_host.name() == CLIENT {
+                sim.log().client_time_wait = count;
+            } else {
+                sim.log().server_time_wait = count;
+            }
         });
+
         tcp
     }
 
     async fn server(self: Rc<Self>, host: Host) {
-        let tcp = self.start_stack(&host, 1);
+        let tcp = self.start_stack(&host);
         host.spawn(self.clone().sample_queues(host.clone(), tcp.clone()));
+
         let listener = tcp.listen(PORT);
         let mut free_ns = 0;
         loop {
@@ -399,11 +453,15 @@ impl Sim {
             let now_ns = host.now_ns();
             self.log().first_accepted_ns.get_or_insert(now_ns);
             host.spawn(self.clone().serve(host.clone(), stream));
+
             if self.variant == SLOW_ACCEPT {
                 // Track exactly when each accept finishes, so that rounding to timer ticks does not change the accept
                 // rate.
-                let idle_ns = if now_ns > accept_started_ns { now_ns } else { 0 };
-                free_ns = idle_ns.max(free_ns) + secs_to_ns(1.0 / self.params.accepts_per_s);
+                let was_idle = now_ns > accept_started_ns;
+                if was_idle {
+                    free_ns = now_ns.max(free_ns);
+                }
+                free_ns += secs_to_ns(1.0 / self.params.accepts_per_s);
                 sleep_until(&host, free_ns).await;
             }
         }
@@ -414,10 +472,14 @@ impl Sim {
             if request.is_empty() {
                 return;
             }
+
             let call_key = CallKey::Port(host_id(&host, CLIENT), stream.client_port());
-            let (task_host, work) = (host.clone(), Duration::from_secs_f64(self.params.service_ms / 1000.0));
+            let task_host = host.clone();
+            let work = Duration::from_secs_f64(self.params.service_ms / 1000.0);
             request_tracing::handle_in_context(&host, &call_key, || async move { task_host.sleep(work).await }).await;
-            if stream.write(b"answer").await.is_err() || self.variant == SERVER_CLOSES {
+
+            let written = stream.write(b"answer").await;
+            if written.is_err() || self.variant == SERVER_CLOSES {
                 return;
             }
         }
@@ -425,32 +487,33 @@ impl Sim {
 
     /// Samples the server's queues periodically.
     async fn sample_queues(self: Rc<Self>, host: Host, tcp: TcpHandle) {
-        for sample in 0.. {
-            sleep_until(&host, secs_to_ns(STORM_START_S + f64::from(sample) * SAMPLE_INTERVAL_S)).await;
-            let (half_open, counts) = tcp.with_stack(|stack, _| (stack.queue_lengths(PORT).0, stack.counters()));
-            self.log().samples.push(StackSample {
-                at_ns: host.now_ns(),
-                half_open,
-                counts,
+        for number in 0.. {
+            sleep_until(&host, secs_to_ns(STORM_START_S + f64::from(number) * SAMPLE_INTERVAL_S)).await;
+            let sample = tcp.with_stack(|stack, at_ns| StackSample {
+                at_ns,
+                half_open: stack.syn_queue_length(PORT),
+                counts: stack.counters(),
             });
+            self.log().samples.push(sample);
         }
     }
 
     async fn client(self: Rc<Self>, host: Host) {
-        let tcp = self.start_stack(&host, 0);
+        let tcp = self.start_stack(&host);
+
+        // Open the pool's connections at even intervals during the warm-up.
         let pool_size = self.params.pool_size_of(self.variant).unwrap_or_default();
         let pool = Rc::new(ConnectionPool {
             permits: Semaphore::new(0),
             idle: RefCell::default(),
         });
         for number in 0..pool_size {
-            let (pool, tcp, task_host) = (pool.clone(), tcp.clone(), host.clone());
+            let pool = pool.clone();
+            let tcp = tcp.clone();
+            let task_host = host.clone();
             host.spawn(async move {
-                sleep_until(
-                    &task_host,
-                    secs_to_ns(WARM_UP_S * f64::from(number) / f64::from(pool_size)),
-                )
-                .await;
+                let open_at_s = WARM_UP_S * f64::from(number) / f64::from(pool_size);
+                sleep_until(&task_host, secs_to_ns(open_at_s)).await;
                 let stream = tcp
                     .connect(host_id(&task_host, API), PORT)
                     .await
@@ -458,49 +521,65 @@ impl Sim {
                 pool.put(stream);
             });
         }
+
         self.offer(host, async move |sim, host, number| {
             sim.request(host, &tcp, &pool, number).await
         })
         .await;
     }
 
+    /// Sends the request with index `number`, and returns whether it was served in time.
     async fn request(&self, host: &Host, tcp: &TcpHandle, pool: &ConnectionPool, number: usize) -> bool {
         let at_ns = host.now_ns();
         let result = if self.params.pool_size_of(self.variant).is_some() {
-            // A request that has been sent is never abandoned, so that its connection can be reused.
-            request_tracing::begin_span(host, SpanKind::Queueing, "waits for a pooled connection");
-            match with_timeout(self.params.timeout_s, pool.take()).await {
-                Some(stream) => self.send_request(host, &stream).await.inspect(|()| pool.put(stream)),
-                None => Err(TcpError::TimedOut),
-            }
+            self.request_from_pool(host, pool).await
         } else {
-            let attempt = async {
-                let handshake = CallGuard::begin(
-                    host,
-                    None,
-                    "SYN sent: connecting to the api",
-                    self.params.round_trip_ns(),
-                );
-                let stream = tcp.connect(host_id(host, API), PORT).await?;
-                handshake.complete();
-                self.send_request(host, &stream).await?;
-                match self.variant {
-                    RESET => stream.abort(),
-                    // The FIN arrives with the response or immediately after it.
-                    SERVER_CLOSES => {
-                        request_tracing::begin_span(host, SpanKind::Idle, "waits for the server to close");
-                        drop(stream.read().await?);
-                    }
-                    _ => {}
-                }
-                Ok(())
-            };
+            let attempt = self.request_on_new_connection(host, tcp);
             with_timeout(self.params.timeout_s, attempt)
                 .await
                 .unwrap_or(Err(TcpError::TimedOut))
         };
-        *self.detail(number) = result == Err(TcpError::NoPort);
+
+        self.detail(number).had_no_port = result == Err(TcpError::NoPort);
         result.is_ok() && host.now_ns() - at_ns <= secs_to_ns(self.params.timeout_s)
+    }
+
+    /// Sends a request on a pooled connection. Only the wait for the connection can time out: a request that has been
+    /// sent is never abandoned, so that its connection can be reused.
+    async fn request_from_pool(&self, host: &Host, pool: &ConnectionPool) -> Result<(), TcpError> {
+        request_tracing::begin_span(host, SpanKind::Queueing, "waits for a pooled connection");
+        let Some(stream) = with_timeout(self.params.timeout_s, pool.take()).await else {
+            return Err(TcpError::TimedOut);
+        };
+
+        self.send_request(host, &stream).await?;
+        pool.put(stream);
+        Ok(())
+    }
+
+    /// Connects, sends a request, and closes the connection in the variant's way.
+    async fn request_on_new_connection(&self, host: &Host, tcp: &TcpHandle) -> Result<(), TcpError> {
+        let handshake = CallGuard::begin(
+            host,
+            None,
+            "SYN sent: connecting to the api",
+            self.params.round_trip_ns(),
+        );
+        let stream = tcp.connect(host_id(host, API), PORT).await?;
+        handshake.complete();
+
+        self.send_request(host, &stream).await?;
+
+        match self.variant {
+            RESET => stream.abort(),
+            // The FIN arrives with the response or immediately after it.
+            SERVER_CLOSES => {
+                request_tracing::begin_span(host, SpanKind::Idle, "waits for the server to close");
+                drop(stream.read().await?);
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     async fn send_request(&self, host: &Host, stream: &TcpStream) -> Result<(), TcpError> {
@@ -511,9 +590,11 @@ impl Sim {
             "established: request to the api",
             self.params.round_trip_ns() / 2,
         );
+
         stream.write(b"question").await?;
         let response = stream.read().await?;
         call.complete();
+
         if response.is_empty() {
             Err(TcpError::Closed)
         } else {
@@ -522,49 +603,46 @@ impl Sim {
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (p, log, requests) = (&self.params, self.log(), self.requests());
+        let params = &self.params;
+        let log = self.log();
+        let requests = self.requests();
+
         let total_latency_ms: f64 = requests.latencies_ns().map(|ns| ns as f64 / 1e6).sum();
-        let dropped = log.samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
-        let no_port = requests.filter(|request| request.detail);
-        let no_port_ns = no_port.iter().map(|request| request.at_ns).min();
+        let mean_latency_ms = total_latency_ms / requests.served().count() as f64;
+
+        let no_port = requests.filter(|request| request.detail.had_no_port);
+        let ports_exhausted_ns = no_port.iter().map(|request| request.at_ns).min();
+        let ports_exhausted_after_s = ports_exhausted_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - STORM_START_S);
+
+        let syns_sent = requests.count() - no_port.count();
+        let syns_dropped = log.samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
+
         // The steady state lasts from the second round trip until the ports run out.
-        let steady =
-            secs_to_ns(STORM_START_S + 2.0 * p.round_trip_s())..no_port_ns.unwrap_or(secs_to_ns(p.storm_end_s()));
+        let steady_from_ns = secs_to_ns(STORM_START_S + 2.0 * params.round_trip_s());
+        let steady = steady_from_ns..ports_exhausted_ns.unwrap_or(secs_to_ns(params.storm_end_s()));
         let half_open = log
             .samples
             .iter()
             .filter(|sample| steady.contains(&sample.at_ns))
             .map(|sample| sample.half_open as u64);
-        let full = log.samples.iter().find(|sample| sample.counts.accept_queue_full > 0);
-        let full_ns = full
-            .zip(log.first_accepted_ns)
-            .map(|(sample, from_ns)| sample.at_ns - from_ns);
+
+        let final_window = Period::new(params.storm_end_s() - FINAL_WINDOW_S, params.duration_s());
         vec![
-            Measurement::new(LATENCY, total_latency_ms / requests.served().count() as f64),
-            Measurement::new(
-                SYNS_DROPPED,
-                percent(dropped as usize, requests.count() - no_port.count()),
-            ),
+            Measurement::new(LATENCY, mean_latency_ms),
+            Measurement::new(SYNS_DROPPED, percent(syns_dropped as usize, syns_sent)),
             Measurement::new(HALF_OPEN, mean(half_open)),
-            Measurement::new(QUEUE_FULL_AFTER, ns_to_secs_or_nan(full_ns)),
-            Measurement::new(
-                PORTS_EXHAUSTED_AFTER,
-                no_port_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - STORM_START_S),
-            ),
-            Measurement::new(
-                SERVED_AT_END,
-                requests
-                    .offered_in((p.storm_end_s() - FINAL_WINDOW_S, p.duration_s()))
-                    .percent_served(),
-            ),
-            Measurement::new(CLIENT_TIME_WAIT, log.time_wait[0] as f64),
-            Measurement::new(SERVER_TIME_WAIT, log.time_wait[1] as f64),
+            Measurement::new(QUEUE_FULL_AFTER, ns_to_secs_or_nan(log.accept_queue_full_after_ns())),
+            Measurement::new(PORTS_EXHAUSTED_AFTER, ports_exhausted_after_s),
+            Measurement::new(SERVED_AT_END, requests.offered_in(final_window).percent_served()),
+            Measurement::new(CLIENT_TIME_WAIT, log.client_time_wait as f64),
+            Measurement::new(SERVER_TIME_WAIT, log.server_time_wait as f64),
         ]
     }
 
     /// Builds a table of the counters of both hosts.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let (log, requests) = (self.log(), self.requests());
+        let log = self.log();
+        let requests = self.requests();
         let header = [
             "s",
             "requests",
@@ -575,24 +653,27 @@ impl Sim {
             "no port",
         ];
         let mut table = EvidenceTable::new("gateway requests and server counters", &header);
+
         for row in 0..(self.params.storm_s / ROW_S).floor() as u32 {
-            let period_s = (
+            let period = Period::new(
                 STORM_START_S + f64::from(row) * ROW_S,
                 STORM_START_S + f64::from(row + 1) * ROW_S,
             );
+
             let samples: Vec<&StackSample> = log
                 .samples
                 .iter()
-                .filter(|sample| period_ns(period_s).contains(&sample.at_ns))
+                .filter(|sample| period.contains_ns(sample.at_ns))
                 .collect();
-            let dropped = |sample: Option<&&StackSample>| sample.map_or(0, |sample| sample.counts.syn_queue_full);
-            let dropped = dropped(samples.last()) - dropped(samples.first());
+            let dropped_at_start = samples.first().map_or(0, |sample| sample.counts.syn_queue_full);
+            let dropped_at_end = samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
+            let dropped = dropped_at_end - dropped_at_start;
             let half_open = samples.last().map_or(0, |sample| sample.half_open);
-            let (at, offered) = (format!("{:.1}", f64::from(row) * ROW_S), requests.offered_in(period_s));
-            let (served, no_port) = (
-                offered.served().count(),
-                offered.filter(|request| request.detail).count(),
-            );
+
+            let at = format!("{:.1}", f64::from(row) * ROW_S);
+            let offered = requests.offered_in(period);
+            let served = offered.served().count();
+            let no_port = offered.filter(|request| request.detail.had_no_port).count();
             table.push_cells(&[
                 &at,
                 &offered.count(),
@@ -639,11 +720,8 @@ mod tests {
     #[test]
     fn erlang_b_matches_published_tables() {
         for (slots, load, lost) in [(1, 1.0, 0.5), (2, 1.0, 0.2), (128, 500.0, 0.745), (512, 500.0, 0.0213)] {
-            assert!(
-                (erlang_b(slots, load) - lost).abs() < 5e-4,
-                "{slots}, {load}: {}",
-                erlang_b(slots, load)
-            );
+            let computed = erlang_b(slots, load);
+            assert!((computed - lost).abs() < 5e-4, "{slots}, {load}: {computed}");
         }
     }
 }

@@ -11,21 +11,39 @@ use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
-    OperationFilter, availability_table, builtin_scenario, fit_duration, indicator, majority, partition,
-    partition_derived_values, percent_served, run_checked, settled_period_s, site,
+    OperationFilter, OperationKind, availability_table, builtin_scenario, fit_duration, indicator, majority, partition,
+    partition_derived_values, percent_served, run_checked, settled_period, site,
 };
+use super::simulation_helpers::Period;
 use schism::kv::Op;
-use schism::run::System;
-use schism::run::{RunError, generate};
-use schism::scenario::Scenario;
+use schism::run::{CompletedRun, RunError, System, generate};
+use schism::scenario::{RunSpec, Scenario};
 use schism_core::fault::schedule::Fault;
 use schism_engines::systems::{LEASE, PRIMARY_BACKUP_ASYNC, PRIMARY_BACKUP_SYNC, QUORUM};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use serde::{Deserialize, Serialize};
 
-const READS: [&str; 2] = ["reads served in time, east", "reads served in time, west"];
-const WRITES: [&str; 2] = ["writes served in time, east", "writes served in time, west"];
 const LINEARIZABLE: &str = "linearizable (1: yes)";
+
+/// A side of the partition, with the names of its claims.
+struct Side {
+    site: &'static str,
+    reads_claim: &'static str,
+    writes_claim: &'static str,
+}
+
+const SIDES: [Side; 2] = [
+    Side {
+        site: "east",
+        reads_claim: "reads served in time, east",
+        writes_claim: "writes served in time, east",
+    },
+    Side {
+        site: "west",
+        reads_claim: "reads served in time, west",
+        writes_claim: "writes served in time, west",
+    },
+];
 
 /// The number of readers per site, and also of writers.
 const CLIENTS_PER_ROLE: u16 = 3;
@@ -43,14 +61,59 @@ enum NodeRequirement {
     Majority,
 }
 
-/// Each design with its requirements for reads and for writes.
-const DESIGNS: [(System, NodeRequirement, NodeRequirement); 6] = [
-    (DUAL_PRIMARY, NodeRequirement::One, NodeRequirement::One),
-    (PRIMARY_BACKUP_ASYNC, NodeRequirement::One, NodeRequirement::One),
-    (PRIMARY_BACKUP_SYNC, NodeRequirement::Primary, NodeRequirement::All),
-    (LEASE, NodeRequirement::Majority, NodeRequirement::Majority),
-    (QUORUM, NodeRequirement::Majority, NodeRequirement::Majority),
-    (RAFT, NodeRequirement::Majority, NodeRequirement::Majority),
+impl NodeRequirement {
+    /// Explains which sides of a partition meet the requirement.
+    fn rationale(self) -> &'static str {
+        match self {
+            NodeRequirement::One => "each side has a node that responds",
+            NodeRequirement::Primary => {
+                "the primary is in the east and needs no other node to respond, and there is no failover"
+            }
+            NodeRequirement::All => "neither side has every node",
+            NodeRequirement::Majority => "at most one side has a majority",
+        }
+    }
+}
+
+/// A replication design, with its requirements for reads and for writes.
+struct Design {
+    system: System,
+    reads: NodeRequirement,
+    writes: NodeRequirement,
+}
+
+/// The design of each variant, in the order of the variants.
+const DESIGNS: [Design; 6] = [
+    Design {
+        system: DUAL_PRIMARY,
+        reads: NodeRequirement::One,
+        writes: NodeRequirement::One,
+    },
+    Design {
+        system: PRIMARY_BACKUP_ASYNC,
+        reads: NodeRequirement::One,
+        writes: NodeRequirement::One,
+    },
+    Design {
+        system: PRIMARY_BACKUP_SYNC,
+        reads: NodeRequirement::Primary,
+        writes: NodeRequirement::All,
+    },
+    Design {
+        system: LEASE,
+        reads: NodeRequirement::Majority,
+        writes: NodeRequirement::Majority,
+    },
+    Design {
+        system: QUORUM,
+        reads: NodeRequirement::Majority,
+        writes: NodeRequirement::Majority,
+    },
+    Design {
+        system: RAFT,
+        reads: NodeRequirement::Majority,
+        writes: NodeRequirement::Majority,
+    },
 ];
 
 /// The lesson's parameters, documented with their symbols in `lessons/consistency-or-availability.toml`.
@@ -64,14 +127,17 @@ pub(super) struct ConsistencyOrAvailability {
 }
 
 impl ConsistencyOrAvailability {
-    /// Returns whether each side, east and west, meets `requirement` during the partition.
-    fn available_sides(&self, requirement: NodeRequirement) -> [bool; 2] {
+    /// Returns whether a side meets `requirement` during the partition.
+    fn is_available(&self, side: &Side, requirement: NodeRequirement) -> bool {
+        let is_east = side.site == "east";
+        let nodes = if is_east { self.east } else { self.west };
         let all = self.east + self.west;
+
         match requirement {
-            NodeRequirement::One => [true, true],
-            NodeRequirement::Primary => [true, false],
-            NodeRequirement::All => [self.east, self.west].map(|side| side == all),
-            NodeRequirement::Majority => [self.east, self.west].map(|side| side >= majority(all)),
+            NodeRequirement::One => true,
+            NodeRequirement::Primary => is_east,
+            NodeRequirement::All => nodes == all,
+            NodeRequirement::Majority => nodes >= majority(all),
         }
     }
 
@@ -91,11 +157,9 @@ impl ConsistencyOrAvailability {
 
 impl LessonModel for ConsistencyOrAvailability {
     fn derived_values(&self) -> Vec<DerivedValue> {
-        [
-            partition_derived_values(self.partition_at_s, self.partition_s),
-            vec![("each", CLIENTS_PER_ROLE.into())],
-        ]
-        .concat()
+        let mut values = partition_derived_values(self.partition_at_s, self.partition_s);
+        values.push(("each", CLIENTS_PER_ROLE.into()));
+        values
     }
 
     fn diagrams(&self) -> Vec<NetworkDiagram> {
@@ -107,23 +171,30 @@ impl LessonModel for ConsistencyOrAvailability {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        for ((_, reads, writes), variant) in DESIGNS.iter().zip(self.variants()) {
-            for (names, requirement) in [(READS, *reads), (WRITES, *writes)] {
-                let rationale = match requirement {
-                    NodeRequirement::One => "each side has a node that responds",
-                    NodeRequirement::Primary => {
-                        "the primary is in the east and needs no other node to respond, and there is no failover"
-                    }
-                    NodeRequirement::All => "neither side has every node",
-                    NodeRequirement::Majority => "at most one side has a majority",
+        for (design, variant) in DESIGNS.iter().zip(self.variants()) {
+            let mut predict_availability = |claim, side, requirement: NodeRequirement| {
+                let served = if self.is_available(side, requirement) {
+                    100.0
+                } else {
+                    0.0
                 };
-                for (claim, served) in names.into_iter().zip(self.available_sides(requirement)) {
-                    let (availability, tolerance) = ((100.0 * indicator(served), "%"), Absolute(5.0));
-                    claims.add(claim, variant.name, availability, tolerance, rationale);
-                }
+                claims.add(
+                    claim,
+                    variant.name,
+                    (served, "%"),
+                    Absolute(5.0),
+                    requirement.rationale(),
+                );
+            };
+            for side in &SIDES {
+                predict_availability(side.reads_claim, side, design.reads);
             }
+            for side in &SIDES {
+                predict_availability(side.writes_claim, side, design.writes);
+            }
+
             // If only one side writes, the other cannot contradict it.
-            let both_sides_write = self.available_sides(*writes) == [true, true];
+            let both_sides_write = SIDES.iter().all(|side| self.is_available(side, design.writes));
             let rationale = if both_sides_write {
                 "both sides accept writes, so their data diverges"
             } else {
@@ -144,46 +215,44 @@ impl LessonModel for ConsistencyOrAvailability {
             .iter()
             .position(|variant| variant.name == setup.variant)
             .unwrap_or_default();
-        let (system, ..) = DESIGNS[index];
+        let system = DESIGNS[index].system;
         let scenario = self.scenario(setup);
 
         let mut spec = generate(scenario.clone(), system, setup.seed)?;
-        for scripted in &mut spec.script {
-            let key = scripted.op.key();
-            let is_reader = scripted.client % 2 == 0;
-            // By convention, a write's value is its operation ID.
-            scripted.op = if is_reader {
-                Op::Get { key }
-            } else {
-                Op::Put {
-                    key,
-                    value: u64::from(scripted.id),
-                }
-            };
-        }
+        split_readers_from_writers(&mut spec);
 
-        let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
-        run_checked(&spec, system, availability_table, |run| {
-            let availability = |site: &str, writes| {
-                percent_served(
-                    run,
-                    OperationFilter {
-                        sites: &[site],
-                        period_s,
-                        writes: Some(writes),
-                    },
-                )
-            };
-            let mut measured = Vec::new();
-            for (side, site) in ["east", "west"].into_iter().enumerate() {
-                measured.push(Measurement::new(READS[side], availability(site, false)));
-                measured.push(Measurement::new(WRITES[side], availability(site, true)));
-            }
-            measured.push(Measurement::new(
-                LINEARIZABLE,
-                run.outcome.linearizable.map_or(f64::NAN, indicator),
-            ));
-            measured
-        })
+        let period = settled_period(&scenario, self.partition_at_s, self.partition_s);
+        run_checked(&spec, system, availability_table, |run| measure(run, period))
     }
+}
+
+/// Makes every second client only read, and the others only write.
+fn split_readers_from_writers(spec: &mut RunSpec) {
+    for scripted in &mut spec.script {
+        let key = scripted.op.key();
+        let is_reader = scripted.client % 2 == 0;
+        // By convention, a write's value is its operation ID.
+        scripted.op = if is_reader {
+            Op::Get { key }
+        } else {
+            Op::Put {
+                key,
+                value: u64::from(scripted.id),
+            }
+        };
+    }
+}
+
+fn measure(run: &CompletedRun, period: Period) -> Vec<Measurement> {
+    let mut measured = Vec::new();
+    for side in &SIDES {
+        let sites = &[side.site];
+        let served = |kind| percent_served(run, OperationFilter { sites, period, kind });
+        measured.push(Measurement::new(side.reads_claim, served(OperationKind::Read)));
+        measured.push(Measurement::new(side.writes_claim, served(OperationKind::Write)));
+    }
+
+    let linearizable = run.outcome.linearizable.map_or(f64::NAN, indicator);
+    measured.push(Measurement::new(LINEARIZABLE, linearizable));
+    measured
 }

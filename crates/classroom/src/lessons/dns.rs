@@ -45,6 +45,7 @@ fn encode_query(id: u16, name: &str) -> Vec<u8> {
 fn encode_response(request: &Message, name: &Name, response: DnsResponse) -> Vec<u8> {
     let mut message = Message::response(request.metadata.id, OpCode::Query);
     message.add_queries(request.queries.iter().cloned());
+
     match response {
         DnsResponse::Address(address, ttl_s) => {
             message.add_answer(Record::from_rdata(name.clone(), ttl_s, RData::A(A(address))));
@@ -59,6 +60,7 @@ fn encode_response(request: &Message, name: &Name, response: DnsResponse) -> Vec
         }
         DnsResponse::Failure => message.metadata.response_code = ResponseCode::ServFail,
     }
+
     encode(&message)
 }
 
@@ -69,6 +71,7 @@ fn decode_response(message: &Message) -> DnsResponse {
             _ => None,
         })
     };
+
     if message.metadata.response_code != ResponseCode::NoError {
         return DnsResponse::Failure;
     }
@@ -83,39 +86,35 @@ fn decode_response(message: &Message) -> DnsResponse {
 pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Duration) -> Option<DnsResponse> {
     let socket = host.bind_datagram_socket(None).ok()?;
     let id = host.with_rng(|rng| rng.random());
-    let (label, one_way_ns) = (
-        format!("DNS query to {}", host.sim_state().host_name(server)),
-        host.sim_state().network().one_way_latency(host.id(), server),
-    );
-    let call = CallGuard::begin(
-        host,
-        Some(CallKey::Port(host.id(), socket.port())),
-        &label,
-        one_way_ns.as_nanos() as u64,
-    );
+
+    let label = format!("DNS query to {}", host.sim_state().host_name(server));
+    let one_way = host.sim_state().network().one_way_latency(host.id(), server);
+    let call_key = CallKey::Port(host.id(), socket.port());
+    let call = CallGuard::begin(host, Some(call_key), &label, one_way.as_nanos() as u64);
+
     socket.send(&encode_query(id, name), (server, PORT));
     let response = async {
         loop {
             let datagram = socket.receive().await;
-            match Message::from_vec(&datagram.bytes) {
-                Ok(message) if message.metadata.id == id && datagram.from == (server, PORT) => {
-                    return decode_response(&message);
-                }
-                _ => {}
+            let Ok(message) = Message::from_vec(&datagram.bytes) else {
+                continue;
+            };
+            if message.metadata.id == id && datagram.from == (server, PORT) {
+                return decode_response(&message);
             }
         }
     };
-    let response = tokio::time::timeout(timeout, response).await.ok();
-    if response.is_some() {
-        call.complete();
-    }
-    response
+
+    let response = tokio::time::timeout(timeout, response).await.ok()?;
+    call.complete();
+    Some(response)
 }
 
 /// Serves queries forever, each in its own task.
 pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> DnsResponse + 'static) {
     let handler = Rc::new(handler);
     let socket = Rc::new(host.bind_datagram_socket(Some(PORT)).expect("the DNS port is free"));
+
     loop {
         let datagram = socket.receive().await;
         let Ok(request) = Message::from_vec(&datagram.bytes) else {
@@ -124,13 +123,20 @@ pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Dn
         let Some(name) = request.queries.first().map(|query| query.name().clone()) else {
             continue;
         };
+
         let (from, port) = datagram.from;
-        let (handler, server, ascii) = (handler.clone(), host.clone(), name.to_ascii());
+        let handler = handler.clone();
+        let server = host.clone();
+        let ascii = name.to_ascii();
         let response = request_tracing::handle_in_context(&host, &CallKey::Port(from, port), || async move {
             handler(&server, ascii).await
         });
+
         let socket = socket.clone();
-        host.spawn(async move { socket.send(&encode_response(&request, &name, response.await), datagram.from) });
+        host.spawn(async move {
+            let response = response.await;
+            socket.send(&encode_response(&request, &name, response), datagram.from);
+        });
     }
 }
 
@@ -168,7 +174,9 @@ mod tests {
     fn responses_round_trip() {
         let name = Name::from_ascii("www.shop.example.").unwrap();
         let request = Message::from_vec(&encode_query(7, "www.shop.example.")).unwrap();
-        assert_eq!((request.metadata.id, request.queries[0].name()), (7, &name));
+        assert_eq!(request.metadata.id, 7);
+        assert_eq!(request.queries[0].name(), &name);
+
         let server = host_address(HostId(300));
         for response in [
             DnsResponse::Address(server, 60),
@@ -176,7 +184,8 @@ mod tests {
             DnsResponse::Failure,
         ] {
             let message = Message::from_vec(&encode_response(&request, &name, response)).unwrap();
-            assert_eq!((message.metadata.id, decode_response(&message)), (7, response));
+            assert_eq!(message.metadata.id, 7);
+            assert_eq!(decode_response(&message), response);
         }
         assert_eq!(host_at_address(server), HostId(300));
     }

@@ -5,16 +5,17 @@
 //! average. The client therefore holds a record with probability r TTL / (1 + r TTL). It holds a record that is valid
 //! for more than t further seconds with probability r (TTL - t) / (1 + r TTL).
 
-use super::components;
+use super::components::{self, RequestLog};
 use super::dns::{self, DnsResponse, IterativeResolver, host_address, host_at_address};
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
 use super::http::{HttpConnection, HttpResponse, get, get_ok, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
-use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
 use super::simulation_helpers::{
-    assign_random_kinds, blackhole, host_id, poisson_arrivals, sleep_until, timed_fault, with_timeout, workload_rng,
+    Period, assign_random_kinds, blackhole, host_id, poisson_arrivals, sleep_until, timed_fault, with_timeout,
+    workload_rng,
 };
 use hyper::StatusCode;
 use rand::RngExt;
@@ -109,14 +110,95 @@ impl DnsFailover {
         self.latency_ms as f64 / 1000.0
     }
 
-    /// Adds the predictions for an old server that crashes at the move and neither responds nor refuses connections.
-    fn predict_crashed(&self, claims: &mut Predictions) {
-        let (old_s, per_s) = (self.old_ttl_s(), f64::from(self.clients) * self.requests_per_min);
-        let failed = per_s * self.requests_per_min * old_s.powi(2) / 2.0 / (1.0 + self.requests_per_min * old_s);
+    fn total_requests_per_min(&self) -> f64 {
+        f64::from(self.clients) * self.requests_per_min
+    }
+
+    /// Returns the time from the move until the shared resolver's record expires.
+    fn resolver_expiry_s(&self) -> f64 {
+        // The resolver looks the name up at 0, TTL, 2 TTL, ...
+        let lookups_before_move = (self.move_at_min / self.old_ttl_s()).ceil();
+        lookups_before_move * self.old_ttl_s() - self.move_at_min
+    }
+
+    /// Returns the tolerance for a `fraction` of the clients that are active in the measurement window: 3.3 standard
+    /// errors of the sampling noise, but at least the fraction `min`.
+    fn sampling_tolerance(&self, fraction: f64, min: f64) -> Tolerance {
+        let chance_of_request = 1.0 - (-self.requests_per_min * 2.0 * HALF_WINDOW_S).exp();
+        let active_clients = f64::from(self.clients) * chance_of_request;
+        let standard_error = (fraction * (1.0 - fraction) / active_clients).sqrt();
+        Absolute(100.0 * min.max(3.3 * standard_error))
+    }
+
+    /// Predicts the share of requests that still go to the old address half of the old TTL after the move.
+    fn add_stale_request_predictions(&self, claims: &mut Predictions) {
+        let old_ttl_s = self.old_ttl_s();
+        let half_ttl_s = old_ttl_s / 2.0;
+        let mut predict = |variant, stale_fraction: f64, tolerance, rationale: &str| {
+            let stale = (100.0 * stale_fraction, "%");
+            claims.add(STALE_REQUESTS, variant, stale, tolerance, rationale);
+        };
+
+        let rationale = "the fraction of caches whose record had more than half of its TTL left at the move";
+        let stale = self.cached_fraction(old_ttl_s, half_ttl_s);
+        let tolerance = self.sampling_tolerance(stale, 0.15 * stale);
+        predict(TTL_HOUR, stale, tolerance, rationale);
+        predict(CRASHED_SERVER, stale, tolerance, rationale);
+
+        let rationale = "only records that were cached before the TTL was lowered are still valid at this time";
+        let stale = self.cached_fraction(old_ttl_s, half_ttl_s + self.late_fraction * old_ttl_s);
+        let tolerance = self.sampling_tolerance(stale, 0.15 * stale);
+        predict(LOWERED_LATE, stale, tolerance, rationale);
+
+        let rationale = "all clients share one cached record and switch when it expires";
+        let expiry_s = self.resolver_expiry_s();
+        let expires_outside_window = (half_ttl_s - expiry_s).abs() > HALF_WINDOW_S;
+        if expires_outside_window {
+            let expires_after_window = half_ttl_s + HALF_WINDOW_S < expiry_s;
+            let stale = if expires_after_window { 1.0 } else { 0.0 };
+            predict(RESOLVER, stale, Absolute(1.0), rationale);
+        }
+
+        let rationale = "an open connection needs no DNS lookup";
+        // A client whose first request comes after the move uses the new address.
+        let connected_fraction = 1.0 - (-self.requests_per_min * self.move_at_min).exp();
+        let tolerance = self.sampling_tolerance(connected_fraction, 0.02);
+        predict(KEEP_ALIVE, connected_fraction, tolerance, rationale);
+
+        let rationale = "every cached record of the old address has expired by then";
+        predict(TTL_MINUTE, 0.0, Absolute(1.0), rationale);
+        predict(LOWERED_IN_TIME, 0.0, Absolute(1.0), rationale);
+
+        let rationale = "the load balancer's address never changes";
+        predict(BALANCER, 0.0, Absolute(1.0), rationale);
+        predict(CRASHED_BEHIND_BALANCER, 0.0, Absolute(1.0), rationale);
+    }
+
+    /// Predicts the load on the authoritative server.
+    fn add_query_predictions(&self, claims: &mut Predictions) {
+        for (variant, ttl_min) in [(TTL_HOUR, self.old_ttl_min), (TTL_MINUTE, self.new_ttl_min)] {
+            let queries = self.total_requests_per_min() / (1.0 + self.requests_per_min * f64::from(ttl_min));
+            claims.add(
+                QUERIES,
+                variant,
+                (queries, "1/min"),
+                Relative(0.15),
+                "clients / (TTL + mean time between requests)",
+            );
+        }
+    }
+
+    /// Predicts how requests fail at an old server that refuses them, and at one that has crashed and does not respond.
+    fn add_failure_predictions(&self, claims: &mut Predictions) {
+        // The request rate times the integral of `cached_fraction` over the TTL.
+        let ttl_s = self.old_ttl_s();
+        let client_rate = self.requests_per_min;
+        let failed = self.total_requests_per_min() * client_rate * ttl_s.powi(2) / 2.0 / (1.0 + client_rate * ttl_s);
         let rationale = "every request that uses a stale record fails, whether the old server is down or refuses it";
         for variant in [TTL_HOUR, CRASHED_SERVER] {
             claims.add(FAILED, variant, (failed, "lost"), Relative(0.15), rationale);
         }
+
         let rationale = "one round trip to connect and one for the 503";
         claims.add(
             FAILURE_LATENCY,
@@ -125,6 +207,7 @@ impl DnsFailover {
             Relative(0.15),
             rationale,
         );
+
         let rationale = "no response arrives, so the client waits for its timeout";
         claims.add(
             FAILURE_LATENCY,
@@ -133,31 +216,33 @@ impl DnsFailover {
             Relative(0.15),
             rationale,
         );
-        let detection_time = (self.detection_time_s(), "min");
+    }
+
+    /// Predicts how long a load balancer keeps using a crashed server, and whether its clients notice.
+    fn add_crash_behind_balancer_predictions(&self, claims: &mut Predictions) {
+        let detection_s = self.detection_time_s();
         let width = self.check_interval_min / 2.0 + 6.0 * self.one_way_s();
         let rationale = "(required failed checks - 1/2) x check interval + check timeout";
         claims.add(
             LAST_STALE_REQUEST,
             CRASHED_BEHIND_BALANCER,
-            detection_time,
+            (detection_s, "min"),
             Absolute(width),
             rationale,
         );
+
         // Four round trips for the lookup, and two for each of three servers.
         let network_s = 20.0 * self.one_way_s();
         if self.balancer_timeout_min + network_s < self.timeout_min {
             let rationale = "the load balancer times out before its clients and retries on the other server";
             claims.add(FAILED, CRASHED_BEHIND_BALANCER, (0.0, "lost"), Absolute(1.0), rationale);
         } else if self.balancer_timeout_min > self.timeout_min {
-            let rationale = "clients time out before the load balancer does, so every request fails until the old server is ejected";
-            let tolerance = Absolute(per_s * width + 0.15 * per_s * detection_time.0);
-            claims.add(
-                FAILED,
-                CRASHED_BEHIND_BALANCER,
-                (per_s * detection_time.0, "lost"),
-                tolerance,
-                rationale,
-            );
+            let rationale = "clients time out before the load balancer does, \
+                so every request fails until the old server is ejected";
+            let rate = self.total_requests_per_min();
+            let failed = (rate * detection_s, "lost");
+            let tolerance = Absolute(rate * width + 0.15 * rate * detection_s);
+            claims.add(FAILED, CRASHED_BEHIND_BALANCER, failed, tolerance, rationale);
         }
     }
 
@@ -165,24 +250,23 @@ impl DnsFailover {
         self.move_at_min + self.old_ttl_s() + 3.0
     }
 
-    /// Predicts when the last request reaches the old address. The resolver's record expires `cache_expiry_s` after the
-    /// move.
-    fn add_last_stale_request_predictions(&self, claims: &mut Predictions, cache_expiry_s: f64) {
-        let old_s = self.old_ttl_s();
+    /// Predicts when the last request reaches the old address.
+    fn add_last_stale_request_predictions(&self, claims: &mut Predictions) {
         claims.add(
             LAST_STALE_REQUEST,
             TTL_HOUR,
-            (old_s, "min"),
+            (self.old_ttl_s(), "min"),
             Relative(0.1),
             "one full TTL, because some client resolved the name just before the move",
         );
         claims.add(
             LAST_STALE_REQUEST,
             RESOLVER,
-            (cache_expiry_s, "min"),
+            (self.resolver_expiry_s(), "min"),
             Relative(0.1),
             "requests go to the old address until the shared cached record expires",
         );
+
         let checks = f64::from(self.failed_checks);
         // A health check's result takes one one-way delay to arrive. A request starts five one-way delays before the
         // load balancer routes it: two for the lookup, and three to connect and send.
@@ -199,8 +283,21 @@ impl DnsFailover {
     }
 }
 
-/// The lesson's simulation state. Each request records whether it went to the old address.
-type Sim = components::LessonSim<DnsFailover, RunLog, bool>;
+/// The lesson's simulation state.
+type Sim = components::LessonSim<DnsFailover, RunLog, RequestDetail>;
+
+#[derive(Clone, Copy, Default)]
+struct RequestDetail {
+    went_to_old_address: bool,
+}
+
+/// An entry of a client's cache at one instant.
+struct CacheSample {
+    /// The name of the address: `old` or `new`.
+    address: &'static str,
+    /// The remaining TTL.
+    left_s: f64,
+}
 
 /// The observations recorded during a run.
 #[derive(Default)]
@@ -209,8 +306,8 @@ struct RunLog {
     queries_s: Vec<f64>,
     /// The times at which the load balancer forwarded a request to the old address.
     forwarded_to_old_s: Vec<f64>,
-    /// The sampled cache entries: whether the address is the old one, and the remaining TTL in seconds.
-    cache_samples: Vec<Option<(bool, f64)>>,
+    /// The entries of the sampled caches.
+    cache_samples: Vec<Option<CacheSample>>,
 }
 
 impl LessonModel for DnsFailover {
@@ -230,98 +327,16 @@ impl LessonModel for DnsFailover {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let (old_s, half_s) = (self.old_ttl_s(), self.old_ttl_s() / 2.0);
-        let clients = f64::from(self.clients);
-        let one_point = Absolute(1.0);
-        let as_percent = |fraction: f64| (100.0 * fraction, "%");
-        // Allow 15 % or 3.3 standard errors of the sampling noise, whichever is larger.
-        let active_clients = clients * (1.0 - (-self.requests_per_min * 2.0 * HALF_WINDOW_S).exp());
-        let sampling_tolerance = |fraction: f64, min: f64| {
-            Absolute(100.0 * min.max(3.3 * (fraction * (1.0 - fraction) / active_clients).sqrt()))
-        };
-        let rationale = "the fraction of caches whose record had more than half of its TTL left at the move";
-        let stale_fraction = self.cached_fraction(old_s, half_s);
-        for variant in [TTL_HOUR, CRASHED_SERVER] {
-            claims.add(
-                STALE_REQUESTS,
-                variant,
-                as_percent(stale_fraction),
-                sampling_tolerance(stale_fraction, 0.15 * stale_fraction),
-                rationale,
-            );
-        }
-        let late_s = half_s + self.late_fraction * old_s;
-        let rationale = "only records that were cached before the TTL was lowered are still valid at this time";
-        let stale_fraction = self.cached_fraction(old_s, late_s);
-        claims.add(
-            STALE_REQUESTS,
-            LOWERED_LATE,
-            as_percent(stale_fraction),
-            sampling_tolerance(stale_fraction, 0.15 * stale_fraction),
-            rationale,
-        );
-        // The resolver looks the name up at 0, TTL, 2 TTL, ...
-        let cache_expiry_s = (self.move_at_min / old_s).ceil() * old_s - self.move_at_min;
-        let rationale = "all clients share one cached record and switch when it expires";
-        let resolver_stale_fraction = if half_s + HALF_WINDOW_S < cache_expiry_s {
-            1.0
-        } else {
-            0.0
-        };
-        if (half_s - cache_expiry_s).abs() > HALF_WINDOW_S {
-            claims.add(
-                STALE_REQUESTS,
-                RESOLVER,
-                as_percent(resolver_stale_fraction),
-                one_point,
-                rationale,
-            );
-        }
-        // A client whose first request comes after the move uses the new address.
-        let connected_fraction = 1.0 - (-self.requests_per_min * self.move_at_min).exp();
-        let rationale = "an open connection needs no DNS lookup";
-        claims.add(
-            STALE_REQUESTS,
-            KEEP_ALIVE,
-            as_percent(connected_fraction),
-            sampling_tolerance(connected_fraction, 0.02),
-            rationale,
-        );
-        let rationale = "every cached record of the old address has expired by then";
-        for variant in [TTL_MINUTE, LOWERED_IN_TIME] {
-            claims.add(STALE_REQUESTS, variant, as_percent(0.0), one_point, rationale);
-        }
-        for variant in [BALANCER, CRASHED_BEHIND_BALANCER] {
-            claims.add(
-                STALE_REQUESTS,
-                variant,
-                as_percent(0.0),
-                one_point,
-                "the load balancer's address never changes",
-            );
-        }
-        self.add_last_stale_request_predictions(claims, cache_expiry_s);
-        for (variant, ttl_s) in [(TTL_HOUR, old_s), (TTL_MINUTE, f64::from(self.new_ttl_min))] {
-            let queries = clients * self.requests_per_min / (1.0 + self.requests_per_min * ttl_s);
-            claims.add(
-                QUERIES,
-                variant,
-                (queries, "1/min"),
-                Relative(0.15),
-                "clients / (TTL + mean time between requests)",
-            );
-        }
-        self.predict_crashed(claims);
+        self.add_stale_request_predictions(claims);
+        self.add_last_stale_request_predictions(claims);
+        self.add_query_predictions(claims);
+        self.add_failure_predictions(claims);
+        self.add_crash_behind_balancer_predictions(claims);
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let load = poisson_arrivals(
-            &mut stream,
-            self.requests_per_min * f64::from(self.clients),
-            self.duration_s() - 1.0,
-            0,
-        );
+        let load = poisson_arrivals(&mut stream, self.total_requests_per_min(), self.duration_s() - 1.0, 0);
         // Splitting a Poisson process at random gives each client a Poisson process.
         assign_random_kinds(load, &mut stream, self.clients)
     }
@@ -333,6 +348,7 @@ impl LessonModel for DnsFailover {
                 .faults
                 .push(timed_fault(self.move_at_min, self.old_ttl_s() + 3.0, blackhole("old")));
         }
+
         Sim::deploy(self, &setup, self.tick_ms, self.duration_s(), self.latency_ms)
             .host("root", |_, host| delegate(host, "tld"))
             .host("tld", |_, host| delegate(host, "authority"))
@@ -396,6 +412,7 @@ async fn resolver(host: Host) {
             request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
             return DnsResponse::Address(address, left_s as u32);
         }
+
         let Some((address, ttl_s)) = cache.resolve(host).await else {
             return DnsResponse::Failure;
         };
@@ -458,6 +475,7 @@ impl Sim {
             if backend == "old" {
                 self.log().forwarded_to_old_s.push(now_s(host));
             }
+
             // Error responses are passed through. Only a timeout causes a retry on the other backend.
             let reply = match with_timeout(self.params.balancer_timeout_min, get(host, backend, "/")).await {
                 Some(reply) => reply,
@@ -471,17 +489,17 @@ impl Sim {
     /// Health-checks the old backend, and returns after the configured number of consecutive failures.
     async fn check_until_failed(self: Rc<Self>, host: Host) {
         let interval = Duration::from_secs_f64(self.params.check_interval_min);
-        host.sleep(interval.mul_f64(host.with_rng(|rng| rng.random_range(0.0..1.0))))
-            .await;
-        let (mut failed, mut next_ns) = (0, host.now_ns());
+        let phase = host.with_rng(|rng| rng.random_range(0.0..1.0));
+        host.sleep(interval.mul_f64(phase)).await;
+
+        let mut failed = 0;
+        let mut next_ns = host.now_ns();
         while failed < self.params.failed_checks {
             sleep_until(&host, next_ns).await;
             next_ns += interval.as_nanos() as u64;
-            failed = if get_ok(&host, "old", "/", self.params.check_timeout_min).await.is_some() {
-                0
-            } else {
-                failed + 1
-            };
+
+            let reply = get_ok(&host, "old", "/", self.params.check_timeout_min).await;
+            failed = if reply.is_some() { 0 } else { failed + 1 };
         }
     }
 
@@ -490,8 +508,9 @@ impl Sim {
         let ttl_s = f64::from(self.params.ttl_s(self.variant, 0.0));
         let sample = |purpose: u64| rng::hash(self.seed, &[number.into(), purpose]);
         let remaining_s = ttl_s * rng::scale_below(sample(1), 1 << 32) as f64 / (1u64 << 32) as f64;
-        let has_record = self.variant != RESOLVER
-            && rng::bernoulli(sample(0), (self.params.cached_fraction(ttl_s, 0.0) * 1e6) as u32);
+        let cached_ppm = (self.params.cached_fraction(ttl_s, 0.0) * 1e6) as u32;
+        let has_record = self.variant != RESOLVER && rng::bernoulli(sample(0), cached_ppm);
+
         Client {
             cache: DnsCache::new(host, has_record.then_some((self.published(host), remaining_s))),
             connection: RefCell::new(None),
@@ -503,14 +522,18 @@ impl Sim {
             .map(|number| self.steady_state_client(&host, number))
             .collect();
         host.spawn(self.clone().sample_caches(host.clone(), clients.clone()));
+
         self.offer(host, async move |sim, host, number| {
-            let (client, target) = (&clients[sim.load[number].kind as usize], Cell::new(None));
+            let client = &clients[sim.load[number].kind as usize];
+            let target = Cell::new(None);
             let reply = with_timeout(sim.params.timeout_min, sim.send_request(host, client, &target))
                 .await
                 .flatten();
-            *sim.detail(number) = reply
-                .as_ref()
-                .map_or(target.get() == Some(host_id(host, "old")), |reply| reply.body == "old");
+
+            sim.detail(number).went_to_old_address = match &reply {
+                Some(reply) => reply.body == "old",
+                None => target.get() == Some(host_id(host, "old")),
+            };
             reply.is_some_and(|reply| reply.status == StatusCode::OK)
         })
         .await;
@@ -518,16 +541,14 @@ impl Sim {
 
     /// Samples some clients' caches shortly after the move.
     async fn sample_caches(self: Rc<Self>, host: Host, clients: Rc<[Client]>) {
-        host.sleep(Duration::from_secs_f64(
-            self.params.move_at_min + self.params.old_ttl_s() / 6.0,
-        ))
-        .await;
+        let sample_at_s = self.params.move_at_min + self.params.old_ttl_s() / 6.0;
+        host.sleep(Duration::from_secs_f64(sample_at_s)).await;
+
         let old = host_address(host_id(&host, "old"));
         let entry = |client: &Client| {
-            client
-                .cache
-                .get(&host)
-                .map(|(address, left_s)| (address == old, left_s))
+            let (address, left_s) = client.cache.get(&host)?;
+            let address = if address == old { "old" } else { "new" };
+            Some(CacheSample { address, left_s })
         };
         self.log().cache_samples = clients.iter().take(6).map(entry).collect();
     }
@@ -550,6 +571,7 @@ impl Sim {
             }
         };
         let reply = connection.get("/").await.ok();
+
         // A connection opened for a concurrent request does not replace the persistent one.
         let mut slot = client.connection.borrow_mut();
         if self.variant == KEEP_ALIVE && connection.is_open() && (is_reused || slot.is_none()) {
@@ -558,8 +580,9 @@ impl Sim {
         reply
     }
 
+    /// Returns the service's address from the client's cache, or else resolves and caches it.
     async fn look_up(&self, host: &Host, client: &Client) -> Option<Ipv4Addr> {
-        let t_s = now_s(host);
+        let started_s = now_s(host);
         if let Some((address, left_s)) = client.cache.get(host) {
             request_tracing::annotate(
                 host,
@@ -568,6 +591,7 @@ impl Sim {
             );
             return Some(address);
         }
+
         let (address, ttl_s) = if self.variant == RESOLVER {
             match dns::query(host, host_id(host, "resolver"), SERVICE_NAME, 4 * DNS_TIMEOUT).await? {
                 DnsResponse::Address(address, ttl_s) => (address, ttl_s),
@@ -576,80 +600,86 @@ impl Sim {
         } else {
             client.cache.resolve(host).await?
         };
-        client.cache.entry.set(Some((address, t_s + f64::from(ttl_s))));
+
+        let expires_s = started_s + f64::from(ttl_s);
+        client.cache.entry.set(Some((address, expires_s)));
         Some(address)
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (p, log) = (&self.params, self.log());
+        let params = &self.params;
         let ended = self.requests().filter(|request| request.ended_ns.is_some());
-        let measured_at_s = p.move_at_min + p.old_ttl_s() / 2.0;
-        let near = ended.filter(|request| (request.at_ns as f64 / 1e9 - measured_at_s).abs() <= HALF_WINDOW_S);
-        let after = ended.offered_in((p.move_at_min, p.duration_s()));
-        let to_old_s: Vec<f64> = match self.variant {
+
+        let measured_at_s = params.move_at_min + params.old_ttl_s() / 2.0;
+        let in_window = ended.filter(|request| (request.at_ns as f64 / 1e9 - measured_at_s).abs() <= HALF_WINDOW_S);
+        let stale_percent = in_window.percent(|request| request.detail.went_to_old_address);
+
+        let after_move = ended.offered_in(Period::new(params.move_at_min, params.duration_s()));
+        let stale = after_move.filter(|request| request.detail.went_to_old_address);
+        let stale_times_s: Vec<f64> = match self.variant {
             // A crashed server does not respond, so use the load balancer's log.
-            CRASHED_BEHIND_BALANCER => log.forwarded_to_old_s.clone(),
-            _ => after
-                .iter()
-                .filter(|request| request.detail)
-                .map(|request| request.at_ns as f64 / 1e9)
-                .collect(),
+            CRASHED_BEHIND_BALANCER => self.log().forwarded_to_old_s.clone(),
+            _ => stale.iter().map(|request| request.at_ns as f64 / 1e9).collect(),
         };
-        let failed = after.unserved();
-        let latencies_us = failed
-            .iter()
-            .filter(|request| request.detail)
-            .map(|request| ((ns_to_secs_or_nan(request.ended_ns) - request.at_ns as f64 / 1e9) * 1e6) as u64);
-        let first_s = p.move_at_min / 10.0;
-        let queries = log
-            .queries_s
-            .iter()
-            .filter(|t_s| (first_s..p.move_at_min).contains(*t_s))
-            .count();
+        let last_stale_s = stale_times_s.into_iter().fold(params.move_at_min, f64::max);
+
         vec![
-            Measurement::new(STALE_REQUESTS, near.percent(|request| request.detail)),
-            Measurement::new(
-                LAST_STALE_REQUEST,
-                to_old_s.into_iter().fold(p.move_at_min, f64::max) - p.move_at_min,
-            ),
-            Measurement::new(FAILED, failed.count() as f64),
-            Measurement::new(
-                FAILURE_LATENCY,
-                percentile(latencies_us, 0.5).map_or(f64::NAN, |us| us as f64 / 1e6),
-            ),
-            Measurement::new(QUERIES, queries as f64 / (p.move_at_min - first_s)),
+            Measurement::new(STALE_REQUESTS, stale_percent),
+            Measurement::new(LAST_STALE_REQUEST, last_stale_s - params.move_at_min),
+            Measurement::new(FAILED, after_move.unserved().count() as f64),
+            Measurement::new(FAILURE_LATENCY, median_duration_s(&stale.unserved())),
+            Measurement::new(QUERIES, self.query_rate()),
         ]
+    }
+
+    /// Returns the rate of authoritative queries in the last nine tenths of the time before the move.
+    fn query_rate(&self) -> f64 {
+        let window_s = self.params.move_at_min / 10.0..self.params.move_at_min;
+        let log = self.log();
+        let queries = log.queries_s.iter().filter(|at_s| window_s.contains(*at_s)).count();
+        queries as f64 / (window_s.end - window_s.start)
     }
 
     /// Builds tables of the responses around the time of the move, and of the contents of some caches after the move.
     /// Responses are grouped by completion time, as in a server log, because a request that starts before the move can
     /// be refused after it.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let p = &self.params;
+        let params = &self.params;
         let header = ["minutes after the move", "responses", "200", "503 from the old address"];
         let mut errors = EvidenceTable::new("monitoring of both addresses", &header);
-        let step_s = p.old_ttl_s() / 30.0;
+
+        let step_s = params.old_ttl_s() / 30.0;
         for from_s in (-2..5).map(|step| f64::from(step) * step_s) {
-            let responses = self
-                .requests()
-                .ended_in((p.move_at_min + from_s, p.move_at_min + from_s + step_s));
-            let refused = responses.unserved().filter(|request| request.detail).count();
+            let period = Period::starting_at(params.move_at_min + from_s, step_s);
+            let responses = self.requests().ended_in(period);
+            let refused = responses
+                .filter(|request| !request.ok && request.detail.went_to_old_address)
+                .count();
             let minutes = format!("{from_s:.0} to {:.0}", from_s + step_s);
             errors.push_cells(&[&minutes, &responses.count(), &responses.served().count(), &refused]);
         }
+
         let title = format!(
             "output of dig {SERVICE_NAME} for six customers, {:.0} minutes after the move",
-            p.old_ttl_s() / 6.0
+            params.old_ttl_s() / 6.0
         );
         let mut caches = EvidenceTable::new(title, &["customer", "address", "minutes left"]);
         for (number, entry) in (1..).zip(&self.log().cache_samples) {
-            let (address, remaining) = match entry {
-                Some((true, left_s)) => ("old", format!("{left_s:.0}")),
-                Some((false, left_s)) => ("new", format!("{left_s:.0}")),
-                None => ("not cached", "-".into()),
-            };
-            caches.push_cells(&[&number, &address, &remaining]);
+            match entry {
+                Some(sample) => caches.push_cells(&[&number, &sample.address, &format!("{:.0}", sample.left_s)]),
+                None => caches.push_cells(&[&number, &"not cached", &"-"]),
+            }
         }
+
         vec![errors, caches]
     }
+}
+
+/// Returns the median time until the requests ended, or NaN if there are none.
+fn median_duration_s(requests: &RequestLog<RequestDetail>) -> f64 {
+    let durations_us = requests.iter().map(|request| {
+        let duration_s = ns_to_secs_or_nan(request.ended_ns) - request.at_ns as f64 / 1e9;
+        (duration_s * 1e6) as u64
+    });
+    percentile(durations_us, 0.5).map_or(f64::NAN, |us| us as f64 / 1e6)
 }

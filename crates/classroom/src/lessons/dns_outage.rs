@@ -12,7 +12,9 @@ use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArriv
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
-use super::simulation_helpers::{assign_random_kinds, count_in, host_id, paced_arrivals, packet_loss, workload_rng};
+use super::simulation_helpers::{
+    Period, assign_random_kinds, count_in, host_id, paced_arrivals, packet_loss, workload_rng,
+};
 use rand::RngExt;
 use schism::fault::kinds::{Latency, Partition};
 use schism::host::Host;
@@ -50,8 +52,17 @@ const SLOW: usize = 3;
 
 /// The failure recheck timer in milliseconds. RFC 8767, section 5, recommends 30 s; this lesson runs six times faster.
 const RECHECK_MS: u64 = 5000;
-/// The base and maximum of the exponential backoff with full jitter, in milliseconds.
-const BACKOFF_MS: (u64, u64) = (200, 1000);
+/// The base of the exponential backoff with full jitter, in milliseconds.
+const BASE_BACKOFF_MS: u64 = 200;
+/// The maximum of that backoff, in milliseconds.
+const MAX_BACKOFF_MS: u64 = 1000;
+
+/// A setting of each layer that retries: the application, its stub resolver and the recursive resolver.
+struct PerLayer<T> {
+    app: T,
+    stub: T,
+    resolver: T,
+}
 
 /// The lesson's parameters, documented with their symbols in `lessons/dns-outage.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -73,24 +84,27 @@ pub(super) struct DnsOutage {
 }
 
 impl DnsOutage {
-    /// Returns the start and end of the `n`-th outage, in seconds.
-    fn outage(&self, n: usize) -> (f64, f64) {
-        let from = self.outage_s * (1 + 2 * n) as f64;
-        (from, from + self.outage_s)
+    /// Returns the period of the `n`-th outage.
+    fn outage(&self, n: usize) -> Period {
+        let from_s = self.outage_s * (1 + 2 * n) as f64;
+        Period::starting_at(from_s, self.outage_s)
     }
 
     fn duration_s(&self) -> f64 {
-        self.outage(SLOW).1 + 1.0
+        self.outage(SLOW).until_s + 1.0
     }
 
     /// Returns the maximum duration of a request. This much time at the end of an outage is not measured, so that every
     /// measured request completes within the outage.
     fn max_request_s(&self) -> f64 {
-        let [app, stub, resolver] = self.attempts(NAIVE).map(f64::from);
+        let app = f64::from(self.app_attempts);
+        let stub = f64::from(self.stub_attempts);
+        let resolver = f64::from(self.resolver_attempts);
+
         let hops_ms = app * (stub + 1.0) * (8.0 * self.latency_ms as f64 + 4.0 * self.tick_ms as f64);
         let timeout_ms = self.attempt_timeout_ms as f64;
         let naive_ms = app * stub * resolver * timeout_ms + hops_ms;
-        let one_layer_ms = app * (timeout_ms + BACKOFF_MS.1 as f64) + hops_ms;
+        let one_layer_ms = app * (timeout_ms + MAX_BACKOFF_MS as f64) + hops_ms;
         naive_ms.max(one_layer_ms) / 1000.0
     }
 
@@ -99,28 +113,102 @@ impl DnsOutage {
         [1.0, self.most_lost, self.half_lost, 1.0]
     }
 
-    /// Returns the number of attempts at the application, the stub resolver and the recursive resolver.
-    fn attempts(&self, variant: &str) -> [u32; 3] {
+    /// Returns the maximum number of attempts of each layer.
+    fn attempts(&self, variant: &str) -> PerLayer<u32> {
         match variant {
-            ONE_LAYER | BOTH => [self.app_attempts, 1, 1],
-            _ => [self.app_attempts, self.stub_attempts, self.resolver_attempts],
+            ONE_LAYER | BOTH => PerLayer {
+                app: self.app_attempts,
+                stub: 1,
+                resolver: 1,
+            },
+            _ => PerLayer {
+                app: self.app_attempts,
+                stub: self.stub_attempts,
+                resolver: self.resolver_attempts,
+            },
         }
     }
 
     /// Returns the per-attempt timeouts of the three layers. Each layer's timeout is long enough for the layer below to
     /// use up all of its attempts.
-    fn timeouts(&self, variant: &str) -> [Duration; 3] {
-        let [_, stub, resolver] = self.attempts(variant);
+    fn timeouts(&self, variant: &str) -> PerLayer<Duration> {
+        let attempts = self.attempts(variant);
         let slack_ms = 8 * self.latency_ms + 4 * self.tick_ms;
-        let resolver_ms = self.attempt_timeout_ms * u64::from(resolver) + slack_ms;
-        let stub_ms = (resolver_ms + slack_ms) * u64::from(stub) + slack_ms;
-        [stub_ms, resolver_ms, self.attempt_timeout_ms].map(Duration::from_millis)
+        let stub_ms = self.attempt_timeout_ms * u64::from(attempts.resolver) + slack_ms;
+        let app_ms = (stub_ms + slack_ms) * u64::from(attempts.stub) + slack_ms;
+
+        PerLayer {
+            app: Duration::from_millis(app_ms),
+            stub: Duration::from_millis(stub_ms),
+            resolver: Duration::from_millis(self.attempt_timeout_ms),
+        }
+    }
+
+    /// Predicts the queries and the served requests in each outage, for a variant whose resolver does not cache.
+    fn predict_without_cache(&self, claims: &mut Predictions, variant: &'static str) {
+        let attempts = self.attempts(variant);
+        let max_attempts = attempts.app * attempts.stub * attempts.resolver;
+
+        for (outage, failure_probability) in self.failure_probabilities().into_iter().enumerate() {
+            let all_attempts_fail = failure_probability.powi(max_attempts as i32);
+            let queries = if failure_probability < 1.0 {
+                (1.0 - all_attempts_fail) / (1.0 - failure_probability)
+            } else {
+                f64::from(max_attempts)
+            };
+            let rationale =
+                format!("(1 - p^{max_attempts}) / (1 - p), where the failure probability p is {failure_probability}");
+            claims.add(
+                QUERIES[outage],
+                variant,
+                (queries, "queries"),
+                Relative(0.15),
+                rationale,
+            );
+
+            let rationale = format!(
+                "1 - {failure_probability}^{max_attempts}, because a request fails only if all of its attempts fail"
+            );
+            let served = (100.0 * (1.0 - all_attempts_fail), "%");
+            claims.add(SERVED[outage], variant, served, Absolute(7.0), rationale);
+        }
+    }
+
+    /// Adds the predictions for a variant whose resolver serves expired records.
+    fn predict_with_stale_records(&self, claims: &mut Predictions, variant: &'static str) {
+        for served in SERVED {
+            let rationale = "a cached record is served even after it expires";
+            claims.add(served, variant, (100.0, "%"), Absolute(1.0), rationale);
+        }
+
+        // Only the first request in each recheck interval queries a name.
+        let recheck_s = RECHECK_MS as f64 / 1000.0;
+        let queries = f64::from(self.names * self.attempts(variant).resolver) / (recheck_s * self.requests_per_s);
+        let rationale = "each name is queried once per failure recheck interval";
+        claims.add(
+            QUERIES[PARTITIONED],
+            variant,
+            (queries, "queries"),
+            Absolute(queries.max(0.1)),
+            rationale,
+        );
     }
 }
 
-/// The lesson's simulation state. The log holds the time of each query to the authoritative server. Each request
-/// records the number of queries that it caused.
-type Sim = components::LessonSim<DnsOutage, Vec<u64>, u32>;
+/// The lesson's simulation state.
+type Sim = components::LessonSim<DnsOutage, RunLog, RequestDetail>;
+
+#[derive(Default)]
+struct RunLog {
+    /// The time of each query to the authoritative server.
+    queries_ns: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct RequestDetail {
+    /// The number of authoritative queries that the request caused.
+    queries: u32,
+}
 
 impl LessonModel for DnsOutage {
     fn bounds(&self) -> Vec<ParameterBound> {
@@ -138,67 +226,26 @@ impl LessonModel for DnsOutage {
     }
 
     fn derived_values(&self) -> Vec<DerivedValue> {
-        let [stub_ms, resolver_ms, _] = self.timeouts(NAIVE).map(|timeout| timeout.as_millis() as f64);
+        // The placeholders are named after the layer that is waited for.
+        let timeouts = self.timeouts(NAIVE);
         vec![
-            ("resolver_ms", resolver_ms),
-            ("stub_ms", stub_ms),
+            ("resolver_ms", timeouts.stub.as_millis() as f64),
+            ("stub_ms", timeouts.app.as_millis() as f64),
             ("longest_s", self.max_request_s()),
         ]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        for variant in [NAIVE, ONE_LAYER] {
-            let max_attempts: u32 = self.attempts(variant).iter().product();
-            for (outage, failure_probability) in self.failure_probabilities().into_iter().enumerate() {
-                let all_attempts_fail = failure_probability.powi(max_attempts as i32);
-                let queries = if failure_probability < 1.0 {
-                    (1.0 - all_attempts_fail) / (1.0 - failure_probability)
-                } else {
-                    f64::from(max_attempts)
-                };
-                let rationale = format!(
-                    "(1 - p^{max_attempts}) / (1 - p), where the failure probability p is {failure_probability}"
-                );
-                claims.add(
-                    QUERIES[outage],
-                    variant,
-                    (queries, "queries"),
-                    Relative(0.15),
-                    rationale,
-                );
-                let rationale = format!(
-                    "1 - {failure_probability}^{max_attempts}, because a request fails only if all of its attempts fail"
-                );
-                let served = (100.0 * (1.0 - all_attempts_fail), "%");
-                claims.add(SERVED[outage], variant, served, Absolute(7.0), rationale);
-            }
-        }
-        for variant in [SERVE_STALE, BOTH] {
-            for served in SERVED {
-                let rationale = "a cached record is served even after it expires";
-                claims.add(served, variant, (100.0, "%"), Absolute(1.0), rationale);
-            }
-            // Only the first request in each recheck interval queries a name.
-            let recheck_s = RECHECK_MS as f64 / 1000.0;
-            let queries = f64::from(self.names * self.attempts(variant)[2]) / (recheck_s * self.requests_per_s);
-            let rationale = "each name is queried once per failure recheck interval";
-            claims.add(
-                QUERIES[PARTITIONED],
-                variant,
-                (queries, "queries"),
-                Absolute(queries.max(0.1)),
-                rationale,
-            );
-        }
+        self.predict_without_cache(claims, NAIVE);
+        self.predict_without_cache(claims, ONE_LAYER);
+        self.predict_with_stale_records(claims, SERVE_STALE);
+        self.predict_with_stale_records(claims, BOTH);
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        assign_random_kinds(
-            paced_arrivals(&mut stream, self.requests_per_s, self.duration_s() - 1.0, 0),
-            &mut stream,
-            self.names,
-        )
+        let load = paced_arrivals(&mut stream, self.requests_per_s, self.duration_s() - 1.0, 0);
+        assign_random_kinds(load, &mut stream, self.names)
     }
 
     fn faults(&self) -> Vec<Fault> {
@@ -213,12 +260,14 @@ impl LessonModel for DnsOutage {
             Latency {
                 a: target("resolver"),
                 b: target("authority"),
+                // Half of the delay in each direction.
                 extra_ms: (self.slow_s * 500.0) as u64,
             }
             .into(),
         ];
+
         let ms = |s: f64| (s * 1000.0) as u64;
-        let fault = |(n, kind)| Fault::new(ms(self.outage(n).0), Some(ms(self.outage_s)), kind);
+        let fault = |(n, kind)| Fault::new(ms(self.outage(n).from_s), Some(ms(self.outage_s)), kind);
         kinds.into_iter().enumerate().map(fault).collect()
     }
 
@@ -254,30 +303,34 @@ impl Sim {
         dns::serve(host, async move |host, name| self.resolve(host, &cache, &name).await).await;
     }
 
+    /// Answers from the cache if the variant has one and the entry is fresh, and otherwise asks the authoritative server.
+    /// If that fails, an expired entry is served.
     async fn resolve(
         &self,
         host: &Host,
         cache: &RefCell<BTreeMap<String, CacheEntry>>,
         query_name: &str,
     ) -> DnsResponse {
-        let (request, name) = query_name.split_once('.').unwrap_or(("", query_name));
-        let request = request.trim_start_matches('r').parse().unwrap_or_default();
-        let cached = cache
-            .borrow()
-            .get(name)
-            .copied()
-            .filter(|_| [SERVE_STALE, BOTH].contains(&self.variant));
+        let (request_label, name) = query_name.split_once('.').unwrap_or(("", query_name));
+        let request = request_label.trim_start_matches('r').parse().unwrap_or_default();
+
+        let cached = match self.variant {
+            SERVE_STALE | BOTH => cache.borrow().get(name).copied(),
+            _ => None,
+        };
         if let Some(cached) = cached {
             if cached.until_ns > host.now_ns() {
                 request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
                 return DnsResponse::Address(cached.address, self.params.ttl_s);
             }
+
             // Serve other requests from the cache while this one refreshes the entry.
             let until_ns = host.now_ns() + RECHECK_MS * 1_000_000;
             cache
                 .borrow_mut()
                 .insert(name.into(), CacheEntry { until_ns, ..cached });
         }
+
         let resolved = self.recurse(host, query_name, request).await;
         match (resolved, cached) {
             (Some(address), _) => {
@@ -295,41 +348,51 @@ impl Sim {
 
     /// Queries the authoritative server.
     async fn recurse(&self, host: &Host, name: &str, request: usize) -> Option<Ipv4Addr> {
-        let [_, _, attempts] = self.params.attempts(self.variant);
-        let [_, _, timeout] = self.params.timeouts(self.variant);
+        let attempts = self.params.attempts(self.variant).resolver;
+        let timeout = self.params.timeouts(self.variant).resolver;
+
         for _ in 0..attempts {
-            *self.detail(request) += 1;
-            self.log().push(host.now_ns());
-            if let Some(DnsResponse::Address(address, _)) = query(host, host_id(host, "authority"), name, timeout).await
-            {
+            self.detail(request).queries += 1;
+            self.log().queries_ns.push(host.now_ns());
+
+            let response = query(host, host_id(host, "authority"), name, timeout).await;
+            if let Some(DnsResponse::Address(address, _)) = response {
                 return Some(address);
             }
         }
         None
     }
 
+    /// Queries the recursive resolver with the stub resolver's retries. Returns whether the name was resolved.
+    async fn stub_lookup(&self, host: &Host, name: &str) -> bool {
+        let attempts = self.params.attempts(self.variant).stub;
+        let timeout = self.params.timeouts(self.variant).stub;
+
+        for _ in 0..attempts {
+            let response = query(host, host_id(host, "resolver"), name, timeout).await;
+            if matches!(response, Some(DnsResponse::Address(..))) {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Runs one request, with the retries of the application and of its stub resolver.
     async fn request(&self, host: &Host, number: usize) -> bool {
         let name = &format!("r{number}.name{}.example.", self.load[number].kind);
-        let [app, stub, _] = self.params.attempts(self.variant);
-        let [app_timeout, stub_timeout, _] = self.params.timeouts(self.variant);
-        for attempt in 0..app {
-            let stub_lookup = async {
-                for _ in 0..stub {
-                    let response = query(host, host_id(host, "resolver"), name, stub_timeout).await;
-                    if matches!(response, Some(DnsResponse::Address(..))) {
-                        return true;
-                    }
-                }
-                false
-            };
-            if tokio::time::timeout(app_timeout, stub_lookup).await == Ok(true) {
+        let attempts = self.params.attempts(self.variant).app;
+        let timeout = self.params.timeouts(self.variant).app;
+
+        for attempt in 0..attempts {
+            let resolved = tokio::time::timeout(timeout, self.stub_lookup(host, name)).await;
+            if resolved == Ok(true) {
                 return true;
             }
+
             if [ONE_LAYER, BOTH].contains(&self.variant) {
-                let (base, max) = BACKOFF_MS;
                 request_tracing::begin_span(host, SpanKind::Idle, "application backs off before retrying");
-                let pause_ms = host.with_rng(|rng| rng.random_range(0..=(base << attempt).min(max)));
+                let max_pause_ms = (BASE_BACKOFF_MS << attempt).min(MAX_BACKOFF_MS);
+                let pause_ms = host.with_rng(|rng| rng.random_range(0..=max_pause_ms));
                 host.sleep(Duration::from_millis(pause_ms)).await;
             }
         }
@@ -337,18 +400,17 @@ impl Sim {
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let measure_outage = |outage: usize| {
-            let (from_s, until_s) = self.params.outage(outage);
-            let measured = self
-                .requests()
-                .offered_in((from_s + 0.1, until_s - self.params.max_request_s()));
-            let queries = mean(measured.iter().map(|request| request.detail.into()));
-            [
-                Measurement::new(QUERIES[outage], queries),
-                Measurement::new(SERVED[outage], measured.percent_served()),
-            ]
-        };
-        (0..QUERIES.len()).flat_map(measure_outage).collect()
+        let mut measured = Vec::new();
+        for index in 0..QUERIES.len() {
+            let outage = self.params.outage(index);
+            let window = Period::new(outage.from_s + 0.1, outage.until_s - self.params.max_request_s());
+            let requests = self.requests().offered_in(window);
+
+            let queries = mean(requests.iter().map(|request| request.detail.queries.into()));
+            measured.push(Measurement::new(QUERIES[index], queries));
+            measured.push(Measurement::new(SERVED[index], requests.percent_served()));
+        }
+        measured
     }
 
     /// Builds a per-second table around the start of the first outage.
@@ -362,18 +424,19 @@ impl Sim {
             "authoritative queries",
         ];
         let mut table = EvidenceTable::new("application and resolver counters", &header);
-        let (requests, start_s) = (self.requests(), self.params.outage(PARTITIONED).0 as u32);
+
+        let requests = self.requests();
+        let start_s = self.params.outage(PARTITIONED).from_s as u32;
         for second in start_s - 3..start_s + 4 {
-            let period_s = (f64::from(second), f64::from(second + 1));
-            let (offered, ended) = (requests.offered_in(period_s).count(), requests.ended_in(period_s));
-            let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
+            let period = Period::starting_at(f64::from(second), 1.0);
+            let ended = requests.ended_in(period);
             table.push_cells(&[
                 &second,
-                &offered,
-                &served,
-                &unserved,
-                &median,
-                &count_in(&self.log(), period_s),
+                &requests.offered_in(period).count(),
+                &ended.served().count(),
+                &ended.unserved().count(),
+                &ended.latency_ms(0.5),
+                &count_in(&self.log().queries_ns, period),
             ]);
         }
         vec![table]

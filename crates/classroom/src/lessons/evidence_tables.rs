@@ -51,9 +51,12 @@ pub(super) fn percentile_ms(durations_ns: impl IntoIterator<Item = u64>, p: f64)
 
 /// Returns the mean, or NaN if there are no values.
 pub(super) fn mean(values: impl IntoIterator<Item = u64>) -> f64 {
-    let (sum, count) = values
-        .into_iter()
-        .fold((0, 0_u64), |(sum, count), value| (sum + value, count + 1));
+    let mut sum = 0;
+    let mut count = 0_u64;
+    for value in values {
+        sum += value;
+        count += 1;
+    }
     sum as f64 / count as f64
 }
 
@@ -74,10 +77,9 @@ mod tests {
     #[test]
     fn percentiles_use_nearest_rank() {
         let values = [5, 1, 4, 2, 3];
-        assert_eq!(
-            [0.0, 0.5, 0.99].map(|p| percentile(values, p)),
-            [Some(1), Some(3), Some(5)]
-        );
+        assert_eq!(percentile(values, 0.0), Some(1));
+        assert_eq!(percentile(values, 0.5), Some(3));
+        assert_eq!(percentile(values, 0.99), Some(5));
         assert_eq!(percentile([], 0.5), None);
         assert!(percent(0, 0).is_nan());
     }

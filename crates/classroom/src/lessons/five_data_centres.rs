@@ -11,9 +11,10 @@ use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
-    OperationFilter, availability_table, builtin_scenario, majority, percent_served, run_checked, site, timeout_s,
+    OperationFilter, OperationKind, availability_table, builtin_scenario, majority, percent_served, run_checked, site,
+    timeout_s,
 };
-use super::simulation_helpers::timed_fault;
+use super::simulation_helpers::{Period, timed_fault};
 use schism::fault::kinds::Crash;
 use schism::history::OperationStatus;
 use schism::run::{CompletedRun, RunError, generate};
@@ -33,6 +34,8 @@ const READ_NEAR: &str = "read latency from Frankfurt";
 const ONE_DOWN: &str = "served in time, one site down";
 const TWO_DOWN: &str = "served in time, two sites down";
 
+const CITIES: [&str; 5] = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
+
 /// The time at which the largest site crashes, in seconds.
 const ONE_DOWN_S: f64 = 42.0;
 /// The time at which the two largest sites crash, in seconds.
@@ -42,7 +45,7 @@ const DOWN_S: f64 = 24.0;
 /// The time within which every node detects an outage, in seconds.
 const DETECTION_S: f64 = 12.0;
 /// The period in which latencies are measured: after the first election and before the first fault.
-const FAULT_FREE_PERIOD_S: (f64, f64) = (8.0, 41.0);
+const FAULT_FREE_PERIOD: Period = Period::new(8.0, 41.0);
 /// The latency quantile that is measured. At least this fraction of operations is delayed only by network distance.
 const UNDISTURBED_QUANTILE: f64 = 0.25;
 
@@ -76,29 +79,43 @@ fn voters(variant: &str) -> &'static [(&'static str, u16)] {
     }
 }
 
+fn total_voters(variant: &str) -> u16 {
+    voters(variant).iter().map(|(_, nodes)| nodes).sum()
+}
+
+fn leader_city(variant: &str) -> &'static str {
+    let (city, _) = voters(variant)[0];
+    city
+}
+
+/// Returns a site with one client for each city, starting with the cities that have voters.
+fn sites(variant: &str) -> Vec<SiteConfig> {
+    let mut sites = Vec::new();
+    for &(city, nodes) in voters(variant) {
+        sites.push(site(city, nodes, 1));
+    }
+    for city in CITIES {
+        if !sites.iter().any(|site| site.name == city) {
+            sites.push(site(city, 0, 1));
+        }
+    }
+    sites
+}
+
 impl FiveDataCentres {
     /// Builds the five-city scenario with the variant's voters.
     fn scenario(&self, variant: &str) -> Scenario {
         let mut scenario = builtin_scenario("five-data-centres");
-        let voters_by_city = voters(variant);
-        let cities_without_voters = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"]
-            .into_iter()
-            .filter(|city| !voters_by_city.iter().any(|(voter_city, _)| voter_city == city));
-        let sites: Vec<SiteConfig> = voters_by_city
-            .iter()
-            .copied()
-            .chain(cities_without_voters.map(|city| (city, 0)))
-            .map(|(city, nodes)| site(city, nodes, 1))
-            .collect();
-        scenario.settings.sites = sites;
+        scenario.settings.sites = sites(variant);
         for between in &mut scenario.settings.latency.between {
             if between.b == "tokyo" && ["frankfurt", "dublin"].contains(&between.a.as_str()) {
                 between.ms = self.tokyo_ms;
             }
         }
-        scenario.settings.timing.duration_ms = ((TWO_DOWN_S + DOWN_S + 4.0) * 1000.0) as u64;
-        scenario.workload.operations =
-            (self.operations_per_s * scenario.settings.timing.duration_ms as f64 / 1000.0) as u32;
+
+        let duration_ms = ((TWO_DOWN_S + DOWN_S + 4.0) * 1000.0) as u64;
+        scenario.settings.timing.duration_ms = duration_ms;
+        scenario.workload.operations = (self.operations_per_s * duration_ms as f64 / 1000.0) as u32;
         scenario.workload.cas = 0;
         scenario
     }
@@ -119,45 +136,51 @@ impl FiveDataCentres {
     }
 
     /// Returns the round-trip time from the leader to a majority, in milliseconds.
-    fn commit_ms(scenario: &Scenario, voters_by_city: &[(&str, u16)]) -> f64 {
-        let leader = voters_by_city[0].0;
-        let mut others: Vec<f64> = voters_by_city
-            .iter()
-            .flat_map(|(city, nodes)| {
-                let others = if *city == leader { nodes - 1 } else { *nodes };
-                std::iter::repeat_n(Self::round_trip_ms(scenario, leader, city), usize::from(others))
-            })
-            .collect();
-        others.sort_by(f64::total_cmp);
-        let total_voters = voters_by_city.iter().map(|(_, nodes)| nodes).sum();
-        others[usize::from(majority(total_voters)) - 2]
+    fn commit_ms(scenario: &Scenario, variant: &str) -> f64 {
+        let leader = leader_city(variant);
+        let mut round_trips_ms = Vec::new();
+        for &(city, nodes) in voters(variant) {
+            let followers = if city == leader { nodes - 1 } else { nodes };
+            for _ in 0..followers {
+                round_trips_ms.push(Self::round_trip_ms(scenario, leader, city));
+            }
+        }
+        round_trips_ms.sort_by(f64::total_cmp);
+
+        // The leader is part of the majority.
+        let needed_followers = usize::from(majority(total_voters(variant))) - 1;
+        round_trips_ms[needed_followers - 1]
     }
 }
 
-/// Returns the names of the nodes in the variant's `sites` largest sites, and the number of remaining voters.
-fn nodes_of_largest_sites(variant: &str, sites: usize) -> (Vec<String>, u16) {
+/// Returns the names of the nodes in the variant's `sites` largest sites.
+fn nodes_of_largest_sites(variant: &str, sites: usize) -> Vec<String> {
     let mut first = 1;
-    let mut sites_by_size: Vec<(u16, std::ops::Range<u16>)> = Vec::new();
-    for (_, nodes) in voters(variant) {
-        sites_by_size.push((*nodes, first..first + nodes));
+    let mut nodes_by_site = Vec::new();
+    for &(_, nodes) in voters(variant) {
+        nodes_by_site.push(first..first + nodes);
         first += nodes;
     }
-    sites_by_size.sort_by_key(|(nodes, range)| (std::cmp::Reverse(*nodes), range.start));
-    let crashed: Vec<u16> = sites_by_size
+
+    nodes_by_site.sort_by_key(|nodes| std::cmp::Reverse(nodes.len()));
+    let largest = nodes_by_site.into_iter().take(sites);
+    largest.flatten().map(|node| format!("n{node}")).collect()
+}
+
+/// Returns the faults that crash the variant's `sites` largest sites at `at_s`.
+fn crash_largest_sites(variant: &str, sites: usize, at_s: f64) -> Vec<Fault> {
+    nodes_of_largest_sites(variant, sites)
         .into_iter()
-        .take(sites)
-        .flat_map(|(_, range)| range)
-        .collect();
-    let remaining = first - 1 - crashed.len() as u16;
-    (crashed.into_iter().map(|node| format!("n{node}")).collect(), remaining)
+        .map(|node| timed_fault(at_s, DOWN_S, Crash { target: Target(node) }.into()))
+        .collect()
 }
 
 impl LessonModel for FiveDataCentres {
     fn derived_values(&self) -> Vec<DerivedValue> {
         let scenario = self.scenario(FRANKFURT);
         vec![
-            ("quiet_from_s", FAULT_FREE_PERIOD_S.0),
-            ("quiet_until_s", FAULT_FREE_PERIOD_S.1),
+            ("quiet_from_s", FAULT_FREE_PERIOD.from_s),
+            ("quiet_until_s", FAULT_FREE_PERIOD.until_s),
             ("undisturbed", UNDISTURBED_QUANTILE),
             ("down_s", DOWN_S),
             ("one_down_s", ONE_DOWN_S),
@@ -181,22 +204,22 @@ impl LessonModel for FiveDataCentres {
 
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in self.variants() {
-            let (scenario, voters_by_city) = (self.scenario(variant.name), voters(variant.name));
-            let commit_ms = FiveDataCentres::commit_ms(&scenario, voters_by_city);
+            let scenario = self.scenario(variant.name);
+            let commit_ms = FiveDataCentres::commit_ms(&scenario, variant.name);
             for (claim, city) in [
                 (WRITE_NEAR, "frankfurt"),
                 (READ_NEAR, "frankfurt"),
                 (WRITE_FAR, "tokyo"),
             ] {
-                let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, voters_by_city[0].0) + commit_ms;
+                let latency_ms = FiveDataCentres::round_trip_ms(&scenario, city, leader_city(variant.name)) + commit_ms;
                 let rationale = "one round trip from the client to the leader, plus one from the leader to a quorum";
-                let latency = (latency_ms, "ms");
-                let tolerance = Relative(0.15);
-                claims.add(claim, variant.name, latency, tolerance, rationale);
+                claims.add(claim, variant.name, (latency_ms, "ms"), Relative(0.15), rationale);
             }
-            let total_voters: u16 = voters_by_city.iter().map(|(_, nodes)| nodes).sum();
+
+            let total_voters = total_voters(variant.name);
             for (claim, sites) in [(ONE_DOWN, 1), (TWO_DOWN, 2)] {
-                let (_, remaining) = nodes_of_largest_sites(variant.name, sites);
+                let crashed = nodes_of_largest_sites(variant.name, sites);
+                let remaining = total_voters - crashed.len() as u16;
                 let availability = if remaining >= majority(total_voters) {
                     100.0
                 } else {
@@ -210,60 +233,51 @@ impl LessonModel for FiveDataCentres {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let mut scenario = self.scenario(setup.variant);
-        scenario.faults = [(ONE_DOWN_S, 1), (TWO_DOWN_S, 2)]
-            .into_iter()
-            .flat_map(|(at_s, sites)| {
-                nodes_of_largest_sites(setup.variant, sites)
-                    .0
-                    .into_iter()
-                    .map(move |node| (at_s, node))
-            })
-            .map(|(at_s, node)| timed_fault(at_s, DOWN_S, Crash { target: Target(node) }.into()))
-            .collect::<Vec<Fault>>();
+        let one_down = crash_largest_sites(setup.variant, 1, ONE_DOWN_S);
+        let two_down = crash_largest_sites(setup.variant, 2, TWO_DOWN_S);
+        scenario.faults = [one_down, two_down].concat();
+
         let mut spec = generate(scenario, RAFT, setup.seed)?;
         FiveDataCentres::align_to_ticks(&mut spec);
 
         run_checked(&spec, RAFT, availability_table, |run| {
-            let cities = ["frankfurt", "dublin", "virginia", "oregon", "tokyo"];
-            let served_during_outage = |at_s: f64| {
-                let period_s = (at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.spec.settings));
-                percent_served(
-                    run,
-                    OperationFilter {
-                        sites: &cities,
-                        period_s,
-                        writes: None,
-                    },
-                )
-            };
             vec![
-                Measurement::new(WRITE_NEAR, undisturbed_ms(run, "frankfurt", true)),
-                Measurement::new(READ_NEAR, undisturbed_ms(run, "frankfurt", false)),
-                Measurement::new(WRITE_FAR, undisturbed_ms(run, "tokyo", true)),
-                Measurement::new(ONE_DOWN, served_during_outage(ONE_DOWN_S)),
-                Measurement::new(TWO_DOWN, served_during_outage(TWO_DOWN_S)),
+                Measurement::new(WRITE_NEAR, undisturbed_ms(run, "frankfurt", OperationKind::Write)),
+                Measurement::new(READ_NEAR, undisturbed_ms(run, "frankfurt", OperationKind::Read)),
+                Measurement::new(WRITE_FAR, undisturbed_ms(run, "tokyo", OperationKind::Write)),
+                Measurement::new(ONE_DOWN, served_during_outage(run, ONE_DOWN_S)),
+                Measurement::new(TWO_DOWN, served_during_outage(run, TWO_DOWN_S)),
             ]
         })
     }
 }
 
+/// Returns the percentage of operations served during the outage that starts at `at_s`, once it has been detected.
+fn served_during_outage(run: &CompletedRun, at_s: f64) -> f64 {
+    let filter = OperationFilter {
+        sites: &CITIES,
+        period: Period::new(at_s + DETECTION_S, at_s + DOWN_S - timeout_s(&run.spec.settings)),
+        kind: OperationKind::Any,
+    };
+    percent_served(run, filter)
+}
+
 /// Returns the latency of a city's undisturbed writes or reads before the first fault, in milliseconds.
-fn undisturbed_ms(run: &CompletedRun, city: &str, writes: bool) -> f64 {
+fn undisturbed_ms(run: &CompletedRun, city: &str, kind: OperationKind) -> f64 {
     let clients = run.spec.settings.client_sites();
     let is_in_city = |client: u32| {
         clients
             .get(client as usize)
             .is_some_and(|site| run.spec.settings.sites[*site].name == city)
     };
-    let fault_free_period = (FAULT_FREE_PERIOD_S.0 * 1e9) as u64..(FAULT_FREE_PERIOD_S.1 * 1e9) as u64;
+
     let latencies = run
         .history
         .operations
         .iter()
-        .filter(|operation| is_in_city(operation.client) && operation.op.is_write() == writes)
-        .filter(|operation| {
-            fault_free_period.contains(&operation.start_ns) && matches!(operation.status, OperationStatus::Ok { .. })
-        })
+        .filter(|operation| is_in_city(operation.client) && kind.matches(&operation.op))
+        .filter(|operation| FAULT_FREE_PERIOD.contains_ns(operation.start_ns))
+        .filter(|operation| matches!(operation.status, OperationStatus::Ok { .. }))
         .map(|operation| operation.end_ns - operation.start_ns);
     percentile(latencies, UNDISTURBED_QUANTILE).map_or(f64::NAN, |ns| ns as f64 / 1e6)
 }

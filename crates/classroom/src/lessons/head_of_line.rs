@@ -73,8 +73,11 @@ impl HeadOfLine {
 
     /// Returns the load time of a page of dynamic resources, in seconds.
     fn page_s(&self, variant: &str) -> f64 {
-        let (round_trip, work, transmission) = (self.round_trip_s(), self.work_ms / 1000.0, self.line_ms / 1000.0);
+        let round_trip = self.round_trip_s();
+        let work = self.work_ms / 1000.0;
+        let transmission = self.line_ms / 1000.0;
         let multiplexed = round_trip + work + f64::from(self.resources) * transmission;
+
         match variant {
             HTTP_1 => 2.0 * round_trip + self.rounds() * (round_trip + work + transmission),
             HTTP_2 => 2.0 * round_trip + multiplexed,
@@ -89,25 +92,31 @@ impl HeadOfLine {
 
     /// Returns the fraction of blocked responses, and its standard deviation over the pages of a run.
     fn blocked_fraction(&self, variant: &str) -> (f64, f64) {
-        let (n, k, pages) = (
-            f64::from(self.resources),
-            f64::from(self.packets),
-            f64::from(self.pages),
-        );
+        let responses = f64::from(self.resources);
+        let packets_per_response = f64::from(self.packets);
+        let pages = f64::from(self.pages);
+
+        // Without a shared byte stream, each response is blocked independently.
         if variant != HTTP_2 {
-            let blocked = 1.0 - self.delivery_rate().powf(k);
-            return (blocked, (blocked * (1.0 - blocked) / (n * pages)).sqrt());
+            let blocked = 1.0 - self.delivery_rate().powf(packets_per_response);
+            let variance = blocked * (1.0 - blocked) / (responses * pages);
+            return (blocked, variance.sqrt());
         }
+
         // The first lost packet of a page blocks every response that ends at or after it.
-        let total_packets = n * k;
-        let (mut mean, mut mean_square) = (0.0, 0.0);
-        for first in 1..=self.resources * self.packets {
-            let probability = (1.0 - self.delivery_rate()) * self.delivery_rate().powi(first as i32 - 1);
-            let fraction = ((total_packets - f64::from(first) + 1.0) / n).min(1.0);
+        let total_packets = responses * packets_per_response;
+        let mut mean = 0.0;
+        let mut mean_square = 0.0;
+        for first_lost in 1..=self.resources * self.packets {
+            let probability = (1.0 - self.delivery_rate()) * self.delivery_rate().powi(first_lost as i32 - 1);
+            let blocked_packets = total_packets - f64::from(first_lost) + 1.0;
+            let fraction = (blocked_packets / responses).min(1.0);
             mean += probability * fraction;
             mean_square += probability * fraction * fraction;
         }
-        (mean, ((mean_square - mean * mean).max(0.0) / pages).sqrt())
+
+        let variance = (mean_square - mean * mean).max(0.0) / pages;
+        (mean, variance.sqrt())
     }
 
     /// Returns the start of the packet loss. By then every variant has loaded its first page and the baseline pages.
@@ -187,6 +196,7 @@ impl LessonModel for HeadOfLine {
                 Relative(0.15),
                 rationale,
             );
+
             let packets = f64::from(self.resources * self.packets);
             claims.add(
                 PACKETS,
@@ -195,6 +205,7 @@ impl LessonModel for HeadOfLine {
                 Relative(0.1),
                 "resources per page x packets per resource",
             );
+
             let (blocked, deviation) = self.blocked_fraction(name);
             // Losses are rare, so the variance is high. About 7 runs in 10,000 exceed this tolerance.
             let tolerance = Absolute(100.0 * (0.15 * blocked).max(3.4 * deviation));
@@ -234,9 +245,15 @@ impl Sim {
             HTTP_2 => HttpVersion::Http2,
             _ => HttpVersion::Http3,
         };
-        let (count, min_length) = (self.log().sent.clone(), usize::from(self.params.packet_bytes / 2));
-        let on_packet_sent =
-            Arc::new(move |length| _ = count.fetch_add(u32::from(length > min_length), Ordering::Relaxed));
+
+        let response_packets = self.log().sent.clone();
+        let half_full_bytes = usize::from(self.params.packet_bytes / 2);
+        let on_packet_sent = Arc::new(move |length| {
+            if length > half_full_bytes {
+                response_packets.fetch_add(1, Ordering::Relaxed);
+            }
+        });
+
         PageConfig {
             protocol,
             max_packet_bytes: self.params.packet_bytes,
@@ -247,10 +264,14 @@ impl Sim {
 
     /// Generates dynamic resources and sends them over the shared link one at a time.
     async fn server(self: Rc<Self>, host: Host) {
-        let (work_ns, transmission_ns) = ((self.params.work_ms * 1e6) as u64, (self.params.line_ms * 1e6) as u64);
-        let (task_host, link) = (host.clone(), Rc::new(FifoQueue::for_link()));
+        let work_ns = (self.params.work_ms * 1e6) as u64;
+        let transmission_ns = (self.params.line_ms * 1e6) as u64;
+        let task_host = host.clone();
+        let link = Rc::new(FifoQueue::for_link());
+
         serve(host, self.page_config(), move |path| {
-            let (host, link) = (task_host.clone(), link.clone());
+            let host = task_host.clone();
+            let link = link.clone();
             async move {
                 if path.starts_with(DYNAMIC_PATH) {
                     host.sleep(Duration::from_nanos(work_ns)).await;
@@ -274,28 +295,27 @@ impl Sim {
                 .map(|number| format!("{prefix}/{number}"))
                 .collect::<Rc<[String]>>()
         };
+
         self.log().started_ns = host.now_ns();
         let mut browser = Browser::open(host, "server", self.page_config()).await?;
         let page = browser.load(paths(DYNAMIC_PATH)).await?;
         self.log().page = page;
-        let latencies = |loaded: Vec<ResourceTiming>| {
-            loaded
-                .into_iter()
-                .map(|resource| resource.received_ns - resource.requested_ns)
-        };
-        let mut baseline_ns = Vec::new();
+
+        let mut baseline = Vec::new();
         for _ in 0..BASELINE_PAGES {
             self.log().sent.store(0, Ordering::Relaxed);
-            baseline_ns = latencies(browser.load(paths(STATIC_PATH)).await?).collect();
+            baseline = browser.load(paths(STATIC_PATH)).await?;
             let mut log = self.log();
             log.packets = Some(log.sent.load(Ordering::Relaxed));
         }
+
         sleep_until(host, secs_to_ns(self.params.loss_from_s()) + 1).await;
         for _ in 0..self.params.pages {
-            let pairs = latencies(browser.load(paths(STATIC_PATH)).await?).zip(&baseline_ns);
-            self.log()
-                .delays_ns
-                .extend(pairs.map(|(latency_ns, baseline_ns)| latency_ns.saturating_sub(*baseline_ns)));
+            let page = browser.load(paths(STATIC_PATH)).await?;
+            for (resource, without_loss) in page.iter().zip(&baseline) {
+                let delay_ns = resource.latency_ns().saturating_sub(without_loss.latency_ns());
+                self.log().delays_ns.push(delay_ns);
+            }
         }
         Ok(())
     }
@@ -311,17 +331,16 @@ impl Sim {
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (blocked, log) = (self.blocked_delays_ns().len(), self.log());
+        let blocked = self.blocked_delays_ns().len();
+        let log = self.log();
+        let load_time_ns = log
+            .page
+            .iter()
+            .map(|resource| resource.received_ns - log.started_ns)
+            .max();
+
         vec![
-            Measurement::new(
-                PAGE_LOAD_TIME,
-                ns_to_secs_or_nan(
-                    log.page
-                        .iter()
-                        .map(|resource| resource.received_ns - log.started_ns)
-                        .max(),
-                ),
-            ),
+            Measurement::new(PAGE_LOAD_TIME, ns_to_secs_or_nan(load_time_ns)),
             Measurement::new(PACKETS, log.packets.map_or(f64::NAN, f64::from)),
             Measurement::new(BLOCKED, percent(blocked, log.delays_ns.len())),
         ]
@@ -331,17 +350,18 @@ impl Sim {
     fn waterfall(&self) -> EvidenceTable {
         let header = ["file", "requested at", "received at", "duration"];
         let mut table = EvidenceTable::new("browser waterfall of the first page (selected files), in ms", &header);
+
         let log = self.log();
-        for (number, resource) in (1..)
-            .zip(&log.page)
-            .filter(|(number, _)| number % 6 == 1 || *number == log.page.len())
-        {
-            let spans_ns = [
-                resource.requested_ns - log.started_ns,
-                resource.received_ns - log.started_ns,
-                resource.received_ns - resource.requested_ns,
-            ];
-            let [requested, received, duration] = spans_ns.map(|ns| ns / 1_000_000);
+        let to_ms = |ns: u64| ns / 1_000_000;
+        for (number, resource) in (1..).zip(&log.page) {
+            let is_selected = number % 6 == 1 || number == log.page.len();
+            if !is_selected {
+                continue;
+            }
+
+            let requested = to_ms(resource.requested_ns - log.started_ns);
+            let received = to_ms(resource.received_ns - log.started_ns);
+            let duration = to_ms(resource.latency_ns());
             table.push_cells(&[&number, &requested, &received, &duration]);
         }
         table

@@ -48,28 +48,36 @@ impl HttpResponse {
             body: Bytes::new(),
         }
     }
+
+    fn into_hyper(self) -> Response<Full<Bytes>> {
+        let mut response = Response::new(Full::new(self.body));
+        *response.status_mut() = self.status;
+        response
+    }
 }
 
 /// Serves requests forever, passing each request's path to `handler`.
 pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> HttpResponse + 'static) {
     let handler = Rc::new(handler);
     let listener = host.listen(PORT).expect("the HTTP port is free");
+
     loop {
         let stream = listener.accept().await;
-        let (handler, task_host, call_key) = (handler.clone(), host.clone(), CallKey::Stream(stream.connection_id()));
+
+        let handler = handler.clone();
+        let task_host = host.clone();
+        let call_key = CallKey::Stream(stream.connection_id());
         let service =
             service_fn(move |request: Request<Incoming>| {
-                let (handler, server, path) = (handler.clone(), task_host.clone(), request.uri().path().to_string());
+                let handler = handler.clone();
+                let server = task_host.clone();
+                let path = request.uri().path().to_string();
                 let pending_response = request_tracing::handle_in_context(&task_host, &call_key, || async move {
                     handler(&server, path).await
                 });
-                async move {
-                    let HttpResponse { status, body } = pending_response.await;
-                    let mut response = Response::new(Full::new(body));
-                    *response.status_mut() = status;
-                    Ok::<_, Infallible>(response)
-                }
+                async move { Ok::<_, Infallible>(pending_response.await.into_hyper()) }
             });
+
         // The `Date` header would expose the real time.
         let connection = hyper::server::conn::http1::Builder::new()
             .auto_date_header(false)
@@ -124,7 +132,9 @@ impl HttpConnection {
         let call = CallGuard::begin(host, None, &format!("connecting to {server}"), round_trip_ns);
         let stream = host.connect(server, PORT).await?;
         call.complete();
-        let (server, connection_id) = (stream.peer(), stream.connection_id());
+
+        let server = stream.peer();
+        let connection_id = stream.connection_id();
         let (requests, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
             .await
             .map_err(io::Error::other)?;
@@ -132,6 +142,7 @@ impl HttpConnection {
             // Connection errors are reported through the requests.
             let _ = connection.await;
         });
+
         Ok(HttpConnection {
             requests,
             host: host.clone(),
@@ -155,20 +166,13 @@ impl HttpConnection {
             .header("host", "story")
             .body(Empty::new())
             .map_err(io::Error::other)?;
+
         let sim_state = self.host.sim_state();
-        let (one_way_ns, name) = (
-            sim_state
-                .network()
-                .one_way_latency(self.host.id(), self.server)
-                .as_nanos() as u64,
-            sim_state.host_name(self.server),
-        );
-        let call = CallGuard::begin(
-            &self.host,
-            Some(CallKey::Stream(self.connection_id)),
-            &format!("request to {name}"),
-            one_way_ns,
-        );
+        let one_way = sim_state.network().one_way_latency(self.host.id(), self.server);
+        let label = format!("request to {}", sim_state.host_name(self.server));
+        let call_key = CallKey::Stream(self.connection_id);
+        let call = CallGuard::begin(&self.host, Some(call_key), &label, one_way.as_nanos() as u64);
+
         let response = self.requests.send_request(request).await.map_err(io::Error::other)?;
         let status = response.status();
         let body = response

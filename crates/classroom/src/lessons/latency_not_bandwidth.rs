@@ -43,6 +43,13 @@ pub(super) struct LatencyNotBandwidth {
     tick_ms: u64,
 }
 
+/// The predicted timings of one page load.
+struct PredictedPage {
+    propagation_ms: f64,
+    queueing_ms: f64,
+    total_ms: f64,
+}
+
 impl LatencyNotBandwidth {
     fn latency(&self, variant: &str) -> u64 {
         if variant == NEARER {
@@ -73,19 +80,23 @@ impl LatencyNotBandwidth {
         }
     }
 
-    /// Returns a page's propagation delay, queueing delay and total load time, in milliseconds.
-    fn page_ms(&self, variant: &str) -> (f64, f64, f64) {
+    fn predict_page(&self, variant: &str) -> PredictedPage {
         let (requests, resources_per_request) = self.requests(variant);
         let round_trip_ms = 2.0 * self.latency(variant) as f64;
-        let propagation = f64::from(requests + 1) * round_trip_ms;
-        let wait = f64::from(requests) * self.wait_ms();
-        let service = f64::from(requests * resources_per_request) * (self.work_ms + self.transfer_ms(variant));
-        (propagation, wait, propagation + wait + service)
+
+        // One more round trip opens the connection.
+        let propagation_ms = f64::from(requests + 1) * round_trip_ms;
+        let queueing_ms = f64::from(requests) * self.wait_ms();
+        let service_ms = f64::from(requests * resources_per_request) * (self.work_ms + self.transfer_ms(variant));
+        PredictedPage {
+            propagation_ms,
+            queueing_ms,
+            total_ms: propagation_ms + queueing_ms + service_ms,
+        }
     }
 
     fn duration_s(&self, variant: &str) -> f64 {
-        let (_, _, page) = self.page_ms(variant);
-        2.0 + 1.3 * f64::from(self.pages) * page / 1000.0
+        2.0 + 1.3 * f64::from(self.pages) * self.predict_page(variant).total_ms / 1000.0
     }
 }
 
@@ -106,24 +117,31 @@ impl LessonModel for LatencyNotBandwidth {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let relative = Relative(0.15);
+        let tolerance = Relative(0.15);
         for variant in self.variants() {
-            let (propagation, wait, page) = self.page_ms(variant.name);
+            let page = self.predict_page(variant.name);
             let rationale = "requests x (RTT + queueing time + service time + bytes / bandwidth) + RTT";
-            claims.add(PAGE_LOAD_TIME, variant.name, (page, "ms"), relative, rationale);
+            claims.add(
+                PAGE_LOAD_TIME,
+                variant.name,
+                (page.total_ms, "ms"),
+                tolerance,
+                rationale,
+            );
             claims.add(
                 PROPAGATION,
                 variant.name,
-                (propagation, "ms"),
-                relative,
+                (page.propagation_ms, "ms"),
+                tolerance,
                 "(requests + 1) x RTT",
             );
+
             // One request per page gives too few samples for a mean.
             if variant.name == FAR && self.utilization > 0.0 {
                 let tolerance = Relative(0.3);
                 let rationale =
                     "requests x mean wait in an M/D/1 queue; the tolerance is 30 % because waits vary widely";
-                claims.add(QUEUEING, variant.name, (wait, "ms"), tolerance, rationale);
+                claims.add(QUEUEING, variant.name, (page.queueing_ms, "ms"), tolerance, rationale);
             }
         }
     }
@@ -160,32 +178,36 @@ impl Sim {
     /// Runs the server, which also handles background load. A request for `/n` returns n resources in one response.
     /// Each response is delayed by its transmission time.
     async fn server(self: Rc<Self>, host: Host) {
-        let (work_ns, transfer_ns) = (
-            (self.params.work_ms * 1e6) as u64,
-            (self.params.transfer_ms(self.variant) * 1e6) as u64,
-        );
+        let work_ns = (self.params.work_ms * 1e6) as u64;
+        let transfer_ns = (self.params.transfer_ms(self.variant) * 1e6) as u64;
         let queue = Rc::new(FifoQueue::default());
-        let (task_host, shared) = (host.clone(), queue.clone());
+
+        let task_host = host.clone();
+        let background_queue = queue.clone();
         host.spawn(async move {
             for arrival in &self.load {
                 sleep_until(&task_host, arrival.at_us * 1000).await;
-                shared.enqueue(&task_host, work_ns);
+                background_queue.enqueue(&task_host, work_ns);
             }
         });
+
         serve(host, async move |host, path| {
-            let (now_ns, [resources]) = (host.now_ns(), parse_numbers(&path));
-            let (processing_ns, transmission_ns) = (resources * work_ns, resources * transfer_ns);
-            let queueing_ns = queue.enqueue(host, processing_ns) - processing_ns - now_ns;
+            let now_ns = host.now_ns();
+            let [resources] = parse_numbers(&path);
+            let processing_ns = resources * work_ns;
+            let transmission_ns = resources * transfer_ns;
+
+            let finished_ns = queue.enqueue(host, processing_ns);
+            let started_ns = finished_ns - processing_ns;
+            let queueing_ns = started_ns - now_ns;
+
             if let Some(context) = request_tracing::current_context() {
                 context.begin_span(now_ns, SpanKind::Queueing, "waits in the server's queue");
-                context.begin_span(now_ns + queueing_ns, SpanKind::Processing, "server processing");
-                context.begin_span(
-                    now_ns + queueing_ns + processing_ns,
-                    SpanKind::Transfer,
-                    "response transmission",
-                );
+                context.begin_span(started_ns, SpanKind::Processing, "server processing");
+                context.begin_span(finished_ns, SpanKind::Transfer, "response transmission");
             }
-            sleep_until(host, now_ns + queueing_ns + processing_ns + transmission_ns).await;
+
+            sleep_until(host, finished_ns + transmission_ns).await;
             HttpResponse {
                 body: format!("{queueing_ns} {processing_ns} {transmission_ns}").into(),
                 ..HttpResponse::ok()
@@ -197,15 +219,19 @@ impl Sim {
     async fn browser(self: Rc<Self>, host: Host) {
         for _ in 0..self.params.pages {
             let page = request_tracing::trace_request(host.clone(), self.load_page(&host)).await;
-            self.log().extend(page);
+            if let Ok(page) = page {
+                self.log().push(page);
+            }
         }
         std::future::pending().await
     }
 
     /// Loads a page over a new connection.
     async fn load_page(&self, host: &Host) -> std::io::Result<PageTimings> {
-        let (started_ns, (requests, per_request)) = (host.now_ns(), self.params.requests(self.variant));
+        let started_ns = host.now_ns();
+        let (requests, per_request) = self.params.requests(self.variant);
         let mut connection = HttpConnection::open(host, "server").await?;
+
         let mut page = PageTimings::default();
         for _ in 0..requests {
             let reply = connection.get(&format!("/{per_request}")).await?;
@@ -214,6 +240,7 @@ impl Sim {
             page.processing_ns += processing_ns;
             page.transfer_ns += transmission_ns;
         }
+
         Ok(PageTimings {
             total_ns: host.now_ns() - started_ns,
             ..page
@@ -237,8 +264,10 @@ impl Sim {
     fn evidence(&self) -> Vec<EvidenceTable> {
         let title = "page loads: browser timings and server log, in ms";
         let mut table = EvidenceTable::new(title, &["", "median", "p90"]);
+
         let mut row = |name: &str, field: fn(&PageTimings) -> u64| {
-            let [median, p90] = [0.5, 0.9].map(|quantile| percentile_ms(self.log().iter().map(field), quantile));
+            let median = percentile_ms(self.log().iter().map(field), 0.5);
+            let p90 = percentile_ms(self.log().iter().map(field), 0.9);
             table.push_cells(&[&name, &median, &p90]);
         };
         row("page load time", |page| page.total_ns);

@@ -102,41 +102,42 @@ impl LessonFile {
         let text = &normalize_line_endings(text);
         let document = TomlDocument::new(file, text);
         let root = document.parse()?;
-        let span = root.span();
-        let raw: RawLessonFile = document.deserialize(&Spanned::new(span, DeValue::Table(root.get_ref().clone())))?;
-        let span_of = |field: &str| root.get_ref().get(field).map_or(0..0, Spanned::span);
+        let fields = root.get_ref();
+        let span_of = |field: &str| fields.get(field).map_or(0..0, Spanned::span);
+        let raw: RawLessonFile = document.deserialize(&Spanned::new(root.span(), DeValue::Table(fields.clone())))?;
+
         let Some(builtin) = find_builtin_lesson(&raw.model) else {
             let help = allowed_names_help(&raw.model, lesson_names());
             return Err(document.error(span_of("model"), format!("unknown lesson `{}`", raw.model), help));
         };
-        let parameters = &root.get_ref()["parameters"];
-        let model = (builtin.parse_model)(document, parameters)?;
-        let perturbed = (builtin.parse_model)(
-            document,
-            &merge_parameters(document, parameters, &root.get_ref()["perturbed"])?,
-        )?;
+        let model = (builtin.parse_model)(document, &fields["parameters"])?;
+        let perturbed_parameters = merge_parameters(document, &fields["parameters"], &fields["perturbed"])?;
+        let perturbed = (builtin.parse_model)(document, &perturbed_parameters)?;
+
         let predictions = model.predict();
-        if let Some(decides) = raw
-            .decides
-            .as_ref()
-            .filter(|decides| !is_predicted(&predictions, &decides.claim))
+        if let Some(decides) = &raw.decides
+            && !is_predicted(&predictions, &decides.claim)
         {
             let help = allowed_names_help(&decides.claim, claim_names(&predictions));
             return Err(document.error(span_of("decides"), format!("unknown claim `{}`", decides.claim), help));
         }
-        let error_in = |part: &str, ValidationError { problem, help }| document.error(span_of(part), problem, help);
+
         let mut lesson = raw.lesson;
-        if *text != normalize_line_endings(builtin.text) {
+        let is_modified = *text != normalize_line_endings(builtin.text);
+        if is_modified {
             // A user who changes a parameter does not have to rewrite the questions.
             let original = parse_builtin(builtin);
             lesson.skip_unanswerable(&*model, &*original.model);
             lesson.adapt_to_parameters(&*model, &*original.model, &original.lesson);
         }
-        lesson.validate(&*model).map_err(|error| error_in("lesson", error))?;
-        lesson
-            .questions
-            .iter_mut()
-            .for_each(|question| question.apply_prediction(&predictions));
+
+        if let Err(error) = lesson.validate(&*model) {
+            return Err(document.error(span_of("lesson"), error.problem, error.help));
+        }
+        for question in &mut lesson.questions {
+            question.apply_prediction(&predictions);
+        }
+
         Ok(LessonFile {
             name: raw.name,
             title: raw.title,
@@ -161,17 +162,15 @@ fn merge_parameters<'i>(
             "write `[parameters]` and `[perturbed]` as tables",
         )
     };
-    let mut merged = parameters
-        .get_ref()
-        .as_table()
-        .ok_or_else(|| not_a_table(parameters.span()))?
-        .clone();
-    for (key, value) in changes
-        .get_ref()
-        .as_table()
-        .ok_or_else(|| not_a_table(changes.span()))?
-        .iter()
-    {
+    let Some(original) = parameters.get_ref().as_table() else {
+        return Err(not_a_table(parameters.span()));
+    };
+    let Some(changed) = changes.get_ref().as_table() else {
+        return Err(not_a_table(changes.span()));
+    };
+
+    let mut merged = original.clone();
+    for (key, value) in changed.iter() {
         merged.insert(key.clone(), value.clone());
     }
     Ok(Spanned::new(changes.span(), DeValue::Table(merged)))
@@ -202,14 +201,15 @@ mod tests {
                 "{}: nothing is perturbed",
                 builtin.name
             );
+
             let ModelDescription { bounds, variants, .. } = lesson_file.model.description();
             let mut texts = lesson_file.model.assumptions();
-            texts.extend(
-                variants
-                    .iter()
-                    .map(|variant| lesson_file.model.describe_variant(variant)),
-            );
+            for variant in variants {
+                texts.push(lesson_file.model.describe_variant(variant));
+            }
             assert!(texts.iter().all(|text| !text.contains(['{', '}'])), "{texts:?}");
+
+            // Each number has either a constant or a derived bound.
             for (name, value) in lesson_file.model.parameters() {
                 let is_derived = lesson_file.model.bounds().iter().any(|(bounded, _)| *bounded == name);
                 assert!(
@@ -219,6 +219,7 @@ mod tests {
                 );
             }
         }
+
         assert!(find_lesson("no-such-lesson").is_none());
     }
 
@@ -238,10 +239,8 @@ mod tests {
             ("correct = true\n", "", "must be correct"),
         ] {
             let message = error_after_edit(from, to);
-            assert!(
-                message.starts_with("own.toml:") && message.contains(expected),
-                "{expected} in:\n{message}"
-            );
+            assert!(message.starts_with("own.toml:"), "{message}");
+            assert!(message.contains(expected), "{expected} in:\n{message}");
         }
     }
 }

@@ -6,14 +6,13 @@
 
 use super::choice_simulation;
 use super::model_trait::{LessonModel, ValidationError};
-use super::predictions::CheckedClaim;
+use super::predictions::{CheckedClaim, Prediction};
 use super::question::{AnswerChoice, GradedAnswer, Question, shuffle};
 use schism::rng;
 use schism::run::RunError;
 use schism::scenario;
 use schism::scenario::name_suggestions::allowed_names_help;
 use serde::Deserialize;
-use toml::Value;
 
 /// The text and questions of a lesson.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -42,6 +41,9 @@ pub struct LessonText {
 /// The prefix of explanations whose numbers refer to the default parameters.
 const DEFAULTS_PREFIX: &str = "With the default parameters: ";
 
+/// Each choice needs a letter.
+const MAX_CHOICES: usize = 26;
+
 impl LessonText {
     /// Checks that every question is well-formed and has an answer.
     ///
@@ -55,10 +57,9 @@ impl LessonText {
                 help,
             ));
         }
-        if let Some(animation) = self
-            .animation
-            .as_ref()
-            .filter(|animation| scenario::find_built_in(animation).is_none())
+
+        if let Some(animation) = &self.animation
+            && scenario::find_built_in(animation).is_none()
         {
             let names = scenario::built_in_sources().iter().map(|(name, _)| *name).collect();
             return Err(ValidationError::new(
@@ -66,12 +67,14 @@ impl LessonText {
                 allowed_names_help(animation, names),
             ));
         }
+
         if self.questions.is_empty() && self.skipped.is_empty() {
             return Err(ValidationError::new(
                 "the lesson has no questions",
                 "write `[[lesson.questions]]`",
             ));
         }
+
         for (number, question) in (1..).zip(&self.questions) {
             validate_question(question, model).map_err(|ValidationError { problem, help }| {
                 ValidationError::new(format!("question {number}: {problem}"), help)
@@ -82,10 +85,15 @@ impl LessonText {
 
     /// Skips the questions that have an answer under the built-in parameters but not under those of `model`.
     pub(super) fn skip_unanswerable(&mut self, model: &dyn LessonModel, builtin: &dyn LessonModel) {
-        let is_answerable = |question: &Question| {
-            validate_question(question, model).is_ok() || validate_question(question, builtin).is_err()
-        };
-        (self.questions, self.skipped) = std::mem::take(&mut self.questions).into_iter().partition(is_answerable);
+        for question in std::mem::take(&mut self.questions) {
+            let has_lost_its_answer =
+                validate_question(&question, model).is_err() && validate_question(&question, builtin).is_ok();
+            if has_lost_its_answer {
+                self.skipped.push(question);
+            } else {
+                self.questions.push(question);
+            }
+        }
     }
 
     /// Records which parameters differ from those of the built-in lesson. Any built-in text that may no longer be true
@@ -96,50 +104,36 @@ impl LessonText {
         builtin_model: &dyn LessonModel,
         builtin: &LessonText,
     ) {
-        let (current, defaults) = (model.parameters(), builtin_model.parameters());
-        let differs = |(name, _): &(&String, &Value)| current[*name] != defaults[*name];
-        let changed: Vec<(&String, &Value)> = current.iter().filter(differs).collect();
-        if changed.is_empty() {
+        let defaults = builtin_model.parameters();
+        let mut changes = Vec::new();
+        for (name, value) in model.parameters() {
+            let default = &defaults[&name];
+            if value != *default {
+                changes.push(format!("{name} is {value}, not {default}"));
+                self.changed.push(name);
+            }
+        }
+        if changes.is_empty() {
             return;
         }
+
         if self.background == builtin.background {
-            let changes = changed
-                .iter()
-                .map(|(name, value)| format!("{name} is {value}, not {}", defaults[*name]));
-            self.background.push_str(&format!(
-                "\nChanged in this file: {}.\n",
-                changes.collect::<Vec<_>>().join("; ")
-            ));
+            self.background += &format!("\nChanged in this file: {}.\n", changes.join("; "));
         }
-        self.changed = changed.into_iter().map(|(name, _)| name.clone()).collect();
-        let questions = || builtin.questions.iter();
-        let is_builtin = |text: &String| {
-            let mut choices = questions().flat_map(|question| &question.choices);
-            questions().any(|question| question.explanation.as_ref() == Some(text))
-                || choices.any(|choice| choice.explanation == *text)
-        };
         for question in &mut self.questions {
-            question.is_builtin = questions().any(|builtin| builtin.prompt == question.prompt);
-            question
-                .explanation
-                .iter_mut()
-                .filter(|text| is_builtin(text))
-                .for_each(|text| text.insert_str(0, DEFAULTS_PREFIX));
-            for choice in question
-                .choices
-                .iter_mut()
-                .filter(|choice| is_builtin(&choice.explanation))
-            {
-                // A simulated choice is explained by its run.
-                choice.explanation = choice
-                    .simulation
-                    .as_ref()
-                    .map_or(format!("{DEFAULTS_PREFIX}{}", choice.explanation), |_| String::new());
-            }
+            adapt_question(question, builtin);
         }
         if self.takeaway == builtin.takeaway {
             self.takeaway.insert_str(0, DEFAULTS_PREFIX);
         }
+    }
+
+    /// Returns whether `text` is the explanation of one of the questions or choices.
+    fn has_explanation(&self, text: &str) -> bool {
+        self.questions.iter().any(|question| {
+            question.explanation.as_deref() == Some(text)
+                || question.choices.iter().any(|choice| choice.explanation == text)
+        })
     }
 
     /// Returns whether the correct choices must be determined with [`LessonText::compute_answer_key`].
@@ -157,26 +151,35 @@ impl LessonText {
     /// Returns an error if a simulation cannot be run; see [`schism::run::run`].
     pub fn compute_answer_key(&mut self, model: &dyn LessonModel, seed: u64) -> Result<(), RunError> {
         for mut question in std::mem::take(&mut self.questions) {
-            let simulations = question.choices.iter().filter_map(|choice| choice.simulation.as_ref());
-            let mut parameters = simulations.flat_map(|simulation| simulation.parameters.keys());
-            let is_changed = |name: &String| name != "duration_s" && self.changed.contains(name);
-            let is_unaffected = !question.is_builtin || !parameters.any(is_changed);
-            let is_answerable = question.criteria.is_empty()
-                || is_unaffected && choice_simulation::mark_correct_choices(model, &mut question, seed)?;
-            if is_answerable {
-                &mut self.questions
+            let is_answerable = if question.criteria.is_empty() {
+                true
+            } else if question.is_builtin && self.overrides_changed_parameter(&question) {
+                false
             } else {
-                &mut self.skipped
+                choice_simulation::mark_correct_choices(model, &mut question, seed)?
+            };
+
+            if is_answerable {
+                self.questions.push(question);
+            } else {
+                self.skipped.push(question);
             }
-            .push(question);
         }
         Ok(())
     }
 
+    /// Returns whether a choice of `question` sets a parameter that this file changed, other than the run's duration.
+    fn overrides_changed_parameter(&self, question: &Question) -> bool {
+        let simulations = question.choices.iter().filter_map(|choice| choice.simulation.as_ref());
+        let mut parameters = simulations.flat_map(|simulation| simulation.parameters.keys());
+        parameters.any(|name| name != "duration_s" && self.changed.contains(name))
+    }
+
     /// Shuffles the choices of each question, deterministically for `seed`.
     pub(super) fn shuffled(mut self, seed: u64) -> LessonText {
-        let questions = self.questions.iter_mut().enumerate();
-        questions.for_each(|(number, question)| shuffle(&mut question.choices, seed, number));
+        for (number, question) in self.questions.iter_mut().enumerate() {
+            shuffle(&mut question.choices, seed, number);
+        }
         self
     }
 
@@ -193,6 +196,7 @@ impl LessonText {
                 help,
             ));
         }
+
         self.questions
             .iter()
             .zip(parts)
@@ -207,13 +211,40 @@ impl LessonText {
     }
 }
 
+/// Marks a question that was copied from `builtin`, and flags or removes the copied explanations, which assume the
+/// default parameters.
+fn adapt_question(question: &mut Question, builtin: &LessonText) {
+    question.is_builtin = builtin.questions.iter().any(|other| other.prompt == question.prompt);
+
+    if let Some(text) = &mut question.explanation
+        && builtin.has_explanation(text)
+    {
+        text.insert_str(0, DEFAULTS_PREFIX);
+    }
+
+    for choice in &mut question.choices {
+        if !builtin.has_explanation(&choice.explanation) {
+            continue;
+        }
+        if choice.simulation.is_some() {
+            // A simulated choice is explained by its run.
+            choice.explanation.clear();
+        } else {
+            choice.explanation.insert_str(0, DEFAULTS_PREFIX);
+        }
+    }
+}
+
 /// Checks that a question is well-formed and has an answer under `model`.
 fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(), ValidationError> {
     let invalid = |problem: &str, help: &str| Err(ValidationError::new(problem, help));
-    if question.explanation.is_some() != question.as_numeric().is_some() {
+    let is_numeric = question.as_numeric().is_some();
+
+    if question.explanation.is_some() != is_numeric {
         let help = "set `explanation` on a numeric question, or on each choice of a multiple-choice question";
         return invalid("missing or misplaced explanation", help);
     }
+
     let predictions = model.predict();
     let prediction = question.find_prediction(&predictions);
     if question.measurement().is_some() && prediction.is_none() {
@@ -223,27 +254,42 @@ fn validate_question(question: &Question, model: &dyn LessonModel) -> Result<(),
             .collect();
         return invalid("unknown claim or variant", &format!("allowed: {}", known.join(", ")));
     }
-    let has_claim = prediction.is_some();
-    let is_correct =
-        |choice: &&AnswerChoice| prediction.map_or(choice.correct, |known| choice.value == Some(known.value));
-    if question.as_numeric().is_some() {
+
+    if is_numeric {
         if !question.choices.is_empty() {
             return invalid("a numeric question cannot have choices", "split it into two questions");
         }
-    } else if question.answers.is_some() {
-        return invalid("`answers` is only allowed on a numeric question", "remove `answers`");
-    } else if question
-        .choices
-        .iter()
-        .any(|choice| choice.value.is_some() != has_claim || has_claim && choice.correct)
-    {
-        let help = "set `claim` and `variant` with a `value` for every choice, or else `correct = true` for one choice";
-        return invalid("missing or misplaced `value`", help);
-    } else if question.choices.iter().filter(is_correct).count() != 1 || question.choices.len() > 26 {
-        let help = "set `claim`, `variant` and `tolerance`, or `choices` with exactly one `correct = true`";
-        return invalid("exactly one choice must be correct", help);
+    } else {
+        if question.answers.is_some() {
+            return invalid("`answers` is only allowed on a numeric question", "remove `answers`");
+        }
+        validate_choices(&question.choices, prediction)?;
     }
+
     choice_simulation::validate_simulations(model, question)
+}
+
+/// Checks that exactly one choice is correct. If the question has a `prediction`, that is the choice with the predicted
+/// value. Otherwise, it is marked in the file.
+fn validate_choices(choices: &[AnswerChoice], prediction: Option<&Prediction>) -> Result<(), ValidationError> {
+    let is_well_formed = |choice: &AnswerChoice| match prediction {
+        Some(_) => choice.value.is_some() && !choice.correct,
+        None => choice.value.is_none(),
+    };
+    if !choices.iter().all(is_well_formed) {
+        let help = "set `claim` and `variant` with a `value` for every choice, or else `correct = true` for one choice";
+        return Err(ValidationError::new("missing or misplaced `value`", help));
+    }
+
+    let correct_choices = choices.iter().filter(|choice| match prediction {
+        Some(prediction) => choice.value == Some(prediction.value),
+        None => choice.correct,
+    });
+    if correct_choices.count() != 1 || choices.len() > MAX_CHOICES {
+        let help = "set `claim`, `variant` and `tolerance`, or `choices` with exactly one `correct = true`";
+        return Err(ValidationError::new("exactly one choice must be correct", help));
+    }
+    Ok(())
 }
 
 /// Grades the answers to all questions against the measured claims.
@@ -281,6 +327,7 @@ mod tests {
     fn invalid_answers_report_allowed_values() {
         let lesson = lesson();
         assert_eq!(lesson.parse_answers(" 12.50% , B").unwrap(), ["12.5", "b"]);
+
         for (text, expected) in [
             ("1", "found 1"),
             ("x,a", "not a number"),
@@ -296,8 +343,10 @@ mod tests {
                 "{text}: {problem}, {help}"
             );
         }
+
         assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "a"]);
         assert!(lesson.parse_answers(&lesson.example_answers()).is_ok());
+
         let page = find_lesson("latency-not-bandwidth").unwrap().lesson;
         assert_eq!(page.parse_answers("4900 ms,a").unwrap(), ["4900", "a"]);
         assert!(page.parse_answers("-1,a").unwrap_err().help.contains("0 or more ms"));
@@ -324,25 +373,23 @@ mod tests {
             .position(|choice| choice.correct)
             .unwrap();
         let letter = |index: usize| super::super::question::choice_letter(index).to_string();
+
         let near = [(39.9 + tolerance).to_string(), letter(correct)];
-        assert!(
-            grade_answers(&lesson, &near, &claims)
-                .iter()
-                .all(|graded| graded.is_correct)
-        );
+        for graded in grade_answers(&lesson, &near, &claims) {
+            assert!(graded.is_correct, "{graded:?}");
+        }
+
         let is_approximate = |number: f64| grade_answers(&lesson, &[number.to_string()], &claims)[0].is_approximate;
-        assert_eq!(
-            [40.0, 39.9 + tolerance, 40.1 + tolerance].map(is_approximate),
-            [false, true, false]
-        );
+        assert!(!is_approximate(40.0));
+        assert!(is_approximate(39.9 + tolerance));
+        assert!(!is_approximate(40.1 + tolerance));
+
         let far = [(40.1 + tolerance).to_string(), letter((correct + 1) % 3)];
-        let graded = grade_answers(&lesson, &far, &claims);
-        assert!(
-            graded
-                .iter()
-                .all(|graded| !graded.is_correct && !graded.solution.is_empty()),
-            "{graded:?}"
-        );
+        for graded in grade_answers(&lesson, &far, &claims) {
+            assert!(!graded.is_correct, "{graded:?}");
+            assert!(!graded.solution.is_empty(), "{graded:?}");
+        }
+
         assert!(
             !grade_answers(&lesson, &near, &[])[0].is_correct,
             "an unmeasured claim makes no answer correct"
@@ -358,6 +405,7 @@ mod tests {
             let claims = check_predictions(&file.model.predict(), variant, measured);
             ["a", "b", "c"].map(|letter| question.grade(letter, &claims).is_correct)
         };
+
         let claim = claim.to_owned().leak();
         assert_eq!(grades(&[Measurement::new(claim, 2.0)]), [true, false, false]);
         assert_eq!(

@@ -15,10 +15,10 @@ use super::model_description::LessonVariant;
 use super::model_trait::{
     DerivedValue, HasModelDescription, LessonModel, ParameterBound, VariantResults, VariantSetup,
 };
-use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard, CallKey, TraceContext};
-use super::simulation_helpers::{count_in, host_id, secs_to_ns, sleep_until};
+use super::simulation_helpers::{Period, count_in, host_id, secs_to_ns, sleep_until};
 use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::run::RunError;
@@ -59,6 +59,8 @@ const SHARED_CONNECTIONS: usize = 8;
 const PING: u8 = b'.';
 /// The span label of the gateway's call to the backend.
 const BACKEND_CALL_LABEL: &str = "request from the gateway to the backend";
+/// The tolerance for times and amounts of resources.
+const TOLERANCE: Tolerance = Relative(0.15);
 
 /// The lesson's parameters, documented with their symbols in `lessons/million-connections.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -121,9 +123,69 @@ impl MillionConnections {
     }
 
     /// Returns the period in which keep-alives are counted, in seconds. Each connected phone sends exactly one in it.
-    fn keep_alive_window_s(&self) -> (f64, f64) {
+    fn keep_alive_window(&self) -> Period {
         let from_s = RESTART_S + 1.3 * self.reconnect_s() + 2.0 * MAX_RETRY_DELAY_S;
-        (from_s, from_s + self.keep_alive_s)
+        Period::starting_at(from_s, self.keep_alive_s)
+    }
+
+    /// Predicts how many phones connect in a variant, and how long they take.
+    fn predict_connections(&self, name: &'static str, claims: &mut Predictions) {
+        let connected = self.connected(name);
+        let rationale = match name {
+            SHARED => "no resource is exhausted",
+            _ => {
+                "limited by the number of phones, the 28,232 ports per address, or the file descriptors (two per \
+                 phone)"
+            }
+        };
+        let percent = 100.0 * connected / f64::from(self.phones);
+        claims.add(CONNECTED, name, (percent, "%"), Absolute(1.0), rationale);
+
+        // Phones that cannot connect retry forever.
+        if connected >= f64::from(self.phones) {
+            claims.add(
+                RECONNECT_TIME,
+                name,
+                (self.reconnect_s(), "s"),
+                TOLERANCE,
+                "phones / accept rate",
+            );
+        }
+    }
+
+    /// Predicts the resources that the gateway of a variant needs for its connected phones.
+    fn predict_resources(&self, name: &'static str, claims: &mut Predictions) {
+        let connected = self.connected(name);
+
+        if name != SHARED {
+            let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
+            let rationale = "connected phones / 28,232, rounded up: \
+                each address has that many ports for connecting to the only backend";
+            claims.add(ADDRESSES, name, (pairs, ""), Absolute(0.5), rationale);
+        }
+
+        let descriptors = self.descriptors(name) * connected;
+        let rationale = match name {
+            SHARED => "one per phone, plus the shared connections",
+            _ => "two per connected phone",
+        };
+        claims.add(DESCRIPTORS, name, (descriptors, "fds"), TOLERANCE, rationale);
+
+        let memory = (descriptors * self.socket_kb + connected * self.session_kb) / 1e6;
+        claims.add(
+            MEMORY,
+            name,
+            (memory, "GB"),
+            TOLERANCE,
+            "descriptors x memory per socket + phones x memory per session",
+        );
+        claims.add(
+            KEEP_ALIVES,
+            name,
+            (connected / self.keep_alive_s, "/s"),
+            TOLERANCE,
+            "connected phones / keep-alive interval",
+        );
     }
 }
 
@@ -193,55 +255,9 @@ impl LessonModel for MillionConnections {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let relative = Relative(0.15);
         for LessonVariant { name, .. } in self.variants() {
-            let connected = self.connected(name);
-            let rationale = match *name {
-                SHARED => "no resource is exhausted",
-                _ => {
-                    "limited by the number of phones, the 28,232 ports per address, or the file descriptors (two per \
-                 phone)"
-                }
-            };
-            let percent = 100.0 * connected / f64::from(self.phones);
-            claims.add(CONNECTED, name, (percent, "%"), Absolute(1.0), rationale);
-            // Phones that cannot connect retry forever.
-            if connected >= f64::from(self.phones) {
-                claims.add(
-                    RECONNECT_TIME,
-                    name,
-                    (self.reconnect_s(), "s"),
-                    relative,
-                    "phones / accept rate",
-                );
-            }
-            if *name != SHARED {
-                let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
-                let rationale = "connected phones / 28,232, rounded up: each address has that many ports for connecting to \
-                     the only backend";
-                claims.add(ADDRESSES, name, (pairs, ""), Absolute(0.5), rationale);
-            }
-            let descriptors = self.descriptors(name) * connected;
-            let rationale = match *name {
-                SHARED => "one per phone, plus the shared connections",
-                _ => "two per connected phone",
-            };
-            claims.add(DESCRIPTORS, name, (descriptors, "fds"), relative, rationale);
-            let memory = (descriptors * self.socket_kb + connected * self.session_kb) / 1e6;
-            claims.add(
-                MEMORY,
-                name,
-                (memory, "GB"),
-                relative,
-                "descriptors x memory per socket + phones x memory per session",
-            );
-            claims.add(
-                KEEP_ALIVES,
-                name,
-                (connected / self.keep_alive_s, "/s"),
-                relative,
-                "connected phones / keep-alive interval",
-            );
+            self.predict_connections(name, claims);
+            self.predict_resources(name, claims);
         }
     }
 
@@ -250,7 +266,7 @@ impl LessonModel for MillionConnections {
             self,
             setup,
             self.tick_ms,
-            self.keep_alive_window_s().1 + 1.0,
+            self.keep_alive_window().until_s + 1.0,
             self.latency_ms,
         )
         .host("backend", |_, host| backend(host))
@@ -282,45 +298,116 @@ async fn backend(host: Host) {
     }
 }
 
-/// A queued backend call: its trace context, and the channel that signals completion.
-type BackendCall = (Option<TraceContext>, oneshot::Sender<()>);
+/// A queued backend call.
+struct BackendCall {
+    context: Option<TraceContext>,
+    /// The channel that signals completion.
+    done: oneshot::Sender<()>,
+}
 
 /// The shared backend connections, which are used round-robin.
-struct SharedConnections(ServerPicker, Vec<mpsc::UnboundedSender<BackendCall>>);
+struct SharedConnections {
+    picker: ServerPicker,
+    queues: Vec<mpsc::UnboundedSender<BackendCall>>,
+}
+
+impl SharedConnections {
+    /// Queues a call on the next connection, and waits for its completion.
+    async fn call(&self) -> io::Result<()> {
+        let (done, completion) = oneshot::channel();
+        let context = request_tracing::current_context();
+        let queue = &self.queues[self.picker.next()];
+        queue.send(BackendCall { context, done }).map_err(io::Error::other)?;
+
+        completion.await.map_err(io::Error::other)
+    }
+}
+
+/// One phone's own backend connection. Dropping it releases its resources.
+struct DedicatedConnection {
+    _descriptor: GaugeGuard,
+    _port: GaugeGuard,
+    _stream: Stream,
+}
+
+/// Connects a phone to the gateway and exchanges the first message.
+async fn connect_to_gateway(host: &Host) -> io::Result<Stream> {
+    let one_way_ns = host
+        .sim_state()
+        .network()
+        .one_way_latency(host.id(), host_id(host, "gateway"))
+        .as_nanos() as u64;
+
+    let connect_call = CallGuard::begin(host, None, "connecting to the gateway", 2 * one_way_ns);
+    let connected = host.connect("gateway", PORT).await;
+    // A refusal also counts as a response.
+    connect_call.complete();
+    let mut stream = connected?;
+
+    let hello_call = CallGuard::begin(
+        host,
+        Some(CallKey::Stream(stream.connection_id())),
+        "request to the gateway",
+        one_way_ns,
+    );
+    if let Some(context) = request_tracing::current_context() {
+        context.begin_span(
+            host.now_ns() + one_way_ns,
+            SpanKind::Queueing,
+            "waits in the gateway's accept queue",
+        );
+    }
+    let response = exchange(&mut stream).await;
+    hello_call.complete();
+
+    response.map(|()| stream)
+}
 
 impl Sim {
     /// Allocates a file descriptor, or returns `None` at the limit.
     fn open_descriptor(&self) -> Option<GaugeGuard> {
         let sockets = &self.log().sockets;
-        (sockets.used.get() < self.params.open_files / self.params.one_in).then(|| sockets.acquire())
+        let limit = self.params.open_files / self.params.one_in;
+        if sockets.used.get() >= limit {
+            return None;
+        }
+        Some(sockets.acquire())
     }
 
-    async fn gateway(self: Rc<Self>, host: Host) {
+    /// Opens the shared backend connections, if the variant has any.
+    fn start_shared_connections(self: &Rc<Self>, host: &Host) -> SharedConnections {
         let count = if self.variant == SHARED { SHARED_CONNECTIONS } else { 0 };
-        let connection = |_| {
-            let (connection, calls) = mpsc::unbounded_channel();
+        let mut queues = Vec::new();
+        for _ in 0..count {
+            let (queue, calls) = mpsc::unbounded_channel();
             host.spawn(self.clone().forward_calls(host.clone(), calls));
-            connection
-        };
-        let connections = Rc::new(SharedConnections(
-            ServerPicker::new(BalancingPolicy::RoundRobin, count, 0),
-            (0..count).map(connection).collect(),
-        ));
+            queues.push(queue);
+        }
+
+        let picker = ServerPicker::new(BalancingPolicy::RoundRobin, count, 0);
+        SharedConnections { picker, queues }
+    }
+
+    /// Runs the gateway, which accepts phones at a limited rate after its restart.
+    async fn gateway(self: Rc<Self>, host: Host) {
+        let connections = Rc::new(self.start_shared_connections(&host));
         sleep_until(&host, secs_to_ns(RESTART_S)).await;
         let listener = host.listen(PORT).expect("the gateway's port is free");
+
         let accept_ns = secs_to_ns(f64::from(self.params.one_in) / self.params.accepted_per_s);
         let mut free_ns = 0;
         loop {
-            let idle_ns = host.now_ns();
+            let accept_started_ns = host.now_ns();
             let stream = listener.accept().await;
+
             // Schedule from the exact end of the previous accept, even though its timer was rounded up to a tick.
-            let start_ns = if host.now_ns() > idle_ns {
-                host.now_ns()
-            } else {
-                free_ns
-            };
-            free_ns = start_ns + accept_ns;
+            let was_idle = host.now_ns() > accept_started_ns;
+            if was_idle {
+                free_ns = host.now_ns();
+            }
+            free_ns += accept_ns;
             sleep_until(&host, free_ns).await;
+
             // The task ends when the phone disconnects.
             host.spawn(self.clone().serve(host.clone(), stream, connections.clone()));
         }
@@ -334,13 +421,15 @@ impl Sim {
         let Ok(mut stream) = host.connect("backend", PORT).await else {
             return;
         };
-        while let Some((context, done)) = calls.recv().await {
-            context
-                .into_iter()
-                .for_each(|context| context.begin_span(host.now_ns(), SpanKind::Distance, BACKEND_CALL_LABEL));
+
+        while let Some(BackendCall { context, done }) = calls.recv().await {
+            if let Some(context) = context {
+                context.begin_span(host.now_ns(), SpanKind::Distance, BACKEND_CALL_LABEL);
+            }
             if exchange(&mut stream).await.is_err() {
                 return;
             }
+
             // The phone may have disconnected.
             let _ = done.send(());
         }
@@ -357,24 +446,29 @@ impl Sim {
         self: Rc<Self>,
         host: Host,
         connections: Rc<SharedConnections>,
-    ) -> io::Result<Option<(GaugeGuard, GaugeGuard, Stream)>> {
+    ) -> io::Result<Option<DedicatedConnection>> {
         let Some(ports) = self.params.simulated_ports(self.variant) else {
             request_tracing::begin_span(&host, SpanKind::Queueing, "waits for a shared connection");
-            let (SharedConnections(picker, connections), (done, completion)) = (&*connections, oneshot::channel());
-            connections[picker.next()]
-                .send((request_tracing::current_context(), done))
-                .map_err(io::Error::other)?;
-            return completion.await.map(|()| None).map_err(io::Error::other);
+            connections.call().await?;
+            return Ok(None);
         };
+
         if self.log().ports.used.get() == ports {
             return Err(self.reject());
         }
-        let descriptor = self.open_descriptor().ok_or_else(|| self.reject())?;
+        let Some(descriptor) = self.open_descriptor() else {
+            return Err(self.reject());
+        };
         let port = self.log().ports.acquire();
+
         request_tracing::begin_span(&host, SpanKind::Distance, BACKEND_CALL_LABEL);
         let mut backend = host.connect("backend", PORT).await?;
         exchange(&mut backend).await?;
-        Ok(Some((descriptor, port, backend)))
+        Ok(Some(DedicatedConnection {
+            _descriptor: descriptor,
+            _port: port,
+            _stream: backend,
+        }))
     }
 
     /// Serves one phone: sets up its path to the backend, then responds to its keep-alives.
@@ -384,11 +478,15 @@ impl Sim {
         mut stream: Stream,
         connections: Rc<SharedConnections>,
     ) -> io::Result<()> {
-        let _descriptor = self.open_descriptor().ok_or_else(|| self.reject())?;
+        let Some(_descriptor) = self.open_descriptor() else {
+            return Err(self.reject());
+        };
         stream.read_u8().await?;
+
         let call = self.clone().call_backend(host.clone(), connections);
         let _dedicated =
             request_tracing::handle_in_context(&host, &CallKey::Stream(stream.connection_id()), || call).await?;
+
         let _session = self.log().sessions.acquire();
         loop {
             stream.write_all(&[PING]).await?;
@@ -410,44 +508,17 @@ impl Sim {
         loop {
             // Reconnect after any error.
             let _ = self.run_session(&host, number).await;
-            host.sleep(Duration::from_nanos(host.random_below(secs_to_ns(MAX_RETRY_DELAY_S))))
-                .await;
+            let delay_ns = host.random_below(secs_to_ns(MAX_RETRY_DELAY_S));
+            host.sleep(Duration::from_nanos(delay_ns)).await;
         }
     }
 
     async fn run_session(&self, host: &Host, number: u32) -> io::Result<()> {
-        let connecting = async {
-            let one_way_ns = host
-                .sim_state()
-                .network()
-                .one_way_latency(host.id(), host_id(host, "gateway"))
-                .as_nanos() as u64;
-            let connect_call = CallGuard::begin(host, None, "connecting to the gateway", 2 * one_way_ns);
-            let connected = host.connect("gateway", PORT).await;
-            // A refusal also counts as a response.
-            connect_call.complete();
-            let mut stream = connected?;
-            let hello_call = CallGuard::begin(
-                host,
-                Some(CallKey::Stream(stream.connection_id())),
-                "request to the gateway",
-                one_way_ns,
-            );
-            let record_queueing = |context: TraceContext| {
-                context.begin_span(
-                    host.now_ns() + one_way_ns,
-                    SpanKind::Queueing,
-                    "waits in the gateway's accept queue",
-                );
-            };
-            request_tracing::current_context().into_iter().for_each(record_queueing);
-            let response = exchange(&mut stream).await;
-            hello_call.complete();
-            response.map(|()| stream)
-        };
-        let attempt = async { tokio::time::timeout(Duration::from_secs_f64(CONNECT_TIMEOUT_S), connecting).await? };
+        let timeout = Duration::from_secs_f64(CONNECT_TIMEOUT_S);
+        let attempt = async { tokio::time::timeout(timeout, connect_to_gateway(host)).await? };
         let mut stream = request_tracing::trace_request(host.clone(), attempt).await?;
         self.log().connected_ns.insert(number, host.now_ns());
+
         let interval_ns = secs_to_ns(self.params.keep_alive_s);
         let mut next_ns = host.now_ns() + host.random_below(interval_ns);
         loop {
@@ -458,57 +529,54 @@ impl Sim {
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (p, log) = (&self.params, self.log());
+        let params = &self.params;
+        let log = self.log();
+
+        let connected = percent(log.connected_ns.len(), params.simulated_phones() as usize);
+        let last_connected_ns = log.connected_ns.values().max().copied();
+        let addresses = log.ports.peak.get().div_ceil(params.ports_per_address());
         let sockets = f64::from(log.sockets.peak.get());
-        let memory_kb = sockets * p.socket_kb + f64::from(log.sessions.peak.get()) * p.session_kb;
+        let memory_kb = sockets * params.socket_kb + f64::from(log.sessions.peak.get()) * params.session_kb;
+        let keep_alives_per_s = count_in(&log.keep_alives_ns, params.keep_alive_window()) as f64 / params.keep_alive_s;
+
         vec![
-            Measurement::new(
-                CONNECTED,
-                percent(log.connected_ns.len(), p.simulated_phones() as usize),
-            ),
-            Measurement::new(
-                RECONNECT_TIME,
-                ns_to_secs_or_nan(log.connected_ns.values().max().copied()) - RESTART_S,
-            ),
-            Measurement::new(
-                ADDRESSES,
-                f64::from(log.ports.peak.get().div_ceil(p.ports_per_address())),
-            ),
-            Measurement::new(DESCRIPTORS, p.extrapolate(sockets)),
-            Measurement::new(MEMORY, p.extrapolate(memory_kb) / 1e6),
-            Measurement::new(
-                KEEP_ALIVES,
-                p.extrapolate(count_in(&log.keep_alives_ns, p.keep_alive_window_s()) as f64 / p.keep_alive_s),
-            ),
+            Measurement::new(CONNECTED, connected),
+            Measurement::new(RECONNECT_TIME, ns_to_secs_or_nan(last_connected_ns) - RESTART_S),
+            Measurement::new(ADDRESSES, f64::from(addresses)),
+            Measurement::new(DESCRIPTORS, params.extrapolate(sockets)),
+            Measurement::new(MEMORY, params.extrapolate(memory_kb) / 1e6),
+            Measurement::new(KEEP_ALIVES, params.extrapolate(keep_alives_per_s)),
         ]
     }
 
     /// Builds tables of the reconnection progress, and of the measured and extrapolated totals.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let (p, log) = (&self.params, self.log());
+        let params = &self.params;
+        let log = self.log();
+
         let title = "simulated phones connected after the gateway's restart";
         let mut progress = EvidenceTable::new(title, &["after, s", "phones"]);
-        for after_s in (1..=7).map(|step| f64::from(step) * (p.reconnect_s() / 5.0).ceil()) {
-            progress.push_cells(&[
-                &after_s,
-                &log.connected_ns
-                    .values()
-                    .filter(|at_ns| **at_ns <= secs_to_ns(RESTART_S + after_s))
-                    .count(),
-            ]);
+        let step_s = (params.reconnect_s() / 5.0).ceil();
+        for step in 1..=7 {
+            let after_s = f64::from(step) * step_s;
+            let until_ns = secs_to_ns(RESTART_S + after_s);
+            let connected = log.connected_ns.values().filter(|at_ns| **at_ns <= until_ns).count();
+            progress.push_cells(&[&after_s, &connected]);
         }
+
         let title = format!(
             "measured with 1 of every {} phones, and extrapolated to all phones",
-            p.one_in
+            params.one_in
         );
         let mut scaled = EvidenceTable::new(title, &["", "measured", "extrapolated"]);
         let mut row = |name: &str, simulated: u32| {
-            scaled.push_cells(&[&name, &simulated, &(u64::from(simulated) * u64::from(p.one_in))])
+            scaled.push_cells(&[&name, &simulated, &(u64::from(simulated) * u64::from(params.one_in))])
         };
-        row("phones", p.simulated_phones());
+        row("phones", params.simulated_phones());
         row("peak connected phones", log.sessions.peak.get());
         row("peak open descriptors", log.sockets.peak.get());
         row("rejected after accept", log.rejected);
+
         vec![progress, scaled]
     }
 }

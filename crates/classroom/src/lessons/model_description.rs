@@ -50,10 +50,14 @@ pub(super) fn fill_placeholders(text: &str, values: &toml::Table) -> String {
     let mut parts = text.split('{');
     let mut rendered = parts.next().unwrap_or_default().to_string();
     for part in parts {
-        let filled = part
-            .split_once('}')
-            .and_then(|(placeholder, rest)| Some(evaluate_placeholder(placeholder, values)? + rest));
-        rendered += &filled.unwrap_or_else(|| panic!("invalid placeholder in `{text}`"));
+        let Some((placeholder, rest)) = part.split_once('}') else {
+            panic!("invalid placeholder in `{text}`");
+        };
+        let Some(value) = evaluate_placeholder(placeholder, values) else {
+            panic!("invalid placeholder in `{text}`");
+        };
+        rendered += &value;
+        rendered += rest;
     }
     rendered
 }
@@ -62,6 +66,7 @@ fn evaluate_placeholder(placeholder: &str, values: &toml::Table) -> Option<Strin
     if let Some(Value::String(text)) = values.get(placeholder) {
         return Some(text.clone());
     }
+
     let (term, decimals) = placeholder.split_once(":.").unwrap_or((placeholder, ""));
     let named = |name: &str| values.get(name).and_then(as_number);
     let value = match (term.split_once('*'), term.split_once('/')) {
@@ -69,11 +74,12 @@ fn evaluate_placeholder(placeholder: &str, values: &toml::Table) -> Option<Strin
         (_, Some((dividend, name))) => dividend.parse::<f64>().ok()? / named(name)?,
         _ => named(term)?,
     };
-    Some(if decimals.is_empty() {
-        value.to_string()
-    } else {
-        format!("{value:.*}", decimals.parse().ok()?)
-    })
+
+    if decimals.is_empty() {
+        return Some(value.to_string());
+    }
+    let decimals: usize = decimals.parse().ok()?;
+    Some(format!("{value:.decimals$}"))
 }
 
 #[cfg(test)]
@@ -88,9 +94,9 @@ mod tests {
             fill_placeholders(text, &values),
             "70/s, 14.3 ms apart, 6 tries in the east"
         );
-        assert_eq!(
-            ["rat", "x*rate", "rate:.x"].map(|placeholder| evaluate_placeholder(placeholder, &values)),
-            [None, None, None]
-        );
+
+        for invalid in ["rat", "x*rate", "rate:.x"] {
+            assert_eq!(evaluate_placeholder(invalid, &values), None, "{invalid}");
+        }
     }
 }

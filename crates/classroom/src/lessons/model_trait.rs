@@ -89,28 +89,35 @@ pub trait LessonModel: ModelParameters + HasModelDescription + Send + Sync {
     fn bounds(&self) -> Vec<ParameterBound> {
         Vec::new()
     }
+
     /// Returns the values of the description's placeholders that are not parameters.
     fn derived_values(&self) -> Vec<DerivedValue> {
         Vec::new()
     }
+
     /// Returns the diagrams that are shown before the questions.
     fn diagrams(&self) -> Vec<NetworkDiagram> {
         Vec::new()
     }
+
     /// Returns the script of a variant, if the lesson is shown in the Raft view.
     fn raft_script(&self, _variant: &str) -> Option<RaftScript> {
         None
     }
+
     /// Adds the predictions, which follow from the parameters alone.
     fn add_predictions(&self, claims: &mut Predictions);
+
     /// Generates the requests for a seed. Lessons that use a scenario's script return none.
     fn generate_load(&self, _seed: u64) -> Vec<RequestArrival> {
         Vec::new()
     }
+
     /// Returns the faults to inject.
     fn faults(&self) -> Vec<Fault> {
         Vec::new()
     }
+
     /// Runs one variant.
     ///
     /// # Errors
@@ -158,11 +165,9 @@ impl dyn LessonModel + '_ {
 
     fn render(&self, text: &str) -> String {
         let mut values = self.parameters();
-        values.extend(
-            self.derived_values()
-                .into_iter()
-                .map(|(name, value)| (name.into(), value.into())),
-        );
+        for (name, value) in self.derived_values() {
+            values.insert(name.into(), value.into());
+        }
         fill_placeholders(text, &values)
     }
 
@@ -191,6 +196,7 @@ impl dyn LessonModel + '_ {
 pub trait ModelParameters {
     /// Returns the parameters as they appear in a lesson file.
     fn parameters(&self) -> toml::Table;
+
     /// Returns a copy of the model with some parameters replaced.
     ///
     /// # Errors
@@ -211,6 +217,7 @@ impl<M: LessonModel + Serialize + DeserializeOwned + 'static> ModelParameters fo
                 "use the parameter names and types that are listed in `[parameters]`",
             )
         })?;
+
         match find_out_of_range(&changed) {
             Some((_, error)) => Err(error),
             None => Ok(Arc::new(changed)),
@@ -226,6 +233,7 @@ pub(super) fn parse_model<M: LessonModel + DeserializeOwned + 'static>(
     let model: M = document.deserialize(value)?;
     // Reject integers that fit in a `u64` field but are too large for TOML. They would make `parameters` panic.
     document.deserialize::<toml::Table>(value)?;
+
     if let Some((field, ValidationError { problem, help })) = find_out_of_range(&model) {
         let table = value.get_ref().as_table();
         let span = table
@@ -241,15 +249,18 @@ fn find_out_of_range(model: &impl LessonModel) -> Option<(&'static str, Validati
     let parameters = model.parameters();
     let check = |(field, allowed): ParameterBound| {
         let value = as_number(&parameters[field]).expect("only numbers have bounds");
+        if allowed.contains(&value) {
+            return None;
+        }
         let help = format!("allowed: {} to {}", allowed.start(), allowed.end());
-        (!allowed.contains(&value)).then(|| (field, ValidationError::new(format!("`{field}` is {value}"), help)))
+        Some((field, ValidationError::new(format!("`{field}` is {value}"), help)))
     };
-    let mut constant = model
-        .description()
-        .bounds
-        .iter()
-        .map(|(field, (min, max))| (*field, *min..=*max));
-    constant
-        .find_map(check)
-        .or_else(|| model.bounds().into_iter().find_map(check))
+
+    // The derived bounds are computed only from parameters that are within their constant bounds.
+    for (&field, &(min, max)) in &model.description().bounds {
+        if let Some(found) = check((field, min..=max)) {
+            return Some(found);
+        }
+    }
+    model.bounds().into_iter().find_map(check)
 }

@@ -31,14 +31,19 @@ impl NetworkDiagram {
         delay_ms: impl Fn(&str) -> Option<u64>,
     ) -> NetworkDiagram {
         let mut names = (1..).map(|number| format!("n{number}"));
-        let sites = sites.iter().map(|&(name, nodes)| DiagramSite {
-            name,
-            nodes: names.by_ref().take(nodes.into()).collect(),
-            delay_ms: delay_ms(name),
-        });
+        let mut diagram_sites = Vec::new();
+        for &(name, node_count) in sites {
+            let nodes = names.by_ref().take(node_count.into()).collect();
+            diagram_sites.push(DiagramSite {
+                name,
+                nodes,
+                delay_ms: delay_ms(name),
+            });
+        }
+
         NetworkDiagram {
             title: title.into(),
-            sites: sites.collect(),
+            sites: diagram_sites,
         }
     }
 }

@@ -13,7 +13,7 @@ use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArriv
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions, Tolerance};
 use super::replication_helpers::partition;
-use super::simulation_helpers::{host_id, paced_arrivals, with_timeout, workload_rng};
+use super::simulation_helpers::{Period, host_id, paced_arrivals, with_timeout, workload_rng};
 use rand::RngExt;
 use schism::host::Host;
 use schism::run::RunError;
@@ -40,7 +40,14 @@ const CONNECTED: &str = "connected in time, B with IPv6";
 const CONNECT_TIME: &str = "time to connect, B with IPv6";
 
 const REGIONS: [&str; 3] = ["north", "east", "west"];
+const NORTH_REGION: usize = 0;
+const EAST_REGION: usize = 1;
+const WEST_REGION: usize = 2;
+
 const PROVIDERS: [&str; 2] = ["provider-a", "provider-b"];
+const PROVIDER_A: usize = 0;
+const PROVIDER_B: usize = 1;
+
 /// The address families, as they appear in host names.
 const V4: &str = "ipv4";
 const V6: &str = "ipv6";
@@ -79,35 +86,58 @@ struct User {
 }
 
 impl User {
+    // The layout of a request's kind.
+    const PUBLIC_BIT: u32 = 0b01;
+    const V6_BIT: u32 = 0b10;
+    const PROVIDER_SHIFT: u32 = 2;
+    const REGION_SHIFT: u32 = 3;
+
     fn kind(self) -> u32 {
-        let User {
-            region,
-            provider,
-            has_v6,
-            is_public,
-        } = self;
-        (region * 8 + provider * 4 + usize::from(has_v6) * 2 + usize::from(is_public)) as u32
+        let mut kind = (self.region as u32) << Self::REGION_SHIFT;
+        kind |= (self.provider as u32) << Self::PROVIDER_SHIFT;
+        if self.has_v6 {
+            kind |= Self::V6_BIT;
+        }
+        if self.is_public {
+            kind |= Self::PUBLIC_BIT;
+        }
+        kind
     }
 
     fn from_kind(kind: u32) -> User {
-        let bit = |index: u32| kind >> index & 1 == 1;
-        let region = (kind >> 3) as usize % REGIONS.len();
         User {
-            region,
-            provider: usize::from(bit(2)),
-            has_v6: bit(1),
-            is_public: bit(0),
+            region: (kind >> Self::REGION_SHIFT) as usize % REGIONS.len(),
+            provider: (kind >> Self::PROVIDER_SHIFT) as usize % PROVIDERS.len(),
+            has_v6: kind & Self::V6_BIT != 0,
+            is_public: kind & Self::PUBLIC_BIT != 0,
         }
     }
 
     fn is_affected(self) -> bool {
-        self.provider == 1 && self.has_v6
+        self.provider == PROVIDER_B && self.has_v6
+    }
+}
+
+/// The predicted failure rate of a group of users.
+struct GroupPrediction {
+    claim: &'static str,
+    /// A fraction between 0 and 1.
+    failure_rate: f64,
+    users: f64,
+    rationale: &'static str,
+}
+
+impl GroupPrediction {
+    fn add_to(&self, claims: &mut Predictions, variant: &'static str) {
+        let failed = (100.0 * self.failure_rate, "%");
+        let tolerance = Tolerance::for_proportion(self.failure_rate, self.users);
+        claims.add(self.claim, variant, failed, tolerance, self.rationale);
     }
 }
 
 impl OneRegion {
     fn provider_b_fraction(&self, region: usize) -> f64 {
-        if region == 0 {
+        if region == NORTH_REGION {
             self.north_b_share
         } else {
             self.elsewhere_b_share
@@ -136,48 +166,74 @@ impl OneRegion {
         WINDOW_START_S + WINDOW_S + self.timeout_s + 1.0
     }
 
-    /// Returns each group's claim, failure rate without a fix, size and formula.
-    fn groups(&self) -> Vec<(&'static str, f64, f64, &'static str)> {
-        let (all, b, b_v6) = (
-            self.measured_users(),
-            self.overall_provider_b_fraction(),
-            self.b_ipv6_share,
-        );
-        let v6 = b * b_v6 + (1.0 - b) * self.a_ipv6_share;
-        let region = all / REGIONS.len() as f64;
+    /// Returns the fraction of all users who use IPv6 through provider B.
+    fn affected_fraction(&self) -> f64 {
+        self.overall_provider_b_fraction() * self.b_ipv6_share
+    }
+
+    /// Predicts the failure rate of each group without a fix.
+    fn groups(&self) -> Vec<GroupPrediction> {
+        let all_users = self.measured_users();
+        let users_per_region = all_users / REGIONS.len() as f64;
+        let b_fraction = self.overall_provider_b_fraction();
+        let v6_fraction = self.affected_fraction() + (1.0 - b_fraction) * self.a_ipv6_share;
+
         vec![
-            (
-                ALL,
-                b * b_v6,
-                all,
-                "the fraction of all users who use IPv6 through provider B",
-            ),
-            (
-                NORTH,
-                self.provider_b_fraction(0) * b_v6,
-                region,
-                "the fraction of northern users who use IPv6 through provider B",
-            ),
-            (
-                EAST,
-                self.provider_b_fraction(1) * b_v6,
-                region,
-                "the fraction of eastern users who use IPv6 through provider B",
-            ),
-            (BY_B, b_v6, all * b, "the fraction of provider B's users who use IPv6"),
-            (
-                BY_V6,
-                b * b_v6 / v6,
-                all * v6,
-                "the fraction of IPv6 users whose provider is B",
-            ),
-            (
-                BY_PUBLIC,
-                b * b_v6,
-                all * self.public_share,
-                "the same rate as for all users, because the resolver makes no difference",
-            ),
+            GroupPrediction {
+                claim: ALL,
+                failure_rate: self.affected_fraction(),
+                users: all_users,
+                rationale: "the fraction of all users who use IPv6 through provider B",
+            },
+            GroupPrediction {
+                claim: NORTH,
+                failure_rate: self.provider_b_fraction(NORTH_REGION) * self.b_ipv6_share,
+                users: users_per_region,
+                rationale: "the fraction of northern users who use IPv6 through provider B",
+            },
+            GroupPrediction {
+                claim: EAST,
+                failure_rate: self.provider_b_fraction(EAST_REGION) * self.b_ipv6_share,
+                users: users_per_region,
+                rationale: "the fraction of eastern users who use IPv6 through provider B",
+            },
+            GroupPrediction {
+                claim: BY_B,
+                failure_rate: self.b_ipv6_share,
+                users: all_users * b_fraction,
+                rationale: "the fraction of provider B's users who use IPv6",
+            },
+            GroupPrediction {
+                claim: BY_V6,
+                failure_rate: self.affected_fraction() / v6_fraction,
+                users: all_users * v6_fraction,
+                rationale: "the fraction of IPv6 users whose provider is B",
+            },
+            GroupPrediction {
+                claim: BY_PUBLIC,
+                failure_rate: self.affected_fraction(),
+                users: all_users * self.public_share,
+                rationale: "the same rate as for all users, because the resolver makes no difference",
+            },
         ]
+    }
+
+    /// Adds the predictions for a variant in which the affected users connect over IPv4.
+    fn predict_fixed(&self, claims: &mut Predictions, variant: &'static str) {
+        let rationale = "the affected users connect over IPv4 instead";
+        claims.add(ALL, variant, (0.0, "%"), Absolute(1.0), rationale);
+        claims.add(CONNECTED, variant, (100.0, "%"), Absolute(1.0), rationale);
+
+        let (ipv6_wait_s, rationale) = match variant {
+            LATE_FALLBACK => (
+                self.ipv6_timeout_s,
+                "the full IPv6 timeout, then a round trip over IPv4",
+            ),
+            EYEBALLS => (self.fallback_s, "IPv6's head start, then a round trip over IPv4"),
+            _ => (0.0, "a round trip over IPv4"),
+        };
+        let connect_time = (1000.0 * ipv6_wait_s + self.connect_ms(), "ms");
+        claims.add(CONNECT_TIME, variant, connect_time, Relative(0.15), rationale);
     }
 }
 
@@ -211,28 +267,21 @@ impl LessonModel for OneRegion {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let groups = self.groups();
-        for (claim, rate, group_size, rationale) in &groups {
-            claims.add(
-                claim,
-                V6_FIRST,
-                (100.0 * rate, "%"),
-                Tolerance::for_proportion(*rate, *group_size),
-                *rationale,
-            );
+        for group in self.groups() {
+            group.add_to(claims, V6_FIRST);
         }
-        let (_, rate, group_size, _) = groups[0];
+
         let rationale =
             "the broken route is at the user's provider, so changing the resolver or the servers does not help";
-        for variant in [PUBLIC, OTHER_REGION] {
-            claims.add(
-                ALL,
-                variant,
-                (100.0 * rate, "%"),
-                Tolerance::for_proportion(rate, group_size),
-                rationale,
-            );
-        }
+        let unchanged = GroupPrediction {
+            claim: ALL,
+            failure_rate: self.affected_fraction(),
+            users: self.measured_users(),
+            rationale,
+        };
+        unchanged.add_to(claims, PUBLIC);
+        unchanged.add_to(claims, OTHER_REGION);
+
         for variant in [V6_FIRST, PUBLIC, OTHER_REGION] {
             claims.add(
                 CONNECTED,
@@ -242,60 +291,31 @@ impl LessonModel for OneRegion {
                 "IPv6 gets no response, and there is no fallback",
             );
         }
-        let connect_ms = self.connect_ms();
-        for (variant, connect_time_ms, rationale) in [
-            (
-                LATE_FALLBACK,
-                1000.0 * self.ipv6_timeout_s + connect_ms,
-                "the full IPv6 timeout, then a round trip over IPv4",
-            ),
-            (
-                EYEBALLS,
-                1000.0 * self.fallback_s + connect_ms,
-                "IPv6's head start, then a round trip over IPv4",
-            ),
-            (NO_V6, connect_ms, "a round trip over IPv4"),
-        ] {
-            claims.add(
-                ALL,
-                variant,
-                (0.0, "%"),
-                Absolute(1.0),
-                "the affected users connect over IPv4 instead",
-            );
-            claims.add(
-                CONNECTED,
-                variant,
-                (100.0, "%"),
-                Absolute(1.0),
-                "the affected users connect over IPv4 instead",
-            );
-            claims.add(
-                CONNECT_TIME,
-                variant,
-                (connect_time_ms, "ms"),
-                Relative(0.15),
-                rationale,
-            );
+
+        for variant in [LATE_FALLBACK, EYEBALLS, NO_V6] {
+            self.predict_fixed(claims, variant);
         }
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
         let mut load = paced_arrivals(&mut stream, self.users_per_s, WINDOW_START_S + WINDOW_S, 0);
+
         for arrival in &mut load {
             // Sample a `u32`, because a `usize` range gives different values on 32-bit targets.
             let region = stream.random_range(0..REGIONS.len() as u32) as usize;
             let is_b = stream.random_bool(self.provider_b_fraction(region));
             let has_v6 = stream.random_bool(if is_b { self.b_ipv6_share } else { self.a_ipv6_share });
             let is_public = stream.random_bool(self.public_share);
-            arrival.kind = User {
+
+            let provider = if is_b { PROVIDER_B } else { PROVIDER_A };
+            let user = User {
                 region,
-                provider: usize::from(is_b),
+                provider,
                 has_v6,
                 is_public,
-            }
-            .kind();
+            };
+            arrival.kind = user.kind();
         }
         load
     }
@@ -304,7 +324,7 @@ impl LessonModel for OneRegion {
         let names = REGIONS.map(|region| server_name(region, V6));
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         vec![partition(
-            [&[PROVIDERS[1]], &names],
+            [&[PROVIDERS[PROVIDER_B]], &names],
             ROUTE_FAILS_AT_S,
             self.ends_at_s() - ROUTE_FAILS_AT_S,
         )]
@@ -338,10 +358,14 @@ fn provider_resolver(provider: &str) -> String {
 /// Resolves any name of the service, such as `ipv6.north.shop.example.`.
 async fn resolve(host: &Host, name: String) -> DnsResponse {
     let mut labels = name.split('.');
-    let found = labels
-        .next()
-        .zip(labels.next())
-        .and_then(|(family, region)| host.sim_state().host_by_name(&server_name(region, family)));
+    let Some(family) = labels.next() else {
+        return DnsResponse::Failure;
+    };
+    let Some(region) = labels.next() else {
+        return DnsResponse::Failure;
+    };
+
+    let found = host.sim_state().host_by_name(&server_name(region, family));
     found.map_or(DnsResponse::Failure, |server| {
         DnsResponse::Address(host_address(server), 60)
     })
@@ -363,17 +387,20 @@ impl Sim {
 
     async fn fetch(&self, host: &Host, number: usize) -> Option<HttpResponse> {
         let user = User::from_kind(self.load[number].kind);
-        let region = if self.variant == OTHER_REGION && user.region == 0 {
-            REGIONS[1]
+        let region = if self.variant == OTHER_REGION && user.region == NORTH_REGION {
+            REGIONS[EAST_REGION]
         } else {
             REGIONS[user.region]
         };
+
         let v4 = self.look_up(host, user, V4, region).await?;
-        let v6 = match user.has_v6 && self.variant != NO_V6 {
-            true => Some(self.look_up(host, user, V6, region).await?),
-            false => None,
+        let v6 = if user.has_v6 && self.variant != NO_V6 {
+            Some(self.look_up(host, user, V6, region).await?)
+        } else {
+            None
         };
         self.detail(number).is_resolved = true;
+
         let from_ns = host.now_ns();
         let mut connection = self.connect(host, &v4, v6.as_deref()).await.ok()?;
         self.detail(number).connected_ns = Some(host.now_ns() - from_ns);
@@ -382,10 +409,12 @@ impl Sim {
 
     /// Resolves a region's service name to a host name.
     async fn look_up(&self, host: &Host, user: User, family: &str, region: &str) -> Option<String> {
-        let resolver = match user.is_public || self.variant == PUBLIC {
-            true => PUBLIC.to_string(),
-            false => provider_resolver(PROVIDERS[user.provider]),
+        let resolver = if user.is_public || self.variant == PUBLIC {
+            PUBLIC.to_string()
+        } else {
+            provider_resolver(PROVIDERS[user.provider])
         };
+
         let name = format!("{family}.{region}.shop.example.");
         let limit = Duration::from_secs_f64(self.params.timeout_s);
         match dns::query(host, host_id(host, &resolver), &name, limit).await? {
@@ -394,16 +423,19 @@ impl Sim {
         }
     }
 
+    /// Connects over IPv6 if the user has it, with the variant's fallback to IPv4.
     async fn connect(&self, host: &Host, v4: &str, v6: Option<&str>) -> io::Result<HttpConnection> {
         let Some(v6) = v6 else {
             return HttpConnection::open(host, v4).await;
         };
+
         let mut over_v6 = std::pin::pin!(HttpConnection::open(host, v6));
         let ipv6_head_start_s = match self.variant {
             LATE_FALLBACK => self.params.ipv6_timeout_s,
             EYEBALLS => self.params.fallback_s,
             _ => return over_v6.await,
         };
+
         match tokio::time::timeout(Duration::from_secs_f64(ipv6_head_start_s), &mut over_v6).await {
             Ok(Ok(connection)) => Ok(connection),
             Err(_) if self.variant == EYEBALLS => {
@@ -422,7 +454,7 @@ impl Sim {
     /// Returns a group's requests in the measurement window.
     fn measured_requests(&self, is_member: fn(User) -> bool) -> RequestLog<RequestProgress> {
         self.requests()
-            .offered_in((WINDOW_START_S, WINDOW_START_S + WINDOW_S))
+            .offered_in(Period::starting_at(WINDOW_START_S, WINDOW_S))
             .filter(|request| is_member(User::from_kind(request.kind)))
     }
 
@@ -430,11 +462,12 @@ impl Sim {
         let failure_rate = |group: fn(User) -> bool| self.measured_requests(group).percent(|request| !request.ok);
         let affected = self.measured_requests(User::is_affected);
         let median_ns = percentile(affected.iter().filter_map(|request| request.detail.connected_ns), 0.5);
+
         vec![
             Measurement::new(ALL, failure_rate(|_| true)),
-            Measurement::new(NORTH, failure_rate(|user| user.region == 0)),
-            Measurement::new(EAST, failure_rate(|user| user.region == 1)),
-            Measurement::new(BY_B, failure_rate(|user| user.provider == 1)),
+            Measurement::new(NORTH, failure_rate(|user| user.region == NORTH_REGION)),
+            Measurement::new(EAST, failure_rate(|user| user.region == EAST_REGION)),
+            Measurement::new(BY_B, failure_rate(|user| user.provider == PROVIDER_B)),
             Measurement::new(BY_V6, failure_rate(|user| user.has_v6)),
             Measurement::new(BY_PUBLIC, failure_rate(|user| user.is_public)),
             Measurement::new(CONNECTED, 100.0 - failure_rate(User::is_affected)),
@@ -444,32 +477,37 @@ impl Sim {
 
     /// Builds one table of outcomes for each user attribute.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let table = |(attribute, groups): (&str, &[Group])| {
-            let header = [
-                attribute,
-                "users",
-                "name resolved",
-                "connected",
-                "timed out",
-                "failure rate",
-            ];
-            let mut table = EvidenceTable::new(format!("users over ten seconds, by {attribute}"), &header);
-            for (name, is_member) in groups {
-                let users = self.measured_requests(*is_member);
-                let resolved = users.filter(|request| request.detail.is_resolved).count();
-                let failure_rate = format!("{:.0} %", users.percent(|request| !request.ok));
-                table.push_cells(&[
-                    name,
-                    &users.count(),
-                    &resolved,
-                    &users.served().count(),
-                    &users.unserved().count(),
-                    &failure_rate,
-                ]);
-            }
-            table
-        };
-        GROUPS.map(table).into()
+        GROUPS
+            .iter()
+            .map(|(attribute, groups)| self.outcome_table(attribute, groups))
+            .collect()
+    }
+
+    fn outcome_table(&self, attribute: &str, groups: &[Group]) -> EvidenceTable {
+        let header = [
+            attribute,
+            "users",
+            "name resolved",
+            "connected",
+            "timed out",
+            "failure rate",
+        ];
+        let mut table = EvidenceTable::new(format!("users over ten seconds, by {attribute}"), &header);
+
+        for (name, is_member) in groups {
+            let users = self.measured_requests(*is_member);
+            let resolved = users.filter(|request| request.detail.is_resolved).count();
+            let failure_rate = format!("{:.0} %", users.percent(|request| !request.ok));
+            table.push_cells(&[
+                name,
+                &users.count(),
+                &resolved,
+                &users.served().count(),
+                &users.unserved().count(),
+                &failure_rate,
+            ]);
+        }
+        table
     }
 }
 
@@ -481,14 +519,17 @@ const GROUPS: [(&str, &[Group]); 4] = [
     (
         "region",
         &[
-            (REGIONS[0], |user| user.region == 0),
-            (REGIONS[1], |user| user.region == 1),
-            (REGIONS[2], |user| user.region == 2),
+            (REGIONS[NORTH_REGION], |user| user.region == NORTH_REGION),
+            (REGIONS[EAST_REGION], |user| user.region == EAST_REGION),
+            (REGIONS[WEST_REGION], |user| user.region == WEST_REGION),
         ],
     ),
     (
         "provider",
-        &[("A", |user| user.provider == 0), ("B", |user| user.provider == 1)],
+        &[
+            ("A", |user| user.provider == PROVIDER_A),
+            ("B", |user| user.provider == PROVIDER_B),
+        ],
     ),
     (
         "address",
@@ -500,8 +541,8 @@ const GROUPS: [(&str, &[Group]); 4] = [
     (
         "resolver",
         &[
-            ("A's", |user| user.provider == 0 && !user.is_public),
-            ("B's", |user| user.provider == 1 && !user.is_public),
+            ("A's", |user| user.provider == PROVIDER_A && !user.is_public),
+            ("B's", |user| user.provider == PROVIDER_B && !user.is_public),
             ("public", |user| user.is_public),
         ],
     ),

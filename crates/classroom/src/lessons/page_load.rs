@@ -94,6 +94,58 @@ pub(crate) struct ResourceTiming {
     pub received_ns: u64,
 }
 
+impl ResourceTiming {
+    pub(crate) fn latency_ns(&self) -> u64 {
+        self.received_ns - self.requested_ns
+    }
+}
+
+/// The state that the connections share while they load one page.
+struct PageLoad {
+    host: Host,
+    server: HostId,
+    resource_bytes: usize,
+    paths: Rc<[String]>,
+    /// The index of the next resource to request.
+    next: Cell<usize>,
+    timings: RefCell<Vec<ResourceTiming>>,
+}
+
+impl PageLoad {
+    /// Fetches one resource after another until none is left, and then returns the connection.
+    async fn fetch_remaining(self: Rc<Self>, mut connection: PageConnection) -> io::Result<PageConnection> {
+        while self.next.get() < self.paths.len() {
+            let number = self.next.get();
+            self.next.set(number + 1);
+
+            let requested_ns = self.host.now_ns();
+            let request = self.fetch(&mut connection, &self.paths[number]);
+            let length = request_tracing::trace_request(self.host.clone(), request).await?;
+            if length != self.resource_bytes {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
+            }
+
+            self.timings.borrow_mut()[number] = ResourceTiming {
+                requested_ns,
+                received_ns: self.host.now_ns(),
+            };
+        }
+        Ok(connection)
+    }
+
+    /// Fetches a resource in a traced call, and returns its length.
+    async fn fetch(&self, connection: &mut PageConnection, path: &str) -> io::Result<usize> {
+        let host = &self.host;
+        let one_way = host.sim_state().network().one_way_latency(host.id(), self.server);
+        let key = CallKey::Path(self.server, path.to_owned());
+
+        let call = CallGuard::begin(host, Some(key), "request to the server", one_way.as_nanos() as u64);
+        let length = connection.get(path).await?;
+        call.complete();
+        Ok(length)
+    }
+}
+
 /// A browser with its connections to one server.
 pub(crate) struct Browser {
     host: Host,
@@ -114,15 +166,20 @@ impl Browser {
         } else {
             1
         };
+
         let mut opening = Vec::new();
         for _ in 0..count {
-            let (task_host, server, config) = (host.clone(), server.to_string(), config.clone());
+            let task_host = host.clone();
+            let server = server.to_string();
+            let config = config.clone();
             opening.push(host.spawn(async move { PageConnection::open(&task_host, &server, &config).await }));
         }
+
         let mut opened = Vec::new();
         for connection in opening {
             opened.push(connection.await.map_err(io::Error::other)??);
         }
+
         Ok(Browser {
             host: host.clone(),
             server: server_id,
@@ -136,45 +193,32 @@ impl Browser {
     /// # Errors
     /// Returns an error if a resource is not received in full.
     pub(crate) async fn load(&mut self, paths: Rc<[String]>) -> io::Result<Vec<ResourceTiming>> {
-        let loaded = Rc::new(RefCell::new(vec![ResourceTiming::default(); paths.len()]));
-        let next = Rc::new(Cell::new(0));
+        // An HTTP/1.1 connection is lent to one worker. A multiplexed connection has a worker for each resource.
         let workers = match &self.connections[..] {
             [PageConnection::Http1(_), ..] => std::mem::take(&mut self.connections),
             shared => paths.iter().filter_map(|_| shared[0].try_clone()).collect(),
         };
+
+        let page = Rc::new(PageLoad {
+            host: self.host.clone(),
+            server: self.server,
+            resource_bytes: self.config.resource_bytes(),
+            timings: RefCell::new(vec![ResourceTiming::default(); paths.len()]),
+            paths,
+            next: Cell::new(0),
+        });
         let mut tasks = Vec::new();
-        for mut connection in workers {
-            let (host, paths, loaded, next) = (self.host.clone(), paths.clone(), loaded.clone(), next.clone());
-            let (length, server) = (self.config.resource_bytes(), self.server);
-            tasks.push(self.host.spawn(async move {
-                while next.get() < paths.len() {
-                    let number = next.replace(next.get() + 1);
-                    let requested_ns = host.now_ns();
-                    let request = async {
-                        let one_way_ns =
-                            host.sim_state().network().one_way_latency(host.id(), server).as_nanos() as u64;
-                        let key = CallKey::Path(server, paths[number].clone());
-                        let call = CallGuard::begin(&host, Some(key), "request to the server", one_way_ns);
-                        connection.get(&paths[number]).await.inspect(|_| call.complete())
-                    };
-                    if request_tracing::trace_request(host.clone(), request).await? != length {
-                        return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
-                    }
-                    loaded.borrow_mut()[number] = ResourceTiming {
-                        requested_ns,
-                        received_ns: host.now_ns(),
-                    };
-                }
-                Ok(connection)
-            }));
+        for connection in workers {
+            tasks.push(self.host.spawn(page.clone().fetch_remaining(connection)));
         }
+
         for worker in tasks {
             let connection = worker.await.map_err(io::Error::other)??;
             if matches!(connection, PageConnection::Http1(_)) {
                 self.connections.push(connection);
             }
         }
-        Ok(loaded.take())
+        Ok(page.timings.take())
     }
 }
 
@@ -225,12 +269,23 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    /// Loads four resources. Returns their timings and the number of packets that were more than half full.
-    fn load(protocol: HttpVersion, packets_per_resource: u32) -> (Vec<ResourceTiming>, u32) {
-        let log = SharedValue::new((Vec::new(), 0));
-        let (server_log, browser_log) = (log.clone(), log.clone());
+    #[derive(Clone, Default)]
+    struct LoadLog {
+        timings: Vec<ResourceTiming>,
+        /// The number of packets after the handshake that were more than half full.
+        large_packets: u32,
+    }
+
+    /// Loads four resources.
+    fn load(protocol: HttpVersion, packets_per_resource: u32) -> LoadLog {
+        let log = SharedValue::new(LoadLog::default());
+        let server_log = log.clone();
+        let browser_log = log.clone();
+
         let count = move |length| {
-            server_log.with(|(_, count): &mut (Vec<ResourceTiming>, u32)| *count += u32::from(length > 600))
+            if length > 600 {
+                server_log.with(|log| log.large_packets += 1);
+            }
         };
         let config = PageConfig {
             protocol,
@@ -238,22 +293,26 @@ mod tests {
             packets_per_resource,
             on_packet_sent: Arc::new(count),
         };
+
         let server_config = config.clone();
         let sim = SimulationBuilder::new(5, 1, 5.0, 10)
             .with_host("server", move |host| {
                 serve(host, server_config.clone(), |_| std::future::ready(()))
             })
             .with_host("browser", move |host| {
-                let (config, log) = (config.clone(), browser_log.clone());
+                let config = config.clone();
+                let log = browser_log.clone();
                 async move {
                     let mut browser = Browser::open(&host, "server", config).await.unwrap();
-                    log.with(|(_, count)| *count = 0);
+                    log.with(|log| log.large_packets = 0);
+
                     let paths = (0..4).map(|number| format!("/{number}")).collect();
                     let loaded = browser.load(paths).await.unwrap();
-                    log.with(|(all, _)| *all = loaded);
+                    log.with(|log| log.timings = loaded);
                     std::future::pending().await
                 }
             });
+
         sim.run().unwrap();
         log.take()
     }
@@ -262,11 +321,13 @@ mod tests {
     fn resource_fills_configured_packets_on_every_protocol() {
         for protocol in [HttpVersion::Http1(2), HttpVersion::Http2, HttpVersion::Http3] {
             for packets in 2..=4 {
-                let (loaded, sent) = load(protocol, packets);
-                assert_eq!((loaded.len(), sent), (4, 4 * packets), "{protocol:?}");
-                let requested: BTreeSet<u64> = loaded.iter().map(|timing| timing.requested_ns).collect();
+                let LoadLog { timings, large_packets } = load(protocol, packets);
+                assert_eq!(timings.len(), 4, "{protocol:?}");
+                assert_eq!(large_packets, 4 * packets, "{protocol:?}");
+
+                let requested: BTreeSet<u64> = timings.iter().map(|timing| timing.requested_ns).collect();
                 let rounds = if protocol == HttpVersion::Http1(2) { 2 } else { 1 };
-                assert_eq!(requested.len(), rounds, "{protocol:?}: {loaded:?}");
+                assert_eq!(requested.len(), rounds, "{protocol:?}: {timings:?}");
             }
         }
     }

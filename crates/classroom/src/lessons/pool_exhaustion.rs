@@ -10,10 +10,10 @@ use super::components;
 use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
 use super::http::{HttpConnection, HttpResponse, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
-use super::predictions::Tolerance::{Absolute, Relative};
+use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
-use super::simulation_helpers::{paced_arrivals, secs_to_ns, with_timeout, workload_rng};
+use super::simulation_helpers::{Period, paced_arrivals, secs_to_ns, with_timeout, workload_rng};
 use deadpool::Runtime;
 use deadpool::managed::{self, Metrics, Object, Pool, RecycleError, RecycleResult};
 use schism::host::Host;
@@ -39,6 +39,17 @@ const HOLD_TIME: &str = "hold time of slow calls";
 /// The kinds of calls in the load.
 const FAST_KIND: u32 = 0;
 const SLOW_KIND: u32 = 1;
+
+/// The tolerance for times, and for the share of calls that an exhausted pool serves.
+const TOLERANCE: Tolerance = Relative(0.15);
+
+/// The predicted steady state of a pool that both kinds of call share.
+struct SharedPool {
+    /// The throughput of each kind of call.
+    served_per_s: f64,
+    /// The time for which a slow call holds its connection.
+    slow_hold_s: f64,
+}
 
 /// The lesson's parameters, documented with their symbols in `lessons/pool-exhaustion.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -73,32 +84,148 @@ impl PoolExhaustion {
         work_s + self.round_trip_s()
     }
 
-    /// Returns the throughput per kind of call, and the hold time of a slow call, for a shared pool of the given size.
-    fn shared_pool_throughput(&self, connections: u32) -> (f64, f64) {
-        let (fast_s, slow_s) = (self.hold_s(self.work_s), self.hold_s(self.slow_work_s));
+    fn shared_pool(&self, connections: u32) -> SharedPool {
+        let fast_s = self.hold_s(self.work_s);
+        let slow_s = self.hold_s(self.slow_work_s);
         let max_slow_rate = f64::from(self.slow_concurrency) / self.slow_work_s;
         let throughput = (f64::from(connections) / (fast_s + slow_s)).min(self.rate_per_kind());
+
         if throughput <= max_slow_rate {
-            (throughput, slow_s)
+            SharedPool {
+                served_per_s: throughput,
+                slow_hold_s: slow_s,
+            }
         } else {
-            (max_slow_rate, f64::from(connections) / max_slow_rate - fast_s)
+            // The database is the bottleneck, so slow calls hold their connections while they queue there.
+            SharedPool {
+                served_per_s: max_slow_rate,
+                slow_hold_s: f64::from(connections) / max_slow_rate - fast_s,
+            }
         }
     }
 
     /// Returns the measurement window, in which the pool is in its steady state and every call completes before the run
     /// ends.
-    fn measured_period_s(&self) -> (f64, f64) {
-        (
+    fn measured_period(&self) -> Period {
+        Period::new(
             self.slow_at_s + 6.0 + self.wait_timeout_s,
             self.duration_s - 4.0 - self.wait_timeout_s,
         )
     }
+
+    /// Converts the throughput of one kind of call to the percentage that is served.
+    fn percent_served(&self, served_per_s: f64) -> f64 {
+        100.0 * served_per_s / self.rate_per_kind()
+    }
+
+    /// Returns the tolerance for that percentage, which is tighter if all calls are served.
+    fn served_tolerance(&self, served_per_s: f64) -> Tolerance {
+        if served_per_s < self.rate_per_kind() {
+            TOLERANCE
+        } else {
+            Absolute(2.0)
+        }
+    }
+
+    /// Adds the predictions for a variant in which both kinds of call share a pool of `connections`.
+    fn predict_shared_pool(&self, claims: &mut Predictions, variant: &'static str, connections: u32) {
+        let pool = self.shared_pool(connections);
+
+        let percent_served = (self.percent_served(pool.served_per_s), "%");
+        let tolerance = self.served_tolerance(pool.served_per_s);
+        let rationale = "throughput / offered rate, \
+            where throughput is limited by the pool size or by the database's capacity for slow calls";
+        claims.add(FAST, variant, percent_served, tolerance, rationale);
+        claims.add(SLOW, variant, percent_served, tolerance, rationale);
+
+        claims.add(
+            HOLD_TIME,
+            variant,
+            (pool.slow_hold_s, "s"),
+            TOLERANCE,
+            "execution time plus a round trip, plus any queueing in the database",
+        );
+    }
+
+    /// Predicts when the default pool is exhausted, if ever, and how long calls then wait.
+    fn predict_exhaustion(&self, claims: &mut Predictions) {
+        let rate_per_kind = self.rate_per_kind();
+        if self.shared_pool(self.connections).served_per_s >= rate_per_kind {
+            return;
+        }
+
+        let used_by_fast_calls = rate_per_kind * self.hold_s(self.work_s);
+        let exhausted_after_s = (f64::from(self.connections) - used_by_fast_calls) / rate_per_kind;
+        claims.add(
+            EXHAUSTED_AFTER,
+            ONE_POOL,
+            (exhausted_after_s, "s"),
+            TOLERANCE,
+            "connections not used by fast calls / arrival rate of slow calls",
+        );
+        claims.add(
+            WAIT,
+            ONE_POOL,
+            (self.wait_timeout_s, "s"),
+            TOLERANCE,
+            "calls wait in FIFO order, so the wait grows until it reaches the pool's timeout",
+        );
+    }
+
+    /// Adds the predictions for calls with a timeout, unless they time out and still exhaust the pool.
+    fn predict_timeout(&self, claims: &mut Predictions) {
+        if self.timeout_s >= self.slow_work_s {
+            let served = self.percent_served(self.shared_pool(self.connections).served_per_s);
+            claims.add(
+                FAST,
+                TIMEOUT,
+                (served, "%"),
+                TOLERANCE,
+                "slow calls finish before the timeout, so it has no effect",
+            );
+            return;
+        }
+
+        let fast_s = self.hold_s(self.work_s);
+        let busy_connections = self.rate_per_kind() * (fast_s + self.timeout_s + self.round_trip_s());
+        if busy_connections < f64::from(self.connections) {
+            let rationale = "the timeout frees connections soon enough that the pool is never exhausted";
+            claims.add(FAST, TIMEOUT, (100.0, "%"), Absolute(2.0), rationale);
+            claims.add(SLOW, TIMEOUT, (0.0, "%"), Absolute(2.0), "every slow call times out");
+        }
+    }
+
+    /// Adds the predictions for a separate pool for each kind of call.
+    fn predict_bulkhead(&self, claims: &mut Predictions) {
+        let half = f64::from(self.connections / 2);
+        let rationale = "each kind of call gets half the pool: (pool size / 2) / (hold time x arrival rate)";
+
+        for (claim, work_s) in [(FAST, self.work_s), (SLOW, self.slow_work_s)] {
+            let served_per_s = (half / self.hold_s(work_s)).min(self.rate_per_kind());
+            let served = (self.percent_served(served_per_s), "%");
+            let tolerance = self.served_tolerance(served_per_s);
+            claims.add(claim, BULKHEAD, served, tolerance, rationale);
+        }
+    }
 }
 
-/// The lesson's simulation state. The log samples the pool that slow calls use: at each tick, it records the time, the
-/// number of connections in use, and the number of waiting callers. Each call records the time at which it acquired a
-/// connection.
-type Sim = components::LessonSim<PoolExhaustion, Vec<(u64, usize, usize)>, Option<u64>>;
+/// The lesson's simulation state. The log samples the pool that slow calls use, at each tick.
+type Sim = components::LessonSim<PoolExhaustion, Vec<PoolSample>, CallDetail>;
+
+#[derive(Clone, Copy, Default)]
+struct PoolSample {
+    at_ns: u64,
+    /// The number of connections in use.
+    in_use: usize,
+    /// The number of waiting callers.
+    waiting: usize,
+}
+
+#[derive(Clone, Copy, Default)]
+struct CallDetail {
+    /// The time at which the call acquired a connection.
+    acquired_ns: Option<u64>,
+}
 
 impl LessonModel for PoolExhaustion {
     fn bounds(&self) -> Vec<ParameterBound> {
@@ -119,90 +246,24 @@ impl LessonModel for PoolExhaustion {
     }
 
     fn derived_values(&self) -> Vec<DerivedValue> {
-        let (from_s, until_s) = self.measured_period_s();
+        let Period { from_s, until_s } = self.measured_period();
         vec![("from_s", from_s), ("until_s", until_s)]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let relative = Relative(0.15);
-        let rate_per_kind = self.rate_per_kind();
-        let (fast_s, slow_s) = (self.hold_s(self.work_s), self.hold_s(self.slow_work_s));
-        for (variant, connections) in [(ONE_POOL, self.connections), (BIGGER, self.bigger_connections)] {
-            let (served, held_s) = self.shared_pool_throughput(connections);
-            let percent_served = (100.0 * served / rate_per_kind, "%");
-            let rationale = "throughput / offered rate, where throughput is limited by the pool size or by the database's \
-             capacity for slow calls";
-            let tolerance = if served < rate_per_kind {
-                relative
-            } else {
-                Absolute(2.0)
-            };
-            claims.add(FAST, variant, percent_served, tolerance, rationale);
-            claims.add(SLOW, variant, percent_served, tolerance, rationale);
-            claims.add(
-                HOLD_TIME,
-                variant,
-                (held_s, "s"),
-                relative,
-                "execution time plus a round trip, plus any queueing in the database",
-            );
-        }
-        if self.shared_pool_throughput(self.connections).0 < rate_per_kind {
-            let exhausted_after_s = (f64::from(self.connections) - rate_per_kind * fast_s) / rate_per_kind;
-            claims.add(
-                EXHAUSTED_AFTER,
-                ONE_POOL,
-                (exhausted_after_s, "s"),
-                relative,
-                "connections not used by fast calls / arrival rate of slow calls",
-            );
-            claims.add(
-                WAIT,
-                ONE_POOL,
-                (self.wait_timeout_s, "s"),
-                relative,
-                "calls wait in FIFO order, so the wait grows until it reaches the pool's timeout",
-            );
-        }
-        let busy_with_timeout = rate_per_kind * (fast_s + self.timeout_s + self.round_trip_s());
-        if self.timeout_s < self.slow_work_s && busy_with_timeout < f64::from(self.connections) {
-            let rationale = "the timeout frees connections soon enough that the pool is never exhausted";
-            claims.add(FAST, TIMEOUT, (100.0, "%"), Absolute(2.0), rationale);
-            claims.add(SLOW, TIMEOUT, (0.0, "%"), Absolute(2.0), "every slow call times out");
-        } else if self.timeout_s >= self.slow_work_s {
-            let served = 100.0 * self.shared_pool_throughput(self.connections).0 / rate_per_kind;
-            claims.add(
-                FAST,
-                TIMEOUT,
-                (served, "%"),
-                relative,
-                "slow calls finish before the timeout, so it has no effect",
-            );
-        }
-        let half = f64::from(self.connections / 2);
-        for (claim, hold_s) in [(FAST, fast_s), (SLOW, slow_s)] {
-            let served = (half / hold_s).min(rate_per_kind);
-            let tolerance = if served < rate_per_kind {
-                relative
-            } else {
-                Absolute(2.0)
-            };
-            let rationale = "each kind of call gets half the pool: (pool size / 2) / (hold time x arrival rate)";
-            claims.add(
-                claim,
-                BULKHEAD,
-                (100.0 * served / rate_per_kind, "%"),
-                tolerance,
-                rationale,
-            );
-        }
+        self.predict_shared_pool(claims, ONE_POOL, self.connections);
+        self.predict_shared_pool(claims, BIGGER, self.bigger_connections);
+        self.predict_exhaustion(claims);
+        self.predict_timeout(claims);
+        self.predict_bulkhead(claims);
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let kinds =
-            [FAST_KIND, SLOW_KIND].map(|kind| paced_arrivals(&mut stream, self.rate_per_kind(), self.duration_s, kind));
-        let mut load = kinds.concat();
+        let fast = paced_arrivals(&mut stream, self.rate_per_kind(), self.duration_s, FAST_KIND);
+        let slow = paced_arrivals(&mut stream, self.rate_per_kind(), self.duration_s, SLOW_KIND);
+
+        let mut load = [fast, slow].concat();
         load.sort_by_key(|arrival| (arrival.at_us, arrival.kind));
         load
     }
@@ -251,13 +312,14 @@ impl Sim {
             }
             // The semaphore is never closed.
             let _slot = if is_slow { slots.acquire().await.ok() } else { None };
+
             request_tracing::begin_span(host, SpanKind::Processing, "database processing");
-            host.sleep(Duration::from_secs_f64(if is_slow {
+            let work_s = if is_slow {
                 self.params.slow_work_s
             } else {
                 self.params.work_s
-            }))
-            .await;
+            };
+            host.sleep(Duration::from_secs_f64(work_s)).await;
             HttpResponse::ok()
         })
         .await;
@@ -275,12 +337,14 @@ impl Sim {
                 .build()
                 .expect("the pool has a runtime")
         };
+
         // One pool per kind of call. Clones of a pool share its connections.
         let pools: Vec<Pool<ConnectionManager>> = match self.variant {
             BULKHEAD => vec![pool(self.params.connections / 2), pool(self.params.connections / 2)],
             BIGGER => vec![pool(self.params.bigger_connections); 2],
             _ => vec![pool(self.params.connections); 2],
         };
+
         host.spawn(
             self.clone()
                 .sample_pool(host.clone(), pools[SLOW_KIND as usize].clone()),
@@ -295,12 +359,16 @@ impl Sim {
     async fn sample_pool(self: Rc<Self>, host: Host, pool: Pool<ConnectionManager>) {
         loop {
             let status = pool.status();
-            self.log()
-                .push((host.now_ns(), status.size - status.available, status.waiting));
+            self.log().push(PoolSample {
+                at_ns: host.now_ns(),
+                in_use: status.size - status.available,
+                waiting: status.waiting,
+            });
             host.sleep(Duration::from_millis(self.params.tick_ms)).await;
         }
     }
 
+    /// Makes the database call with index `number` on a pooled connection. Returns whether it was served.
     async fn call(&self, host: &Host, pools: &[Pool<ConnectionManager>], number: usize) -> bool {
         let kind = self.load[number].kind;
         request_tracing::begin_span(host, SpanKind::Queueing, "waits for a pooled connection");
@@ -308,14 +376,18 @@ impl Sim {
             return false;
         };
         request_tracing::begin_span(host, SpanKind::Idle, "connection acquired");
-        *self.detail(number) = Some(host.now_ns());
+        self.detail(number).acquired_ns = Some(host.now_ns());
+
         let timeout_s = if self.variant == TIMEOUT {
             self.params.timeout_s
         } else {
+            // Longer than any run.
             f64::from(u16::MAX)
         };
         let path = if kind == SLOW_KIND { "/slow" } else { "/fast" };
-        let ok = matches!(with_timeout(timeout_s, connection.get(path)).await, Some(Ok(_)));
+        let response = with_timeout(timeout_s, connection.get(path)).await;
+
+        let ok = matches!(response, Some(Ok(_)));
         if !ok {
             // A late response may still arrive, so the connection cannot be reused.
             drop(Object::take(connection));
@@ -324,32 +396,38 @@ impl Sim {
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (log, measured) = (self.log(), self.requests().offered_in(self.params.measured_period_s()));
-        let [fast, slow] = [FAST_KIND, SLOW_KIND].map(|kind| measured.filter(|call| call.kind == kind));
-        let waits = fast.iter().filter_map(|call| Some(call.detail? - call.at_ns));
+        let log = self.log();
+        let measured = self.requests().offered_in(self.params.measured_period());
+        let fast = measured.filter(|call| call.kind == FAST_KIND);
+        let slow = measured.filter(|call| call.kind == SLOW_KIND);
+
+        let waits = fast
+            .iter()
+            .filter_map(|call| Some(call.detail.acquired_ns? - call.at_ns));
         let holds = slow
             .iter()
             .filter(|call| call.ok)
-            .filter_map(|call| Some(call.ended_ns? - call.detail?));
+            .filter_map(|call| Some(call.ended_ns? - call.detail.acquired_ns?));
+
         let slow_at_ns = secs_to_ns(self.params.slow_at_s);
         let exhausted = log
             .iter()
-            .find(|(at_ns, in_use, _)| *at_ns >= slow_at_ns && *in_use >= self.params.connections as usize);
+            .find(|sample| sample.at_ns >= slow_at_ns && sample.in_use >= self.params.connections as usize);
+        let exhausted_after_ns = exhausted.map(|sample| sample.at_ns - slow_at_ns);
+
         vec![
             Measurement::new(FAST, fast.percent_served()),
             Measurement::new(SLOW, slow.percent_served()),
             Measurement::new(WAIT, ns_to_secs_or_nan(percentile(waits, 0.5))),
             Measurement::new(HOLD_TIME, ns_to_secs_or_nan(percentile(holds, 0.5))),
-            Measurement::new(
-                EXHAUSTED_AFTER,
-                ns_to_secs_or_nan(exhausted.map(|(at_ns, ..)| at_ns - slow_at_ns)),
-            ),
+            Measurement::new(EXHAUSTED_AFTER, ns_to_secs_or_nan(exhausted_after_ns)),
         ]
     }
 
     /// Builds a table in half-second steps, until three seconds after the slowdown.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let (log, calls) = (self.log(), self.requests());
+        let log = self.log();
+        let calls = self.requests();
         let header = [
             "second",
             "offered",
@@ -360,26 +438,23 @@ impl Sim {
             "waiting",
         ];
         let mut table = EvidenceTable::new("service metrics (all calls) and pool status", &header);
-        for half in ((self.params.slow_at_s - 1.0) * 2.0) as u32..((self.params.slow_at_s + 3.0) * 2.0) as u32 {
-            let (from_s, until_s) = (f64::from(half) / 2.0, f64::from(half + 1) / 2.0);
-            let (offered, ended) = (
-                calls.offered_in((from_s, until_s)).count(),
-                calls.ended_in((from_s, until_s)),
-            );
-            let (served, unserved, median) = (ended.served().count(), ended.unserved().count(), ended.latency_ms(0.5));
-            let (_, in_use, waiting) = log
-                .iter()
-                .rfind(|(at_ns, ..)| *at_ns < secs_to_ns(until_s))
-                .copied()
-                .unwrap_or_default();
+
+        let first_step = ((self.params.slow_at_s - 1.0) * 2.0) as u32;
+        let end_step = ((self.params.slow_at_s + 3.0) * 2.0) as u32;
+        for step in first_step..end_step {
+            let period = Period::starting_at(f64::from(step) / 2.0, 0.5);
+            let ended = calls.ended_in(period);
+            let last_sample = log.iter().rfind(|sample| sample.at_ns < secs_to_ns(period.until_s));
+            let pool = last_sample.copied().unwrap_or_default();
+
             table.push_cells(&[
-                &format!("{from_s:.1}"),
-                &offered,
-                &served,
-                &unserved,
-                &median,
-                &in_use,
-                &waiting,
+                &format!("{:.1}", period.from_s),
+                &calls.offered_in(period).count(),
+                &ended.served().count(),
+                &ended.unserved().count(),
+                &ended.latency_ms(0.5),
+                &pool.in_use,
+                &pool.waiting,
             ]);
         }
         vec![table]

@@ -19,9 +19,8 @@ impl Tolerance {
     /// Returns the tolerance, in percentage points, for a proportion that is measured in a random sample. `proportion`
     /// is between 0 and 1. The tolerance is 15 % of the proportion or 3.3 standard errors, whichever is larger.
     pub(super) fn for_proportion(proportion: f64, sample_size: f64) -> Tolerance {
-        Tolerance::Absolute(
-            100.0 * (0.15 * proportion).max(3.3 * (proportion * (1.0 - proportion) / sample_size).sqrt()),
-        )
+        let standard_error = (proportion * (1.0 - proportion) / sample_size).sqrt();
+        Tolerance::Absolute(100.0 * (0.15 * proportion).max(3.3 * standard_error))
     }
 }
 
@@ -93,16 +92,23 @@ pub struct DecidingClaim {
 
 /// Checks the predictions for `variant` against the measurements of its run.
 pub fn check_predictions(predictions: &[Prediction], variant: &str, measured: &[Measurement]) -> Vec<CheckedClaim> {
-    let for_variant = predictions.iter().filter(|prediction| prediction.variant == variant);
-    let value_of = |claim| {
-        measured
-            .iter()
-            .find(|measured| measured.claim == claim)
-            .map(|measured| measured.value)
-    };
-    for_variant
-        .map(|prediction| prediction.check(value_of(prediction.claim)))
+    predictions
+        .iter()
+        .filter(|prediction| prediction.variant == variant)
+        .map(|prediction| prediction.check(measured_value(measured, prediction.claim)))
         .collect()
+}
+
+/// Returns the value that was measured for `claim`.
+pub(crate) fn measured_value(measured: &[Measurement], claim: &str) -> Option<f64> {
+    let measurement = measured.iter().find(|measurement| measurement.claim == claim)?;
+    Some(measurement.value)
+}
+
+/// Returns the unit of `claim`, or `None` if it is not predicted.
+pub(crate) fn claim_unit(predictions: &[Prediction], claim: &str) -> Option<&'static str> {
+    let prediction = predictions.iter().find(|prediction| prediction.claim == claim)?;
+    Some(prediction.unit)
 }
 
 /// Returns whether any variant has a prediction for `claim`.
@@ -205,29 +211,31 @@ mod tests {
     }
 
     fn holds(prediction: &Prediction, measured: f64) -> bool {
-        check_predictions(
-            std::slice::from_ref(prediction),
-            "naive",
-            &[Measurement::new("served", measured)],
-        )[0]
-        .holds
+        let measured = [Measurement::new("served", measured)];
+        let claims = check_predictions(std::slice::from_ref(prediction), "naive", &measured);
+        claims[0].holds
     }
 
     #[test]
     fn tolerance_is_relative_or_absolute() {
         let relative = prediction(200.0, Tolerance::Relative(0.15));
-        assert!(
-            holds(&relative, 230.0) && holds(&relative, 170.0) && !holds(&relative, 231.0) && !holds(&relative, 169.0)
-        );
+        assert!(holds(&relative, 230.0));
+        assert!(holds(&relative, 170.0));
+        assert!(!holds(&relative, 231.0));
+        assert!(!holds(&relative, 169.0));
+
         let absolute = prediction(0.0, Tolerance::Absolute(5.0));
-        assert!(holds(&absolute, 5.0) && !holds(&absolute, 5.1));
+        assert!(holds(&absolute, 5.0));
+        assert!(!holds(&absolute, 5.1));
         assert!(!holds(&absolute, f64::NAN), "the mean of an empty sample must not hold");
     }
 
     #[test]
     fn unmeasured_claim_does_not_hold() {
         let claims = check_predictions(&[prediction(1.0, Tolerance::Absolute(9.0))], "naive", &[]);
-        assert_eq!((claims.len(), claims[0].holds, claims[0].measured), (1, false, None));
+        assert_eq!(claims.len(), 1);
+        assert!(!claims[0].holds);
+        assert_eq!(claims[0].measured, None);
     }
 
     #[test]

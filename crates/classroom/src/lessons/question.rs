@@ -147,7 +147,7 @@ impl Question {
 
     /// Returns the claim and variant whose measurement answers the question, if it has them.
     pub fn measurement(&self) -> Option<(&str, &str)> {
-        self.claim.as_deref().zip(self.variant.as_deref())
+        Some((self.claim.as_deref()?, self.variant.as_deref()?))
     }
 
     /// Returns the prediction of [`Question::measurement`].
@@ -165,9 +165,9 @@ impl Question {
         if self.choices.is_empty() {
             self.unit = prediction.unit;
         }
-        self.choices
-            .iter_mut()
-            .for_each(|choice| choice.correct = choice.value == Some(prediction.value));
+        for choice in &mut self.choices {
+            choice.correct = choice.value == Some(prediction.value);
+        }
     }
 
     /// Parses and normalizes one answer.
@@ -178,66 +178,92 @@ impl Question {
     pub fn parse_answer(&self, text: &str) -> Result<String, ValidationError> {
         let text = text.trim().to_lowercase();
         if self.choices.is_empty() {
-            let bare = text.strip_suffix(self.unit).unwrap_or(&text).trim();
-            let (min, max) = (0.0, if self.unit == "%" { 100.0 } else { f64::MAX });
-            let help = match self.unit {
-                "%" => "allowed: 0 to 100, such as 12.5".to_string(),
-                "" => "allowed: 0 or more, such as 12.5".to_string(),
-                unit => format!("allowed: 0 or more {unit}, such as 12.5"),
-            };
-            return match bare.parse::<f64>().ok().filter(|number| number.is_finite()) {
-                None => Err(ValidationError::new(format!("`{text}` is not a number"), help)),
-                Some(number) if !(min..=max).contains(&number) => {
-                    Err(ValidationError::new(format!("`{text}` is out of range"), help))
-                }
-                Some(number) => Ok(number.to_string()),
-            };
+            let number = self.parse_number(&text)?;
+            return Ok(number.to_string());
         }
-        parse_choice(&text, self.choices.len()).map(|_| text)
+
+        parse_choice(&text, self.choices.len())?;
+        Ok(text)
+    }
+
+    /// Parses the answer to a numeric question, with or without its unit.
+    fn parse_number(&self, text: &str) -> Result<f64, ValidationError> {
+        let help = match self.unit {
+            "%" => "allowed: 0 to 100, such as 12.5".to_string(),
+            "" => "allowed: 0 or more, such as 12.5".to_string(),
+            unit => format!("allowed: 0 or more {unit}, such as 12.5"),
+        };
+
+        let bare = text.strip_suffix(self.unit).unwrap_or(text).trim();
+        let number = match bare.parse::<f64>() {
+            Ok(number) if number.is_finite() => number,
+            _ => return Err(ValidationError::new(format!("`{text}` is not a number"), help)),
+        };
+
+        let max = if self.unit == "%" { 100.0 } else { f64::MAX };
+        if !(0.0..=max).contains(&number) {
+            return Err(ValidationError::new(format!("`{text}` is out of range"), help));
+        }
+        Ok(number)
     }
 
     pub(super) fn grade(&self, answer: &str, claims: &[CheckedClaim]) -> GradedAnswer {
-        let answer = answer.to_string();
         let claim = claims
             .iter()
             .find(|claim| self.measurement() == Some((&claim.name, &claim.variant)));
+        match self.as_numeric() {
+            Some((_, _, tolerance)) => self.grade_number(answer, claim, tolerance),
+            None => self.grade_choice(answer, claim),
+        }
+    }
+
+    /// Grades a letter. A choice with a value is correct if that value was measured for `claim`.
+    fn grade_choice(&self, answer: &str, claim: Option<&CheckedClaim>) -> GradedAnswer {
         let measured = claim.and_then(|claim| claim.measured);
-        let Some((_, _, tolerance)) = self.as_numeric() else {
-            let is_solution =
-                |choice: &AnswerChoice| choice.value.map_or(choice.correct, |value| measured == Some(value));
-            let correct_choices = self.choices.iter().zip('a'..).filter(|(choice, _)| is_solution(choice));
-            let solution = correct_choices
-                .map(|(_, letter)| letter.to_string())
-                .collect::<Vec<_>>()
-                .join(" or ");
-            let chosen = self
-                .choices
-                .iter()
-                .zip('a'..)
-                .find(|(_, letter)| answer == letter.to_string());
-            let chosen = chosen.map(|(choice, _)| choice);
-            let explanation = chosen.map_or(String::new(), |choice| choice.explanation.clone());
-            let is_correct = chosen.is_some_and(is_solution);
-            return GradedAnswer {
-                is_correct,
-                is_approximate: false,
-                solution,
-                answer,
-                explanation,
-                chosen: chosen.map(|choice| choice.text.clone()),
-            };
+        let is_solution = |choice: &AnswerChoice| match choice.value {
+            Some(value) => measured == Some(value),
+            None => choice.correct,
         };
+
+        let mut chosen = None;
+        let mut correct_letters = Vec::new();
+        for (choice, letter) in self.choices.iter().zip('a'..) {
+            let letter = letter.to_string();
+            if letter == answer {
+                chosen = Some(choice);
+            }
+            if is_solution(choice) {
+                correct_letters.push(letter);
+            }
+        }
+
+        GradedAnswer {
+            answer: answer.to_string(),
+            is_correct: chosen.is_some_and(is_solution),
+            is_approximate: false,
+            solution: correct_letters.join(" or "),
+            explanation: chosen.map_or(String::new(), |choice| choice.explanation.clone()),
+            chosen: chosen.map(|choice| choice.text.clone()),
+        }
+    }
+
+    /// Grades a number, which must be within `tolerance` of the measurement of `claim`.
+    fn grade_number(&self, answer: &str, claim: Option<&CheckedClaim>, tolerance: f64) -> GradedAnswer {
+        let measured = claim.and_then(|claim| claim.measured);
         let number = answer.parse::<f64>().ok();
-        let is_correct = measured
-            .zip(number)
-            .is_some_and(|(measured, number)| (measured - number).abs() <= tolerance);
+        let is_correct = match (measured, number) {
+            (Some(measured), Some(number)) => (measured - number).abs() <= tolerance,
+            _ => false,
+        };
+
         let unit = claim.map_or("", |claim| claim.unit.as_str());
         let format_value = |value: f64| format!("{value:.1} {unit}").trim_end().to_string();
         let solution = measured.map_or("not measured".into(), format_value);
         let is_approximate = is_correct && number.is_some_and(|number| format_value(number) != solution);
+
         let explanation = self.explanation.clone().unwrap_or_default();
         GradedAnswer {
-            answer,
+            answer: answer.to_string(),
             is_correct,
             is_approximate,
             solution,
@@ -268,13 +294,11 @@ pub(crate) fn parse_choice(text: &str, choices: usize) -> Result<usize, Validati
 /// # Panics
 /// Panics if no choice matches.
 pub fn find_choice_letter<T>(choices: &[T], predicate: impl Fn(&T) -> bool) -> String {
-    choice_letter(
-        choices
-            .iter()
-            .position(predicate)
-            .expect("a choice matches the predicate"),
-    )
-    .to_string()
+    let index = choices
+        .iter()
+        .position(predicate)
+        .expect("a choice matches the predicate");
+    choice_letter(index).to_string()
 }
 
 /// Returns the letter of the choice with the given zero-based index.
@@ -296,8 +320,10 @@ mod tests {
             shuffle(&mut choices, seed, question);
             choices
         };
+
         assert_eq!(shuffled(7, 1), shuffled(7, 1));
         assert!((0..9).any(|question| shuffled(7, question) != shuffled(7, 0)));
+
         for position in 0..4 {
             let count = (0..4000).filter(|seed| shuffled(*seed, 1)[position] == 2).count();
             assert!((880..1120).contains(&count), "{count} of 4000 at {position}");
@@ -312,8 +338,12 @@ mod tests {
             at_least,
             at_most,
         };
-        assert!(criterion(Some(95.0), None).is_met(95.0) && !criterion(Some(95.0), None).is_met(94.9));
-        assert!(criterion(None, Some(1.0)).is_met(0.0) && !criterion(None, Some(1.0)).is_met(1.1));
-        assert!(!criterion(Some(0.0), None).is_met(f64::NAN) && !criterion(None, Some(0.0)).is_met(f64::NAN));
+
+        assert!(criterion(Some(95.0), None).is_met(95.0));
+        assert!(!criterion(Some(95.0), None).is_met(94.9));
+        assert!(criterion(None, Some(1.0)).is_met(0.0));
+        assert!(!criterion(None, Some(1.0)).is_met(1.1));
+        assert!(!criterion(Some(0.0), None).is_met(f64::NAN));
+        assert!(!criterion(None, Some(0.0)).is_met(f64::NAN));
     }
 }

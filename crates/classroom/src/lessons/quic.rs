@@ -49,6 +49,7 @@ pub(crate) fn bind_server(
 ) -> io::Result<QuicEndpoint> {
     let mut crypto = tls::server_config(None);
     crypto.alpn_protocols = vec![protocol.to_vec()];
+
     let mut config = ServerConfig::new(Arc::new(QuicServerCrypto(Arc::new(crypto))), Arc::new(NoTokens));
     config.transport_config(transport_config(mtu)).migration(false);
     endpoint(host, Some(PORT), Some(config), on_sent)
@@ -59,12 +60,14 @@ pub(crate) fn bind_server(
 /// # Errors
 /// Returns an error if the server is unreachable.
 pub(crate) async fn connect(host: &Host, to: HostId, protocol: &[u8], mtu: u16) -> io::Result<QuicConnection> {
-    let mut crypto = tls::client_config(false);
+    let mut crypto = tls::client_config();
     crypto.alpn_protocols = vec![protocol.to_vec()];
+
     let mut config = ClientConfig::new(Arc::new(QuicClientCrypto(Arc::new(crypto))));
     let rng_host = host.clone();
     config.transport_config(transport_config(mtu));
     config.initial_dst_cid_provider(Arc::new(move || random_cid(&rng_host)));
+
     endpoint(host, None, None, Arc::new(|_| ()))?
         .connect(config, (to, PORT), tls::SERVER_NAME)
         .await
@@ -81,9 +84,11 @@ fn endpoint(
         host.random_bytes(&mut bytes);
         bytes
     };
+
     let mut config = EndpointConfig::new(Arc::new(ResetKey(random_key())));
     let rng_host = host.clone();
     config.cid_generator(move || Box::new(CidGenerator(rng_host.clone())));
+
     let state_machine = quinn_proto::Endpoint::new(Arc::new(config), server.map(Arc::new), true, Some(random_key()));
     QuicEndpoint::bind(host, port, state_machine, on_sent)
 }
@@ -170,61 +175,81 @@ mod tests {
     use schism::trace::digest::Digest;
     use schism_core::fault::schedule::{Fault, MessageChaos};
 
-    /// Sends `length` bytes to an echo server. Returns the digest of all packets, and the echoed bytes.
-    fn echo(seed: u64, length: usize, faults: &[Fault]) -> (Digest, Option<Vec<u8>>) {
+    async fn echo_server(host: Host) {
+        let endpoint = bind_server(&host, b"echo", 1200, Arc::new(|_| ())).unwrap();
+        loop {
+            let connection = endpoint.accept().await;
+            connection.established().await.unwrap();
+            let mut requests = h3::server::builder()
+                .send_grease(false)
+                .build::<_, Bytes>(connection)
+                .await
+                .unwrap();
+
+            // Serve until the client disconnects.
+            while let Ok(Some(request)) = requests.accept().await {
+                let (_, mut stream) = request.resolve_request().await.unwrap();
+                let mut body = Vec::new();
+                while let Some(chunk) = stream.recv_data().await.unwrap() {
+                    body.extend_from_slice(chunk.chunk());
+                }
+
+                stream.send_response(Response::new(())).await.unwrap();
+                stream.send_data(body.into()).await.unwrap();
+                stream.finish().await.unwrap();
+            }
+        }
+    }
+
+    /// Sends `sent` to the server, and stores the body of the response in `log`.
+    async fn echo_client(host: Host, sent: Vec<u8>, log: SharedValue<Option<Vec<u8>>>) {
+        let connection = connect(&host, host_id(&host, "server"), b"echo", 1200).await.unwrap();
+        let (mut driver, mut requests) = h3::client::builder()
+            .send_grease(false)
+            .build(connection)
+            .await
+            .unwrap();
+        host.spawn(async move { driver.wait_idle().await });
+
+        let request = Request::put(format!("https://{}/", tls::SERVER_NAME)).body(()).unwrap();
+        let mut stream = requests.send_request(request).await.unwrap();
+        stream.send_data(Bytes::from(sent)).await.unwrap();
+        stream.finish().await.unwrap();
+
+        stream.recv_response().await.unwrap();
+        let mut echoed = Vec::new();
+        while let Some(chunk) = stream.recv_data().await.unwrap() {
+            echoed.extend_from_slice(chunk.chunk());
+        }
+
+        log.with(|log| *log = Some(echoed));
+        std::future::pending().await
+    }
+
+    struct EchoRun {
+        /// The digest of all packets.
+        digest: Digest,
+        echoed: Option<Vec<u8>>,
+    }
+
+    /// Sends `length` bytes to an echo server.
+    fn echo(seed: u64, length: usize, faults: &[Fault]) -> EchoRun {
         let log = SharedValue::new(None);
         let client_log = log.clone();
         let sent: Vec<u8> = (0..length).map(|at| at as u8).collect();
+
         let sim = SimulationBuilder::new(seed, 1, 20.0, 5)
             .with_faults(faults)
-            .with_host("server", |host| async move {
-                let endpoint = bind_server(&host, b"echo", 1200, Arc::new(|_| ())).unwrap();
-                loop {
-                    let connection = endpoint.accept().await;
-                    connection.established().await.unwrap();
-                    let mut requests = h3::server::builder()
-                        .send_grease(false)
-                        .build::<_, Bytes>(connection)
-                        .await
-                        .unwrap();
-                    // Serve until the client disconnects.
-                    while let Ok(Some(request)) = requests.accept().await {
-                        let (_, mut stream) = request.resolve_request().await.unwrap();
-                        let mut body = Vec::new();
-                        while let Some(chunk) = stream.recv_data().await.unwrap() {
-                            body.extend_from_slice(chunk.chunk());
-                        }
-                        stream.send_response(Response::new(())).await.unwrap();
-                        stream.send_data(body.into()).await.unwrap();
-                        stream.finish().await.unwrap();
-                    }
-                }
+            .with_host("server", echo_server)
+            .with_host("client", move |host| {
+                echo_client(host, sent.clone(), client_log.clone())
             });
-        let sim = sim.with_host("client", move |host| {
-            let (client_log, sent) = (client_log.clone(), sent.clone());
-            async move {
-                let connection = connect(&host, host_id(&host, "server"), b"echo", 1200).await.unwrap();
-                let (mut driver, mut requests) = h3::client::builder()
-                    .send_grease(false)
-                    .build(connection)
-                    .await
-                    .unwrap();
-                host.spawn(async move { driver.wait_idle().await });
-                let request = Request::put(format!("https://{}/", tls::SERVER_NAME)).body(()).unwrap();
-                let mut stream = requests.send_request(request).await.unwrap();
-                stream.send_data(Bytes::from(sent)).await.unwrap();
-                stream.finish().await.unwrap();
-                stream.recv_response().await.unwrap();
-                let mut echoed = Vec::new();
-                while let Some(chunk) = stream.recv_data().await.unwrap() {
-                    echoed.extend_from_slice(chunk.chunk());
-                }
-                client_log.with(|client_log| *client_log = Some(echoed));
-                std::future::pending().await
-            }
-        });
         let output = sim.run().unwrap();
-        (output.trace_digest, log.with(Option::take))
+
+        EchoRun {
+            digest: output.trace_digest,
+            echoed: log.take(),
+        }
     }
 
     fn loss(loss_ppm: u32) -> Vec<Fault> {
@@ -245,10 +270,11 @@ mod tests {
     fn echo_survives_packet_loss() {
         let sent: Vec<u8> = (0..100_000).map(|at| at as u8).collect();
         for faults in [Vec::new(), loss(100_000)] {
-            assert!(echo(3, 100_000, &faults).1.as_ref() == Some(&sent), "{faults:?}");
+            assert!(echo(3, 100_000, &faults).echoed.as_ref() == Some(&sent), "{faults:?}");
         }
+
         assert_eq!(
-            echo(3, 10, &loss(1_000_000)).1,
+            echo(3, 10, &loss(1_000_000)).echoed,
             None,
             "nothing is echoed if every packet is lost"
         );
@@ -256,11 +282,13 @@ mod tests {
 
     #[test]
     fn connection_is_deterministic() {
-        let (first, _) = echo(3, 50_000, &loss(50_000));
-        assert_eq!(first, echo(3, 50_000, &loss(50_000)).0);
+        let first = echo(3, 50_000, &loss(50_000));
+        let second = echo(3, 50_000, &loss(50_000));
+        assert_eq!(first.digest, second.digest);
+
         assert_ne!(
-            echo(3, 10, &[]).0,
-            echo(4, 10, &[]).0,
+            echo(3, 10, &[]).digest,
+            echo(4, 10, &[]).digest,
             "random bytes must depend on the seed"
         );
     }

@@ -3,12 +3,11 @@
 //! A script decides when each node times out, which links work and where each client request goes. The nodes' own
 //! election timeouts are too long to expire first, so every seed gives the same elections and logs.
 
+use super::replication_helpers::site;
 use schism::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
 use schism::kv::{Key, Op};
 use schism::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
-use schism::scenario::{
-    FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, SiteConfig, TimingConfig, find_built_in,
-};
+use schism::scenario::{FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, TimingConfig, find_built_in};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
 
@@ -58,8 +57,15 @@ pub struct RaftScript {
     pub(super) client_timeout_ms: u64,
     sites: Vec<(&'static str, u16)>,
     faults: Vec<Fault>,
-    /// The time, node and operation of each request, in order of time.
-    requests: Vec<(u64, u16, Op)>,
+    /// The requests, in order of time.
+    requests: Vec<ClientRequest>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+struct ClientRequest {
+    at_ms: u64,
+    node: u16,
+    op: Op,
 }
 
 fn node_target(node: u16) -> Target {
@@ -87,58 +93,41 @@ impl RaftScript {
 
     /// Makes the election timer of `node` expire.
     pub(super) fn time_out(&mut self, at_ms: u64, node: u16) {
-        self.inject(
-            at_ms,
-            None,
-            ElectionTimeout {
-                target: node_target(node),
-            },
-        );
+        let target = node_target(node);
+        self.inject(at_ms, None, ElectionTimeout { target });
     }
 
     /// Crashes `node`, and restarts it at `until_ms`.
     pub(super) fn crash(&mut self, at_ms: u64, until_ms: u64, node: u16) {
-        self.inject(
-            at_ms,
-            Some(until_ms - at_ms),
-            Crash {
-                target: node_target(node),
-            },
-        );
+        let target = node_target(node);
+        self.inject(at_ms, Some(until_ms - at_ms), Crash { target });
     }
 
     /// Separates the nodes in `group` from the other nodes, if there are any. Clients still reach all nodes.
     pub(super) fn partition(&mut self, at_ms: u64, until_ms: u64, group: impl IntoIterator<Item = u16>) {
         let group: Vec<Target> = group.into_iter().map(node_target).collect();
-        let nodes = (1..=self.sites.iter().map(|(_, nodes)| nodes).sum()).map(node_target);
+        let node_count = self.sites.iter().map(|(_, nodes)| nodes).sum();
+        let nodes = (1..=node_count).map(node_target);
         let others: Vec<Target> = nodes.filter(|node| !group.contains(node)).collect();
+
         if !others.is_empty() {
-            self.inject(
-                at_ms,
-                Some(until_ms - at_ms),
-                Partition {
-                    groups: vec![group, others],
-                },
-            );
+            let groups = vec![group, others];
+            self.inject(at_ms, Some(until_ms - at_ms), Partition { groups });
         }
     }
 
     /// Sends a write to `node`, which must be at the first site. It arrives after `LOCAL_MS` if an earlier request
     /// has left an idle connection to that node, and otherwise after `3 * LOCAL_MS`.
     pub(super) fn write(&mut self, at_ms: u64, node: u16) {
-        self.requests.push((
-            at_ms,
-            node,
-            Op::Put {
-                key: KEY,
-                value: self.requests.len() as u64 + 1,
-            },
-        ));
+        let value = self.requests.len() as u64 + 1;
+        let op = Op::Put { key: KEY, value };
+        self.requests.push(ClientRequest { at_ms, node, op });
     }
 
     /// Like [`RaftScript::write`], but reads.
     pub(super) fn read(&mut self, at_ms: u64, node: u16) {
-        self.requests.push((at_ms, node, Op::Get { key: KEY }));
+        let op = Op::Get { key: KEY };
+        self.requests.push(ClientRequest { at_ms, node, op });
     }
 
     /// Returns whether two scripts differ at most in their systems.
@@ -162,24 +151,17 @@ impl RaftScript {
         )
     }
 
-    fn to_spec(&self, seed: u64) -> Result<RunSpec, RunError> {
-        let mut spec = generate(
-            find_built_in("raft-basics").expect("the scenario is built in"),
-            self.system,
-            seed,
-        )?;
-        // A lesson shows single messages, so its faults need not be exercised by clients.
-        spec.requirements.faults = FaultRule::AllSupported;
-        spec.faults = self.faults.clone();
-        spec.faults.sort_by_key(|fault| fault.at_ms);
-        // Each request has a client of its own, whose first choice is the request's node. Client `i` starts with node
-        // `i` modulo the size of its site.
-        let site_size = usize::from(self.sites[0].1);
+    /// Gives each request a client of its own, whose first choice is the request's node. Client `i` starts with node
+    /// `i` modulo the size of its site.
+    fn scripted_operations(&self) -> Vec<ScriptedOp> {
+        let (_, first_site_nodes) = self.sites[0];
+        let site_size = usize::from(first_site_nodes);
         let mut next_clients: Vec<usize> = (0..site_size).collect();
-        spec.script.clear();
-        for (id, &(at_ms, node, op)) in (1..).zip(&self.requests) {
+
+        let mut operations = Vec::new();
+        for (id, &ClientRequest { at_ms, node, op }) in (1..).zip(&self.requests) {
             let client = &mut next_clients[usize::from(node) - 1];
-            spec.script.push(ScriptedOp {
+            operations.push(ScriptedOp {
                 node: None,
                 id,
                 client: *client as u32,
@@ -189,17 +171,25 @@ impl RaftScript {
             });
             *client += site_size;
         }
-        let mut clients = spec.script.iter().map(|op| op.client as u16 + 1).max();
-        let site = |&(name, nodes): &(&str, u16)| SiteConfig {
-            name: name.into(),
-            nodes,
-            clients: clients.take().unwrap_or(0),
-            witness: false,
-            standby: false,
-        };
+        operations
+    }
+
+    fn to_spec(&self, seed: u64) -> Result<RunSpec, RunError> {
+        let scenario = find_built_in("raft-basics").expect("the scenario is built in");
+        let mut spec = generate(scenario, self.system, seed)?;
+
+        // A lesson shows single messages, so its faults need not be exercised by clients.
+        spec.requirements.faults = FaultRule::AllSupported;
+        spec.faults = self.faults.clone();
+        spec.faults.sort_by_key(|fault| fault.at_ms);
+        spec.script = self.scripted_operations();
+
+        // All clients are at the first site.
+        let mut sites: Vec<_> = self.sites.iter().map(|&(name, nodes)| site(name, nodes, 0)).collect();
+        sites[0].clients = spec.script.iter().map(|op| op.client as u16 + 1).max().unwrap_or(0);
 
         spec.settings = RunSettings {
-            sites: self.sites.iter().map(site).collect(),
+            sites,
             latency: LatencyConfig {
                 local_ms: LOCAL_MS,
                 wan_ms: REMOTE_MS,

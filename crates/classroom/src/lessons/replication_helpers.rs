@@ -4,12 +4,13 @@
 use super::evidence_tables::{EvidenceTable, percent};
 use super::model_trait::{DerivedValue, VariantResults};
 use super::predictions::Measurement;
-use super::simulation_helpers::{secs_to_ns, timed_fault};
+use super::simulation_helpers::{Period, secs_to_ns, timed_fault};
 use schism::fault::kinds::Partition;
 use schism::history::{Operation, OperationStatus};
+use schism::kv::Op;
 use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome};
 use schism::run::{System, execute};
-use schism::scenario::{RunSettings, RunSpec, Scenario, ScriptedOp, SiteConfig, find_built_in};
+use schism::scenario::{RunSettings, RunSpec, Scenario, SiteConfig, find_built_in};
 use schism::trace::{EventKind, HostId};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::metrics::operation_spans;
@@ -42,14 +43,8 @@ pub(crate) fn majority(voters: u16) -> u16 {
 /// Creates a partition between two groups of hosts.
 pub(crate) fn partition(groups: [&[&str]; 2], at_s: f64, for_s: f64) -> Fault {
     let targets = |names: &[&str]| names.iter().map(|name| Target(name.to_string())).collect();
-    timed_fault(
-        at_s,
-        for_s,
-        Partition {
-            groups: groups.map(targets).to_vec(),
-        }
-        .into(),
-    )
+    let groups = groups.map(targets).to_vec();
+    timed_fault(at_s, for_s, Partition { groups }.into())
 }
 
 /// The time that all nodes need to react to a partition, as a multiple of the maximum election timeout.
@@ -62,13 +57,13 @@ pub(crate) fn timeout_s(settings: &RunSettings) -> f64 {
     settings.timing.operation_timeout_ms as f64 / 1000.0
 }
 
-/// Returns the start and end of the measurement period within a partition, in seconds.
+/// Returns the measurement period within a partition.
 ///
 /// The period starts once every node has reacted to the partition. It ends one client timeout before the partition
 /// heals, so that no measured operation can succeed by waiting for the partition to end.
-pub(crate) fn settled_period_s(scenario: &Scenario, partition_at_s: f64, partition_s: f64) -> (f64, f64) {
+pub(crate) fn settled_period(scenario: &Scenario, partition_at_s: f64, partition_s: f64) -> Period {
     let election_s = scenario.settings.timing.election_max_ms as f64 / 1000.0;
-    (
+    Period::new(
         partition_at_s + SETTLE_TIMEOUTS * election_s,
         partition_at_s + partition_s - timeout_s(&scenario.settings),
     )
@@ -77,7 +72,7 @@ pub(crate) fn settled_period_s(scenario: &Scenario, partition_at_s: f64, partiti
 /// Returns the placeholder values that describe a partition in the `split-brain` scenario and its measurement period.
 pub(crate) fn partition_derived_values(partition_at_s: f64, partition_s: f64) -> Vec<DerivedValue> {
     let scenario = builtin_scenario("split-brain");
-    let (from_s, until_s) = settled_period_s(&scenario, partition_at_s, partition_s);
+    let Period { from_s, until_s } = settled_period(&scenario, partition_at_s, partition_s);
     vec![
         ("healed_s", partition_at_s + partition_s),
         ("from_s", from_s),
@@ -88,10 +83,8 @@ pub(crate) fn partition_derived_values(partition_at_s: f64, partition_s: f64) ->
 
 /// Resizes a scenario to outlast its faults, keeping the operation rate.
 pub(crate) fn fit_duration(scenario: &mut Scenario, fault_ends_s: f64) {
-    let (before_ms, ms) = (
-        scenario.settings.timing.duration_ms,
-        ((fault_ends_s + RECOVERY_S) * 1000.0) as u64,
-    );
+    let before_ms = scenario.settings.timing.duration_ms;
+    let ms = ((fault_ends_s + RECOVERY_S) * 1000.0) as u64;
     scenario.workload.operations = (u64::from(scenario.workload.operations) * ms / before_ms) as u32;
     scenario.settings.timing.duration_ms = ms;
 }
@@ -132,34 +125,56 @@ pub(super) fn request_spans(run: &CompletedRun) -> Vec<RequestTimeline> {
 pub(crate) struct OperationFilter<'a> {
     /// The sites of the clients.
     pub sites: &'a [&'a str],
-    /// The half-open range of planned start times, in seconds.
-    pub period_s: (f64, f64),
-    /// `Some(true)` for writes, `Some(false)` for reads, `None` for both.
-    pub writes: Option<bool>,
+    /// The range of planned start times.
+    pub period: Period,
+    pub kind: OperationKind,
+}
+
+/// The kind of operations that are selected.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum OperationKind {
+    Read,
+    Write,
+    Any,
+}
+
+impl OperationKind {
+    pub(crate) fn matches(self, op: &Op) -> bool {
+        match self {
+            OperationKind::Read => !op.is_write(),
+            OperationKind::Write => op.is_write(),
+            OperationKind::Any => true,
+        }
+    }
+}
+
+impl OperationFilter<'_> {
+    /// Returns the IDs of the selected operations in the script of `run`.
+    fn select(&self, run: &CompletedRun) -> BTreeSet<u32> {
+        let settings = &run.spec.settings;
+        let client_sites = settings.client_sites();
+
+        let mut selected = BTreeSet::new();
+        for scripted in &run.plan.load.script {
+            let Some(&site) = client_sites.get(scripted.client as usize) else {
+                continue;
+            };
+            let is_at_site = self.sites.contains(&settings.sites[site].name.as_str());
+            let is_in_period = self.period.contains_ns(scripted.at_us * 1000);
+            if is_at_site && is_in_period && self.kind.matches(&scripted.op) {
+                selected.insert(scripted.id);
+            }
+        }
+        selected
+    }
 }
 
 /// Returns the percentage of the selected operations that were acknowledged in time. The client timeout is measured
 /// from each operation's planned start. An operation counts as not served if its client was still blocked on the
 /// previous operation and never sent it.
-pub(crate) fn percent_served(run: &CompletedRun, selected: OperationFilter<'_>) -> f64 {
-    let OperationFilter {
-        sites,
-        period_s: (from_s, until_s),
-        writes,
-    } = selected;
-    let clients = run.spec.settings.client_sites();
-    let is_selected_client = |client: u32| {
-        let site = clients
-            .get(client as usize)
-            .map(|site| run.spec.settings.sites[*site].name.as_str());
-        site.is_some_and(|site| sites.contains(&site))
-    };
-    let script = &run.plan.load.script;
-    let is_offered = |op: &&ScriptedOp| {
-        let is_planned = (secs_to_ns(from_s)..secs_to_ns(until_s)).contains(&(op.at_us * 1000));
-        is_selected_client(op.client) && is_planned && writes.is_none_or(|writes| op.op.is_write() == writes)
-    };
-    let selected: BTreeSet<u32> = script.iter().filter(is_offered).map(|op| op.id).collect();
+pub(crate) fn percent_served(run: &CompletedRun, filter: OperationFilter<'_>) -> f64 {
+    let selected = filter.select(run);
+
     let timeout_ns = secs_to_ns(timeout_s(&run.spec.settings));
     let is_in_time = |operation: &&Operation| {
         let is_acknowledged = matches!(operation.status, OperationStatus::Ok { .. });
@@ -170,7 +185,7 @@ pub(crate) fn percent_served(run: &CompletedRun, selected: OperationFilter<'_>) 
 
 /// Returns 1 for true and 0 for false, as the measurement of a yes/no claim.
 pub(crate) fn indicator(condition: bool) -> f64 {
-    f64::from(u8::from(condition))
+    if condition { 1.0 } else { 0.0 }
 }
 
 /// Returns whether a split-brain was certified.
@@ -191,29 +206,44 @@ pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
     let mut header = vec!["offered at second"];
     header.extend(&sites);
     let mut table = EvidenceTable::new("percentage of each site's operations that were served in time", &header);
+
     let schedule = run.plan.faults();
-    let first_s = schedule.iter().map(|fault| fault.at_ms).min().unwrap_or(8000) as f64 / 1000.0;
+    let first_fault_s = schedule.iter().map(|fault| fault.at_ms).min().unwrap_or(8000) as f64 / 1000.0;
     for step in -2..3 {
-        let from_s = first_s + 2.0 * f64::from(step);
-        let availability = |site: &&str| {
-            let availability = percent_served(
-                run,
-                OperationFilter {
-                    sites: &[site],
-                    period_s: (from_s, from_s + 2.0),
-                    writes: None,
-                },
-            );
-            if availability.is_nan() {
-                "-".into()
-            } else {
-                format!("{availability:.0} %")
-            }
-        };
-        let second = format!("{from_s:.0} to {:.0}", from_s + 2.0);
-        table.push_row([second].into_iter().chain(sites.iter().map(availability)));
+        let period = Period::starting_at(first_fault_s + 2.0 * f64::from(step), 2.0);
+        let mut row = vec![format!("{:.0} to {:.0}", period.from_s, period.until_s)];
+        for site in &sites {
+            row.push(availability_cell(run, site, period));
+        }
+        table.push_row(row);
     }
     table
+}
+
+fn availability_cell(run: &CompletedRun, site: &str, period: Period) -> String {
+    let filter = OperationFilter {
+        sites: &[site],
+        period,
+        kind: OperationKind::Any,
+    };
+    let availability = percent_served(run, filter);
+    if availability.is_nan() {
+        "-".into()
+    } else {
+        format!("{availability:.0} %")
+    }
+}
+
+/// Returns the time of the last delivery from `sender` to `receiver`, up to and including `until_ns`.
+fn last_delivery_ns(run: &CompletedRun, sender: HostId, receiver: HostId, until_ns: u64) -> Option<u64> {
+    run.trace
+        .events
+        .iter()
+        .take_while(|event| event.t_ns <= until_ns)
+        .filter(|event| event.host == receiver)
+        .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if from == sender))
+        .last()
+        .map(|event| event.t_ns)
 }
 
 /// Builds a table that shows, at time `at_s`, how long ago each node last received a message from each peer. A node has
@@ -221,6 +251,7 @@ pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
 pub(crate) fn last_contact_table(run: &CompletedRun, at_s: f64) -> EvidenceTable {
     let at_ns = (at_s * 1e9) as u64;
     let nodes: Vec<HostId> = run.trace.node_ids().collect();
+
     let mut header = vec!["receiver".to_string()];
     header.extend(nodes.iter().map(|node| format!("from {}", run.trace.name(*node))));
     let title = format!("server logs at {at_s:.1} s: milliseconds since the last message");
@@ -229,26 +260,22 @@ pub(crate) fn last_contact_table(run: &CompletedRun, at_s: f64) -> EvidenceTable
         header,
         rows: Vec::new(),
     };
+
     for receiver in &nodes {
-        let since = |sender: &HostId| {
-            let received = run
-                .trace
-                .events
-                .iter()
-                .take_while(|event| event.t_ns <= at_ns)
-                .filter(|event| event.host == *receiver);
-            let received =
-                received.filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if from == *sender));
-            received
-                .last()
-                .map_or("-".into(), |event| ((at_ns - event.t_ns) / 1_000_000).to_string())
-        };
         let topology = &run.plan.spec.topology;
         let site = topology
             .site_index(*receiver)
             .map(|site| topology.sites[site].name.clone());
         let name = format!("{} ({})", run.trace.name(*receiver), site.unwrap_or_default());
-        table.push_row([name].into_iter().chain(nodes.iter().map(since)));
+
+        let mut row = vec![name];
+        for sender in &nodes {
+            match last_delivery_ns(run, *sender, *receiver, at_ns) {
+                Some(delivered_ns) => row.push(((at_ns - delivered_ns) / 1_000_000).to_string()),
+                None => row.push("-".into()),
+            }
+        }
+        table.push_row(row);
     }
     table
 }

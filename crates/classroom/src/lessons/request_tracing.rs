@@ -93,8 +93,14 @@ struct RequestTrace {
 struct Tracer {
     requests: Vec<RequestTrace>,
     calls: Vec<CallState>,
-    /// The calls in flight, each with its one-way propagation delay.
-    in_flight: BTreeMap<CallKey, (TraceContext, u64)>,
+    in_flight: BTreeMap<CallKey, CallInFlight>,
+}
+
+#[derive(Clone, Copy)]
+struct CallInFlight {
+    context: TraceContext,
+    /// The one-way propagation delay.
+    one_way_ns: u64,
 }
 
 thread_local! {
@@ -116,11 +122,13 @@ pub(super) fn start_tracing() {
 /// Returns a shared copy of `label`. A lesson has up to a million spans, but few distinct labels.
 fn intern(label: &str) -> Arc<str> {
     LABELS.with_borrow_mut(|labels| {
-        labels.get(label).cloned().unwrap_or_else(|| {
-            let label = Arc::<str>::from(label);
-            labels.insert(label.clone());
-            label
-        })
+        if let Some(known) = labels.get(label) {
+            return known.clone();
+        }
+
+        let label = Arc::<str>::from(label);
+        labels.insert(label.clone());
+        label
     })
 }
 
@@ -143,31 +151,13 @@ pub(super) fn current_context() -> Option<TraceContext> {
 /// Traces a request until its future completes.
 pub(super) async fn trace_request<F: Future<Output: RequestOutcome>>(host: Host, request: F) -> F::Output {
     let at_ns = host.now_ns();
-    let context = TRACER.with_borrow_mut(|tracer| {
-        tracer.calls.push(CallState {
-            parent: None,
-            is_open: true,
-        });
-        tracer.requests.push(RequestTrace {
-            at_ns,
-            ..RequestTrace::default()
-        });
-        TraceContext {
-            request: tracer.requests.len() - 1,
-            call: tracer.calls.len() - 1,
-        }
-    });
+    let context = TRACER.with_borrow_mut(|tracer| tracer.open_request(at_ns));
     context.begin_span(at_ns, SpanKind::Idle, &location_label(&host));
+
     let output = CONTEXT.scope(context, request).await;
+
     let ended_ns = host.now_ns();
-    TRACER.with_borrow_mut(|tracer| {
-        if let Some(trace) = tracer.requests.get_mut(context.request) {
-            (trace.ended_ns, trace.served) = (Some(ended_ns), Some(output.is_served()));
-        }
-        if let Some(call) = tracer.calls.get_mut(context.call) {
-            call.is_open = false;
-        }
-    });
+    TRACER.with_borrow_mut(|tracer| tracer.close_request(context, ended_ns, &output));
     output
 }
 
@@ -177,16 +167,16 @@ fn location_label(host: &Host) -> String {
 
 /// Starts a new span in the current task's request.
 pub(super) fn begin_span(host: &Host, kind: SpanKind, label: &str) {
-    current_context()
-        .into_iter()
-        .for_each(|context| context.begin_span(host.now_ns(), kind, label));
+    if let Some(context) = current_context() {
+        context.begin_span(host.now_ns(), kind, label);
+    }
 }
 
 /// Adds a zero-length span, such as a cache hit, to the current task's request.
 pub(super) fn annotate(host: &Host, kind: SpanKind, label: &str) {
-    current_context()
-        .into_iter()
-        .for_each(|context| context.annotate(host.now_ns(), kind, label));
+    if let Some(context) = current_context() {
+        context.annotate(host.now_ns(), kind, label);
+    }
 }
 
 impl TraceContext {
@@ -197,6 +187,17 @@ impl TraceContext {
             kind,
             label: intern(label),
             min_ns: 0,
+            is_annotation: false,
+        });
+    }
+
+    /// Starts the span of a message whose propagation delay is `min_ns`.
+    fn begin_message(self, t_ns: u64, label: &str, min_ns: u64) {
+        self.record(SpanStart {
+            t_ns,
+            kind: SpanKind::Distance,
+            label: intern(label),
+            min_ns,
             is_annotation: false,
         });
     }
@@ -220,6 +221,7 @@ impl TraceContext {
             let Some(RequestTrace { span_starts, .. }) = tracer.requests.get_mut(self.request) else {
                 return;
             };
+
             // Spans that were scheduled for later no longer happen.
             while span_starts.last().is_some_and(|last| last.t_ns > span_start.t_ns) {
                 span_starts.pop();
@@ -230,6 +232,54 @@ impl TraceContext {
 }
 
 impl Tracer {
+    fn open_request(&mut self, at_ns: u64) -> TraceContext {
+        let request = self.requests.len();
+        self.requests.push(RequestTrace {
+            at_ns,
+            ..RequestTrace::default()
+        });
+        self.open_call(request, None)
+    }
+
+    fn close_request(&mut self, context: TraceContext, ended_ns: u64, outcome: &impl RequestOutcome) {
+        if let Some(trace) = self.requests.get_mut(context.request) {
+            trace.ended_ns = Some(ended_ns);
+            trace.served = Some(outcome.is_served());
+        }
+        self.close_call(context.call);
+    }
+
+    fn open_call(&mut self, request: usize, parent: Option<usize>) -> TraceContext {
+        let call = self.calls.len();
+        self.calls.push(CallState { parent, is_open: true });
+        TraceContext { request, call }
+    }
+
+    fn close_call(&mut self, call: usize) {
+        if let Some(call) = self.calls.get_mut(call) {
+            call.is_open = false;
+        }
+    }
+
+    /// Marks the request or the response of a call as lost, if it is in flight when the call is abandoned at `t_ns`.
+    fn mark_message_lost(&mut self, context: TraceContext, t_ns: u64) {
+        if !self.is_open(context.call) {
+            return;
+        }
+        let Some(trace) = self.requests.get_mut(context.request) else {
+            return;
+        };
+        let Some(last) = trace.span_starts.last_mut() else {
+            return;
+        };
+
+        if last.kind == SpanKind::Distance && last.t_ns < t_ns {
+            last.kind = SpanKind::Lost;
+            last.label = intern(&format!("{}: no response, abandoned", last.label));
+        }
+    }
+
+    /// Returns whether a call and all calls that it is nested in are still open.
     fn is_open(&self, call: usize) -> bool {
         let mut call = Some(call);
         while let Some(CallState { parent, is_open }) = call.and_then(|call| self.calls.get(call)) {
@@ -255,35 +305,27 @@ impl CallGuard {
     /// Starts tracing a call whose request is sent now. `min_ns` is the delivery time of the request if it is neither
     /// lost nor delayed. The handler that serves the call finds the trace context under `key`.
     pub(crate) fn begin(host: &Host, key: Option<CallKey>, label: &str, min_ns: u64) -> CallGuard {
-        let context = current_context().map(|outer| {
-            let context = TRACER.with_borrow_mut(|tracer| {
-                tracer.calls.push(CallState {
-                    parent: Some(outer.call),
-                    is_open: true,
-                });
-                let context = TraceContext {
-                    request: outer.request,
-                    call: tracer.calls.len() - 1,
-                };
-                tracer.in_flight.extend(key.clone().map(|key| (key, (context, min_ns))));
-                context
-            });
-            let (t_ns, kind) = (host.now_ns(), SpanKind::Distance);
-            context.record(SpanStart {
-                t_ns,
-                kind,
-                label: intern(label),
-                min_ns,
-                is_annotation: false,
-            });
-            context
-        });
-        CallGuard {
+        let mut guard = CallGuard {
             host: host.clone(),
-            context,
+            context: None,
             key,
             is_complete: false,
+        };
+        let Some(outer) = current_context() else { return guard };
+
+        let context = TRACER.with_borrow_mut(|tracer| tracer.open_call(outer.request, Some(outer.call)));
+        guard.context = Some(context);
+
+        if let Some(key) = &guard.key {
+            let call = CallInFlight {
+                context,
+                one_way_ns: min_ns,
+            };
+            TRACER.with_borrow_mut(|tracer| tracer.in_flight.insert(key.clone(), call));
         }
+
+        context.begin_message(host.now_ns(), label, min_ns);
+        guard
     }
 
     /// Records that the response has arrived.
@@ -295,26 +337,15 @@ impl CallGuard {
 impl Drop for CallGuard {
     fn drop(&mut self) {
         let Some(context) = self.context else { return };
+
         let t_ns = self.host.now_ns();
         if !self.is_complete {
-            TRACER.with_borrow_mut(|tracer| {
-                let is_open = tracer.is_open(context.call);
-                let last = tracer
-                    .requests
-                    .get_mut(context.request)
-                    .and_then(|trace| trace.span_starts.last_mut());
-                // Either the request or its response was lost.
-                if let Some(last) = last.filter(|last| is_open && last.kind == SpanKind::Distance && last.t_ns < t_ns) {
-                    last.kind = SpanKind::Lost;
-                    last.label = intern(&format!("{}: no response, abandoned", last.label));
-                }
-            });
+            TRACER.with_borrow_mut(|tracer| tracer.mark_message_lost(context, t_ns));
         }
         context.begin_span(t_ns, SpanKind::Idle, &location_label(&self.host));
+
         TRACER.with_borrow_mut(|tracer| {
-            if let Some(call) = tracer.calls.get_mut(context.call) {
-                call.is_open = false;
-            }
+            tracer.close_call(context.call);
             if let Some(key) = &self.key {
                 tracer.in_flight.remove(key);
             }
@@ -333,84 +364,72 @@ where
     F: Future + 'static,
 {
     let in_flight = TRACER.with_borrow(|tracer| tracer.in_flight.get(key).copied());
-    let handler_future = match in_flight {
-        Some((context, _)) => {
-            context.begin_span(
-                host.now_ns(),
-                SpanKind::Processing,
-                &format!("processing on {}", host.name()),
-            );
-            CONTEXT.sync_scope(context, handler)
-        }
-        None => handler(),
+    let Some(CallInFlight { context, one_way_ns }) = in_flight else {
+        return Box::pin(handler());
     };
+
+    let label = format!("processing on {}", host.name());
+    context.begin_span(host.now_ns(), SpanKind::Processing, &label);
+    let handler_future = CONTEXT.sync_scope(context, handler);
+
     let host = host.clone();
     Box::pin(async move {
-        let Some((context, return_ns)) = in_flight else {
-            return handler_future.await;
-        };
         let response = CONTEXT.scope(context, handler_future).await;
-        let label = intern(&format!("response from {}", host.name()));
-        context.record(SpanStart {
-            t_ns: host.now_ns(),
-            kind: SpanKind::Distance,
-            label,
-            min_ns: return_ns,
-            is_annotation: false,
-        });
+        let label = format!("response from {}", host.name());
+        context.begin_message(host.now_ns(), &label, one_way_ns);
         response
     })
 }
 
-impl RequestTrace {
-    fn into_timeline(self, slack_ns: u64) -> RequestTimeline {
-        let ended_ns = self.ended_ns;
-        let last_ns =
-            ended_ns.unwrap_or_else(|| self.span_starts.last().map_or(self.at_ns, |span_start| span_start.t_ns));
-        let ends = self
-            .span_starts
-            .iter()
-            .skip(1)
-            .map(|span_start| span_start.t_ns)
-            .chain([last_ns])
-            .collect::<Vec<_>>();
-        let mut spans = Vec::new();
-        for (span_start, until_ns) in self.span_starts.into_iter().zip(ends) {
-            let until_ns = until_ns.min(last_ns);
-            let SpanStart {
-                t_ns: from_ns,
-                kind,
-                label,
-                min_ns,
-                is_annotation,
-            } = span_start;
-            let longest_ns = min_ns + slack_ns;
-            if kind == SpanKind::Distance && min_ns > 0 && until_ns.saturating_sub(from_ns) > longest_ns {
-                let late = intern(&format!("{label}: retransmitted or delayed"));
-                spans.push(RequestSpan {
-                    kind: SpanKind::Lost,
-                    label: late,
-                    from_ns,
-                    until_ns: until_ns - longest_ns,
-                });
-                spans.push(RequestSpan {
-                    kind,
-                    label,
-                    from_ns: until_ns - longest_ns,
-                    until_ns,
-                });
-            } else if from_ns < until_ns || (is_annotation && from_ns == until_ns) {
-                spans.push(RequestSpan {
-                    kind,
-                    label,
-                    from_ns,
-                    until_ns,
-                });
-            }
+impl SpanStart {
+    /// Ends the span at `until_ns` and appends it to `spans`, unless it is empty and not an annotation. If a message
+    /// took longer than its propagation delay plus `slack_ns`, the excess comes first, as a separate span of lost time.
+    fn finish(self, until_ns: u64, slack_ns: u64, spans: &mut Vec<RequestSpan>) {
+        let mut from_ns = self.t_ns;
+
+        let has_known_delay = self.kind == SpanKind::Distance && self.min_ns > 0;
+        let longest_ns = self.min_ns + slack_ns;
+        if has_known_delay && until_ns.saturating_sub(from_ns) > longest_ns {
+            let resent_ns = until_ns - longest_ns;
+            spans.push(RequestSpan {
+                kind: SpanKind::Lost,
+                label: intern(&format!("{}: retransmitted or delayed", self.label)),
+                from_ns,
+                until_ns: resent_ns,
+            });
+            from_ns = resent_ns;
         }
+
+        if from_ns < until_ns || (self.is_annotation && from_ns == until_ns) {
+            spans.push(RequestSpan {
+                kind: self.kind,
+                label: self.label,
+                from_ns,
+                until_ns,
+            });
+        }
+    }
+}
+
+impl RequestTrace {
+    /// Converts the starts to spans. Each lasts until the next one starts, but at most until the request ends.
+    fn into_timeline(self, slack_ns: u64) -> RequestTimeline {
+        let last_start_ns = self.span_starts.last().map_or(self.at_ns, |start| start.t_ns);
+        let end_ns = self.ended_ns.unwrap_or(last_start_ns);
+
+        let mut spans = Vec::new();
+        let mut starts = self.span_starts.into_iter().peekable();
+        while let Some(start) = starts.next() {
+            let until_ns = match starts.peek() {
+                Some(next) => next.t_ns.min(end_ns),
+                None => end_ns,
+            };
+            start.finish(until_ns, slack_ns, &mut spans);
+        }
+
         RequestTimeline {
             at_ns: self.at_ns,
-            ended_ns,
+            ended_ns: self.ended_ns,
             served: self.served,
             spans,
         }
@@ -421,24 +440,32 @@ impl RequestTrace {
 mod tests {
     use super::*;
 
-    fn timeline(ended_ns: Option<u64>, span_starts: &[(u64, SpanKind, u64)]) -> RequestTimeline {
-        let span_start = |(t_ns, kind, min_ns): &(u64, SpanKind, u64)| {
-            let (t_ns, kind, min_ns) = (*t_ns, *kind, *min_ns);
-            SpanStart {
-                t_ns,
-                kind,
-                label: format!("{kind:?}").into(),
-                min_ns,
-                is_annotation: false,
-            }
-        };
-        RequestTrace {
+    fn start(t_ns: u64, kind: SpanKind) -> SpanStart {
+        SpanStart {
+            t_ns,
+            kind,
+            label: format!("{kind:?}").into(),
+            min_ns: 0,
+            is_annotation: false,
+        }
+    }
+
+    fn message(t_ns: u64, min_ns: u64) -> SpanStart {
+        SpanStart {
+            min_ns,
+            ..start(t_ns, SpanKind::Distance)
+        }
+    }
+
+    fn timeline(ended_ns: Option<u64>, span_starts: &[SpanStart]) -> RequestTimeline {
+        let trace = RequestTrace {
             at_ns: 10,
             ended_ns,
             served: None,
-            span_starts: span_starts.iter().map(span_start).collect(),
-        }
-        .into_timeline(2)
+            span_starts: span_starts.to_vec(),
+        };
+        let slack_ns = 2;
+        trace.into_timeline(slack_ns)
     }
 
     fn spans(timeline: &RequestTimeline) -> Vec<(SpanKind, u64, u64)> {
@@ -454,25 +481,24 @@ mod tests {
         let finished = timeline(
             Some(50),
             &[
-                (10, SpanKind::Idle, 0),
-                (10, SpanKind::Distance, 19),
-                (30, SpanKind::Queueing, 0),
+                start(10, SpanKind::Idle),
+                message(10, 19),
+                start(30, SpanKind::Queueing),
             ],
         );
         assert_eq!(
             spans(&finished),
             [(SpanKind::Distance, 10, 30), (SpanKind::Queueing, 30, 50)]
         );
-        let unfinished = timeline(None, &[(10, SpanKind::Distance, 5), (16, SpanKind::Queueing, 0)]);
-        assert_eq!(
-            (spans(&unfinished), unfinished.ended_ns),
-            (vec![(SpanKind::Distance, 10, 16)], None)
-        );
+
+        let unfinished = timeline(None, &[message(10, 5), start(16, SpanKind::Queueing)]);
+        assert_eq!(spans(&unfinished), vec![(SpanKind::Distance, 10, 16)]);
+        assert_eq!(unfinished.ended_ns, None);
     }
 
     #[test]
     fn time_beyond_propagation_delay_counts_as_lost() {
-        let delayed = timeline(Some(230), &[(10, SpanKind::Distance, 18)]);
+        let delayed = timeline(Some(230), &[message(10, 18)]);
         assert_eq!(
             spans(&delayed),
             [(SpanKind::Lost, 10, 210), (SpanKind::Distance, 210, 230)]
@@ -482,32 +508,16 @@ mod tests {
     #[test]
     fn abandoned_call_drops_scheduled_spans() {
         start_tracing();
-        TRACER.with_borrow_mut(|tracer| {
-            tracer.calls = vec![
-                CallState {
-                    parent: None,
-                    is_open: true,
-                },
-                CallState {
-                    parent: Some(0),
-                    is_open: true,
-                },
-            ];
-            tracer.requests.push(RequestTrace {
-                at_ns: 0,
-                ended_ns: Some(40),
-                ..RequestTrace::default()
-            });
-        });
-        let (client, server) = (
-            TraceContext { request: 0, call: 0 },
-            TraceContext { request: 0, call: 1 },
-        );
+        let client = TRACER.with_borrow_mut(|tracer| tracer.open_request(0));
+        let server = TRACER.with_borrow_mut(|tracer| tracer.open_call(client.request, Some(client.call)));
+
         server.begin_span(0, SpanKind::Queueing, "queue");
         server.begin_span(90, SpanKind::Processing, "work");
         client.begin_span(30, SpanKind::Idle, "gives up");
-        TRACER.with_borrow_mut(|tracer| tracer.calls[1].is_open = false);
+        TRACER.with_borrow_mut(|tracer| tracer.close_call(server.call));
         server.begin_span(35, SpanKind::Processing, "too late");
+        TRACER.with_borrow_mut(|tracer| tracer.requests[client.request].ended_ns = Some(40));
+
         let timelines = finish_tracing(0);
         assert_eq!(
             spans(&timelines[0]),

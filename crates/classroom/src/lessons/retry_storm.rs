@@ -16,7 +16,7 @@ use super::model_trait::{
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, TraceContext};
-use super::simulation_helpers::{paced_arrivals, secs_to_ns, sleep_until, workload_rng};
+use super::simulation_helpers::{Period, paced_arrivals, secs_to_ns, sleep_until, workload_rng};
 use hyper::StatusCode;
 use schism::host::Host;
 use schism::rng;
@@ -45,7 +45,8 @@ const AFTER: &str = "served in time long after the stall";
 /// The lifetime of a deposit in the retry budget, in seconds.
 const BUDGET_WINDOW_S: u64 = 10;
 /// The minimum and maximum backoff, in seconds, before jitter is applied.
-const BACKOFF_S: (f64, f64) = (0.2, 2.0);
+const MIN_BACKOFF_S: f64 = 0.2;
+const MAX_BACKOFF_S: f64 = 2.0;
 
 /// The length of the measurement window after the stall, in seconds.
 const WINDOW_S: f64 = 6.0;
@@ -68,6 +69,10 @@ pub(super) struct RetryStorm {
 }
 
 impl RetryStorm {
+    fn max_retries(&self, variant: &str) -> u32 {
+        if variant == NO_RETRY { 0 } else { self.retries }
+    }
+
     /// Returns the number of queued attempts when the stall ends, if clients retry up to `retries` times.
     fn backlog(&self, retries: u32) -> f64 {
         let attempts = |after: u32| (self.stall_s - f64::from(after) * self.timeout_s).max(0.0);
@@ -87,13 +92,12 @@ impl RetryStorm {
 
     /// Returns the maximum duration of a request, including all attempts and backoff.
     fn max_request_s(&self) -> f64 {
-        self.timeout_s * (1.0 + f64::from(self.retries)) + BACKOFF_S.1 * f64::from(self.retries)
+        self.timeout_s * (1.0 + f64::from(self.retries)) + MAX_BACKOFF_S * f64::from(self.retries)
     }
 
     /// Returns the measurement window after the stall.
-    fn measured_period_s(&self) -> (f64, f64) {
-        let until = self.duration_s - self.max_request_s();
-        (until - WINDOW_S, until)
+    fn measured_period(&self) -> Period {
+        Period::ending_at(self.duration_s - self.max_request_s(), WINDOW_S)
     }
 
     /// Returns the time by which a variant that avoids the retry storm has recovered. By then, the queueing delay is
@@ -104,10 +108,66 @@ impl RetryStorm {
         let shrinking_s = if spare_per_s > 0.0 { excess / spare_per_s } else { 0.0 };
         self.stall_at_s + self.stall_s + self.timeout_s + shrinking_s
     }
+
+    fn predict_before_stall(&self, name: &'static str, claims: &mut Predictions) {
+        let retries = self.max_retries(name);
+        let healthy = (self.healthy_percent(retries), "%");
+        let rationale = format!(
+            "a request fails only if all of its attempts fail (attempts: {}, failure probability of each: {})",
+            retries + 1,
+            self.failing_share
+        );
+        claims.add(BEFORE, name, healthy, Absolute(1.5), rationale);
+    }
+
+    fn predict_backlog(&self, name: &'static str, claims: &mut Predictions) {
+        let retries = self.max_retries(name);
+        let backlog = self.backlog(retries);
+        // Allow 15 %, or the few attempts that are in service at any time.
+        let tolerance = Absolute((0.15 * backlog).max(4.0));
+        let rationale = format!(
+            "the requests that arrive during the stall, plus one retry per timeout (at most {retries} per request)"
+        );
+        claims.add(BACKLOG, name, (backlog, "attempts"), tolerance, rationale);
+    }
+
+    /// Predicts whether a variant recovers from the stall, unless the parameters leave that open.
+    fn predict_after_stall(&self, name: &'static str, claims: &mut Predictions) {
+        let healthy = self.healthy_percent(self.max_retries(name));
+        let has_spare_capacity = 2.0 * self.requests_per_s < self.served_per_s;
+        let budget_allows_overload = self.requests_per_s * (1.0 + self.budget_share) >= self.served_per_s;
+
+        let (served_percent, rationale) = match name {
+            // Backoff may suffice if the server has spare capacity, so predict nothing.
+            BACKOFF if self.is_metastable() && has_spare_capacity => return,
+            IMMEDIATE | BACKOFF if self.is_metastable() => (
+                0.0,
+                "serving the backlog takes longer than the client timeout, so retries keep the server overloaded",
+            ),
+            IMMEDIATE | BACKOFF => (healthy, "the backlog is served before any client times out and retries"),
+            // Only successes fund retries, so the system may still recover. Predict nothing.
+            BUDGET if budget_allows_overload => return,
+            BUDGET => (
+                healthy,
+                "the budget keeps the load below capacity, so the queue shrinks",
+            ),
+            DEADLINE => (
+                healthy,
+                "the server only works on requests that can meet their deadline",
+            ),
+            _ => (healthy, "the load is below capacity, so the queue shrinks"),
+        };
+        claims.add(AFTER, name, (served_percent, "%"), Absolute(4.0), rationale);
+    }
 }
 
-/// The lesson's simulation state. The log records the time and the length of the server's queue after each change.
-type Sim = components::LessonSim<RetryStorm, Vec<(u64, usize)>>;
+/// The lesson's simulation state. The log samples the server's queue after each change.
+type Sim = components::LessonSim<RetryStorm, Vec<QueueSample>>;
+
+struct QueueSample {
+    at_ns: u64,
+    length: usize,
+}
 
 impl LessonModel for RetryStorm {
     fn bounds(&self) -> Vec<ParameterBound> {
@@ -122,56 +182,18 @@ impl LessonModel for RetryStorm {
     }
 
     fn derived_values(&self) -> Vec<DerivedValue> {
-        let (from_s, until_s) = self.measured_period_s();
+        let Period { from_s, until_s } = self.measured_period();
         vec![("from_s", from_s), ("until_s", until_s)]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in self.variants() {
             let name = variant.name;
-            let retries = if name == NO_RETRY { 0 } else { self.retries };
-            let healthy = (self.healthy_percent(retries), "%");
-            let rationale = format!(
-                "a request fails only if all of its attempts fail (attempts: {}, failure probability of each: {})",
-                retries + 1,
-                self.failing_share
-            );
-            claims.add(BEFORE, name, healthy, Absolute(1.5), rationale);
+            self.predict_before_stall(name, claims);
             if [NO_RETRY, IMMEDIATE, DEADLINE].contains(&name) {
-                let rationale = format!(
-                    "the requests that arrive during the stall, plus one retry per timeout (at most {retries} per \
-                 request)"
-                );
-                let backlog = (self.backlog(retries), "attempts");
-                // Allow 15 %, or the few attempts that are in service at any time.
-                let tolerance = Absolute((0.15 * backlog.0).max(4.0));
-                claims.add(BACKLOG, name, backlog, tolerance, rationale);
+                self.predict_backlog(name, claims);
             }
-            let (after, rationale) = match name {
-                // Backoff may suffice if the server has spare capacity, so predict nothing.
-                BACKOFF if self.is_metastable() && 2.0 * self.requests_per_s < self.served_per_s => continue,
-                IMMEDIATE | BACKOFF if self.is_metastable() => {
-                    let rationale = "serving the backlog takes longer than the client timeout, so retries keep the server \
-                         overloaded";
-                    ((0.0, "%"), rationale.to_string())
-                }
-                IMMEDIATE | BACKOFF => (
-                    healthy,
-                    "the backlog is served before any client times out and retries".to_string(),
-                ),
-                // Only successes fund retries, so the system may still recover. Predict nothing.
-                BUDGET if self.requests_per_s * (1.0 + self.budget_share) >= self.served_per_s => continue,
-                BUDGET => (
-                    healthy,
-                    "the budget keeps the load below capacity, so the queue shrinks".to_string(),
-                ),
-                DEADLINE => (
-                    healthy,
-                    "the server only works on requests that can meet their deadline".to_string(),
-                ),
-                _ => (healthy, "the load is below capacity, so the queue shrinks".to_string()),
-            };
-            claims.add(AFTER, name, after, Absolute(4.0), rationale);
+            self.predict_after_stall(name, claims);
         }
     }
 
@@ -228,12 +250,22 @@ impl Policy<u32, (), AttemptFailed> for RetryPolicy {
 
     fn retry(&mut self, attempt: &mut u32, result: &mut Result<(), AttemptFailed>) -> Option<Self::Future> {
         if result.is_ok() {
-            self.budget.iter().for_each(|budget| budget.deposit());
+            if let Some(budget) = &self.budget {
+                budget.deposit();
+            }
             return None;
         }
-        if *attempt == self.max_retries || self.budget.as_ref().is_some_and(|budget| !budget.withdraw()) {
+
+        if *attempt == self.max_retries {
             return None;
         }
+        if let Some(budget) = &self.budget {
+            let is_funded = budget.withdraw();
+            if !is_funded {
+                return None;
+            }
+        }
+
         *attempt += 1;
         match &mut self.backoff {
             Some(backoff) => Some(Box::pin(backoff.next_backoff())),
@@ -251,14 +283,15 @@ impl Sim {
     async fn server(self: Rc<Self>, host: Host) {
         let (queue, jobs) = mpsc::unbounded_channel();
         host.spawn(self.clone().work(host.clone(), jobs));
+
         serve(host, async move |host, path| {
             let [number, attempt, deadline_ns] = parse_numbers(&path);
-            if rng::bernoulli(
-                rng::hash(self.seed, &[number, attempt]),
-                (self.params.failing_share * 1e6) as u32,
-            ) {
+            let failure_ppm = (self.params.failing_share * 1e6) as u32;
+            let fails = rng::bernoulli(rng::hash(self.seed, &[number, attempt]), failure_ppm);
+            if fails {
                 return HttpResponse::from_status(StatusCode::SERVICE_UNAVAILABLE);
             }
+
             let (done, served) = oneshot::channel();
             self.record_queue_change(host, 1);
             request_tracing::begin_span(host, SpanKind::Queueing, "waits in the server's queue");
@@ -268,47 +301,52 @@ impl Sim {
                 context: request_tracing::current_context(),
                 done,
             });
-            served
-                .await
-                .map_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT), |()| {
-                    HttpResponse::ok()
-                })
+
+            match served.await {
+                Ok(()) => HttpResponse::ok(),
+                Err(_) => HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT),
+            }
         })
         .await;
     }
 
     fn record_queue_change(&self, host: &Host, change: isize) {
-        let length = self.log().last().map_or(0, |(_, length)| *length);
-        self.log().push((host.now_ns(), length.saturating_add_signed(change)));
+        let length = self.log().last().map_or(0, |sample| sample.length);
+        self.log().push(QueueSample {
+            at_ns: host.now_ns(),
+            length: length.saturating_add_signed(change),
+        });
     }
 
     /// Serves queued attempts one at a time.
     async fn work(self: Rc<Self>, host: Host, mut jobs: mpsc::UnboundedReceiver<QueuedAttempt>) {
-        let p = &self.params;
-        let (service_ns, stall_ns) = (
-            secs_to_ns(1.0 / p.served_per_s),
-            secs_to_ns(p.stall_at_s)..secs_to_ns(p.stall_at_s + p.stall_s),
-        );
+        let params = &self.params;
+        let service_ns = secs_to_ns(1.0 / params.served_per_s);
+        let stall_ns = secs_to_ns(params.stall_at_s)..secs_to_ns(params.stall_at_s + params.stall_s);
         // The one-way delay, plus one tick at each end.
-        let return_delay_ns = (p.latency_ms + 2 * p.tick_ms) * 1_000_000;
+        let return_delay_ns = (params.latency_ms + 2 * params.tick_ms) * 1_000_000;
+
         // Schedule work at exact times, so that timer rounding does not change the rate.
         let mut free_ns = 0;
         while let Some(job) = jobs.recv().await {
             if stall_ns.contains(&host.now_ns().max(free_ns)) {
                 sleep_until(&host, stall_ns.end).await;
             }
+
             // Dropping only expired attempts is not enough: a FIFO queue would then serve attempts that are about to
             // expire, and their responses would arrive just after the deadline.
             if self.variant == DEADLINE && job.deadline_ns < host.now_ns() + service_ns + return_delay_ns {
                 self.record_queue_change(&host, -1);
                 continue;
             }
+
             let start_ns = host.now_ns().max(free_ns);
             free_ns = start_ns + service_ns;
-            job.context
-                .into_iter()
-                .for_each(|context| context.begin_span(start_ns, SpanKind::Processing, "server processing"));
+            if let Some(context) = job.context {
+                context.begin_span(start_ns, SpanKind::Processing, "server processing");
+            }
             sleep_until(&host, free_ns).await;
+
             self.record_queue_change(&host, -1);
             // The client may have timed out, in which case the work was wasted.
             let _ = job.done.send(());
@@ -322,6 +360,7 @@ impl Sim {
             0,
             self.params.budget_share as f32,
         ));
+
         self.offer(host, async move |sim, host, number| {
             let attempts = service_fn(|attempt| sim.attempt(host, number, attempt));
             Retry::new(sim.policy(number, &budget), attempts)
@@ -338,18 +377,13 @@ impl Sim {
             number: number as u64,
             counter: 0,
         };
-        let (min, max) = (
-            Duration::from_secs_f64(BACKOFF_S.0),
-            Duration::from_secs_f64(BACKOFF_S.1),
-        );
+        let min = Duration::from_secs_f64(MIN_BACKOFF_S);
+        let max = Duration::from_secs_f64(MAX_BACKOFF_S);
         let mut maker = ExponentialBackoffMaker::new(min, max, 1.0, jitter)
             .expect("the minimum backoff does not exceed the maximum");
+
         RetryPolicy {
-            max_retries: if self.variant == NO_RETRY {
-                0
-            } else {
-                self.params.retries
-            },
+            max_retries: self.params.max_retries(self.variant),
             budget: (self.variant == BUDGET).then(|| budget.clone()),
             backoff: (self.variant == BACKOFF).then(|| maker.make_backoff()),
         }
@@ -369,25 +403,27 @@ impl Sim {
     fn queue_at(&self, t_s: f64) -> usize {
         self.log()
             .iter()
-            .rfind(|(at_ns, _)| *at_ns < secs_to_ns(t_s))
-            .map_or(0, |(_, length)| *length)
+            .rfind(|sample| sample.at_ns < secs_to_ns(t_s))
+            .map_or(0, |sample| sample.length)
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (p, requests) = (&self.params, self.requests());
+        let params = &self.params;
+        let requests = self.requests();
+        let before = requests.offered_in(Period::new(1.0, params.stall_at_s - params.timeout_s));
+        let after = requests.offered_in(params.measured_period());
+
         vec![
-            Measurement::new(
-                BEFORE,
-                requests.offered_in((1.0, p.stall_at_s - p.timeout_s)).percent_served(),
-            ),
-            Measurement::new(BACKLOG, self.queue_at(p.stall_at_s + p.stall_s) as f64),
-            Measurement::new(AFTER, requests.offered_in(p.measured_period_s()).percent_served()),
+            Measurement::new(BEFORE, before.percent_served()),
+            Measurement::new(BACKLOG, self.queue_at(params.stall_at_s + params.stall_s) as f64),
+            Measurement::new(AFTER, after.percent_served()),
         ]
     }
 
     /// Builds a per-second table from before the stall until two seconds after it.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let (p, requests) = (&self.params, self.requests());
+        let params = &self.params;
+        let requests = self.requests();
         let header = [
             "second",
             "offered",
@@ -398,22 +434,20 @@ impl Sim {
             "in queue",
         ];
         let mut table = EvidenceTable::new("client metrics and server queue length, per second", &header);
-        for second in (p.stall_at_s - 3.0) as u32..(p.stall_at_s + p.stall_s + 2.0).ceil() as u32 {
-            let period_s = (f64::from(second), f64::from(second + 1));
-            let (offered, ended) = (requests.offered_in(period_s).count(), requests.ended_in(period_s));
-            let (served, unserved, queue) = (
-                ended.served().count(),
-                ended.unserved().count(),
-                self.queue_at(period_s.1),
-            );
+
+        let first_second = (params.stall_at_s - 3.0) as u32;
+        let end_second = (params.stall_at_s + params.stall_s + 2.0).ceil() as u32;
+        for second in first_second..end_second {
+            let period = Period::starting_at(f64::from(second), 1.0);
+            let ended = requests.ended_in(period);
             table.push_cells(&[
                 &second,
-                &offered,
-                &served,
-                &unserved,
+                &requests.offered_in(period).count(),
+                &ended.served().count(),
+                &ended.unserved().count(),
                 &ended.latency_ms(0.5),
                 &ended.latency_ms(0.99),
-                &queue,
+                &self.queue_at(period.until_s),
             ]);
         }
         vec![table]

@@ -13,12 +13,16 @@ use schism_core::executor::host_task::ProcessFuture;
 use schism_core::fault::active_faults::{SiteHosts, Topology};
 use schism_core::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
 use schism_core::sim::{self, simulate};
-use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
 /// A factory that creates a host's process each time the host starts or restarts.
 type ProcessFactory = Box<dyn Fn(Host) -> ProcessFuture>;
+
+struct NamedHost {
+    name: String,
+    start: ProcessFactory,
+}
 
 /// A builder for a simulation of named hosts.
 pub(crate) struct SimulationBuilder {
@@ -27,7 +31,7 @@ pub(crate) struct SimulationBuilder {
     duration_ms: u64,
     latency_ms: u64,
     faults: Vec<Fault>,
-    hosts: Vec<(String, ProcessFactory)>,
+    hosts: Vec<NamedHost>,
 }
 
 /// Returns the ID of the host with the given name.
@@ -62,9 +66,32 @@ impl SimulationBuilder {
     where
         F: Future<Output = ()> + 'static,
     {
-        self.hosts
-            .push((name.into(), Box::new(move |host| Box::pin(process(host)))));
+        self.hosts.push(NamedHost {
+            name: name.into(),
+            start: Box::new(move |host| Box::pin(process(host))),
+        });
         self
+    }
+
+    /// Puts each host at a site of its own. The hosts are numbered from 1, because host 0 is the world.
+    fn topology(&self) -> Topology {
+        let mut host_names = vec!["world".to_string()];
+        let mut sites = Vec::new();
+        for (id, host) in (1..).zip(&self.hosts) {
+            host_names.push(host.name.clone());
+            sites.push(SiteHosts {
+                name: host.name.clone(),
+                nodes: vec![HostId(id)],
+                client_host: None,
+                is_witness: false,
+            });
+        }
+
+        Topology {
+            host_names,
+            node_count: self.hosts.len(),
+            sites,
+        }
     }
 
     /// Runs the simulation. The result has no measurements or evidence yet.
@@ -72,21 +99,8 @@ impl SimulationBuilder {
     /// # Errors
     /// Returns an error if [`simulate`] fails.
     pub(crate) fn run(self) -> Result<VariantResults, RunError> {
-        let site = |(index, (name, _)): (usize, &(String, ProcessFactory))| SiteHosts {
-            name: name.clone(),
-            nodes: vec![HostId(index as u16 + 1)],
-            client_host: None,
-            is_witness: false,
-        };
-        let (hosts, tick_ms) = (self.hosts.len(), self.tick_ms);
-        let names = ["world".into()]
-            .into_iter()
-            .chain(self.hosts.iter().map(|(name, _)| name.clone()));
-        let topology = Topology {
-            host_names: names.collect(),
-            node_count: hosts,
-            sites: self.hosts.iter().enumerate().map(site).collect(),
-        };
+        let tick_ms = self.tick_ms;
+        let topology = self.topology();
         let config = sim::SimulationSpec {
             simulator: sim::SimulatorKind::Fast,
             seed: self.seed,
@@ -100,11 +114,14 @@ impl SimulationBuilder {
             message_faults: None,
             topology,
         };
+        let start_process = Rc::new(move |host: Host| {
+            let named = &self.hosts[host.id().index() - 1];
+            (named.start)(host)
+        });
+
         request_tracing::start_tracing();
-        let (output, ()) = simulate(
-            &config,
-            &Rc::new(move |host: Host| (self.hosts[host.id().index() - 1].1)(host)),
-        )?;
+        let (output, ()) = simulate(&config, &start_process)?;
+
         Ok(VariantResults {
             measured: Vec::new(),
             evidence: Vec::new(),
@@ -121,17 +138,38 @@ pub(crate) fn secs_to_ns(s: f64) -> u64 {
     (s * 1e9) as u64
 }
 
-/// Converts a period in seconds to a range of nanoseconds.
-pub(crate) fn period_ns((from_s, until_s): (f64, f64)) -> Range<u64> {
-    secs_to_ns(from_s)..secs_to_ns(until_s)
+/// A half-open period of simulated time.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Period {
+    pub from_s: f64,
+    pub until_s: f64,
 }
 
-/// Counts the timestamps that fall within a period given in seconds.
-pub(crate) fn count_in(instants_ns: &[u64], period_s: (f64, f64)) -> usize {
-    instants_ns
-        .iter()
-        .filter(|at_ns| period_ns(period_s).contains(*at_ns))
-        .count()
+impl Period {
+    pub(crate) const fn new(from_s: f64, until_s: f64) -> Period {
+        Period { from_s, until_s }
+    }
+
+    pub(crate) fn starting_at(from_s: f64, duration_s: f64) -> Period {
+        Period::new(from_s, from_s + duration_s)
+    }
+
+    pub(crate) fn ending_at(until_s: f64, duration_s: f64) -> Period {
+        Period::new(until_s - duration_s, until_s)
+    }
+
+    pub(crate) fn duration_s(self) -> f64 {
+        self.until_s - self.from_s
+    }
+
+    pub(crate) fn contains_ns(self, at_ns: u64) -> bool {
+        (secs_to_ns(self.from_s)..secs_to_ns(self.until_s)).contains(&at_ns)
+    }
+}
+
+/// Counts the timestamps that fall within a period.
+pub(crate) fn count_in(instants_ns: &[u64], period: Period) -> usize {
+    instants_ns.iter().filter(|at_ns| period.contains_ns(**at_ns)).count()
 }
 
 /// Returns the future's output, or `None` if it takes longer than `timeout_s`.
@@ -143,7 +181,8 @@ pub(crate) async fn with_timeout<F: Future>(timeout_s: f64, future: F) -> Option
 
 /// Returns a fault that drops each message from one host to another independently, at `loss_ppm` parts per million.
 pub(crate) fn packet_loss(from: &str, to: &str, loss_ppm: u32) -> FaultKind {
-    let (from, to) = (vec![Target(from.into())], vec![Target(to.into())]);
+    let from = vec![Target(from.into())];
+    let to = vec![Target(to.into())];
     Messages {
         from,
         to,
@@ -184,31 +223,39 @@ pub(crate) async fn sleep_until(host: &Host, t_ns: u64) {
 pub(crate) fn paced_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64, kind: u32) -> Vec<RequestArrival> {
     let count = (per_s * until_s).floor() as u64;
     let interval_us = 1e6 / per_s;
-    let at = |number: u64, offset: f64| ((number as f64 + offset) * interval_us) as u64;
-    (0..count)
-        .map(|number| RequestArrival {
-            at_us: at(number, stream.random_range(0.0..1.0)),
-            kind,
-        })
-        .collect()
+
+    let mut arrivals = Vec::with_capacity(count as usize);
+    for number in 0..count {
+        let offset: f64 = stream.random_range(0.0..1.0);
+        let at_us = ((number as f64 + offset) * interval_us) as u64;
+        arrivals.push(RequestArrival { at_us, kind });
+    }
+    arrivals
+}
+
+/// A part of a workload with a constant request rate.
+pub(crate) struct LoadPhase {
+    pub per_s: f64,
+    pub duration_s: f64,
 }
 
 /// Generates paced arrivals, followed by a surge with its own rate and duration. Each request gets a random kind below
 /// `kinds`.
 pub(crate) fn paced_arrivals_with_surge(
     seed: u64,
-    (per_s, until_s): (f64, f64),
-    (surge_per_s, surge_s): (f64, f64),
+    normal: LoadPhase,
+    surge: LoadPhase,
     kinds: u32,
 ) -> Vec<RequestArrival> {
     let stream = &mut workload_rng(seed);
-    let mut load = paced_arrivals(stream, per_s, until_s, 0);
-    let surge_us = (until_s * 1e6) as u64;
-    let surge = paced_arrivals(stream, surge_per_s, surge_s, 0);
-    load.extend(surge.into_iter().map(|arrival| RequestArrival {
-        at_us: surge_us + arrival.at_us,
-        ..arrival
-    }));
+    let mut load = paced_arrivals(stream, normal.per_s, normal.duration_s, 0);
+
+    let surge_at_us = (normal.duration_s * 1e6) as u64;
+    for mut arrival in paced_arrivals(stream, surge.per_s, surge.duration_s, 0) {
+        arrival.at_us += surge_at_us;
+        load.push(arrival);
+    }
+
     assign_random_kinds(load, stream, kinds)
 }
 
@@ -217,11 +264,14 @@ pub(crate) fn poisson_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64,
     let mut at_s = 0.0;
     let mut arrivals = Vec::new();
     loop {
-        // 1 - u is never 0, so that its logarithm is finite.
-        at_s -= (1.0 - stream.random_range(0.0..1.0_f64)).ln() / per_s;
+        // The gaps are exponentially distributed. `1 - uniform` is never 0, so that its logarithm is finite.
+        let uniform: f64 = stream.random_range(0.0..1.0);
+        let gap_s = -(1.0 - uniform).ln() / per_s;
+        at_s += gap_s;
         if at_s >= until_s {
             return arrivals;
         }
+
         arrivals.push(RequestArrival {
             at_us: (at_s * 1e6) as u64,
             kind,
@@ -235,8 +285,9 @@ pub(crate) fn assign_random_kinds(
     stream: &mut RngStream,
     kinds: u32,
 ) -> Vec<RequestArrival> {
-    load.iter_mut()
-        .for_each(|arrival| arrival.kind = stream.random_range(0..kinds));
+    for arrival in &mut load {
+        arrival.kind = stream.random_range(0..kinds);
+    }
     load
 }
 

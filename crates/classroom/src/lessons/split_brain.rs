@@ -10,12 +10,13 @@ use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
 use super::replication_helpers::{
-    OperationFilter, builtin_scenario, fit_duration, has_split_brain, indicator, last_contact_table, majority,
-    partition, partition_derived_values, percent_served, run_checked, settled_period_s, site,
+    OperationFilter, OperationKind, builtin_scenario, fit_duration, has_split_brain, indicator, last_contact_table,
+    majority, partition, partition_derived_values, percent_served, run_checked, settled_period, site,
 };
 use super::simulation_helpers::timed_fault;
 use schism::fault::kinds::Crash;
 use schism::run::{RunError, generate};
+use schism::scenario::Scenario;
 use schism_core::fault::schedule::{Fault, Target};
 use serde::{Deserialize, Serialize};
 
@@ -53,6 +54,32 @@ enum Side {
     West,
 }
 
+/// The sides of the partition whose clients are served.
+struct Availability {
+    east: bool,
+    west: bool,
+}
+
+impl Availability {
+    /// Returns the availability under consensus, given the running voters on each side and the number of all voters.
+    fn by_quorum(east_voters: u16, west_voters: u16, total: u16) -> Availability {
+        Availability {
+            east: east_voters >= majority(total),
+            west: west_voters >= majority(total),
+        }
+    }
+
+    fn predict(&self, claims: &mut Predictions, variant: &'static str, rationale: &str) {
+        for (claim, served) in [(EAST, self.east), (WEST, self.west)] {
+            let availability = (100.0 * indicator(served), "%");
+            claims.add(claim, variant, availability, Absolute(5.0), rationale);
+        }
+
+        let diverges = (indicator(self.east && self.west), "");
+        claims.add(SPLIT_BRAIN, variant, diverges, Absolute(0.0), rationale);
+    }
+}
+
 impl SplitBrain {
     fn voters(&self) -> u16 {
         self.east + self.west
@@ -72,6 +99,38 @@ impl SplitBrain {
             "east"
         };
         partition([&["north"], &[unreachable_side]], self.partition_at_s, self.partition_s)
+    }
+
+    /// Builds the scenario with the variant's sites and faults.
+    fn scenario(&self, setup: &VariantSetup) -> Scenario {
+        let has_witness = setup.variant == WITNESS;
+        let name = if has_witness {
+            "split-brain-witness"
+        } else {
+            "split-brain"
+        };
+        let mut scenario = builtin_scenario(name);
+        scenario.faults = setup.faults.clone();
+        fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
+
+        let clients = scenario.settings.sites[0].clients;
+        if has_witness {
+            scenario.settings.sites[0] = site("east", self.east_with_witness, clients);
+            scenario.settings.sites[1] = site("west", self.west_with_witness, clients);
+            scenario.faults.push(self.witness_partition());
+        } else {
+            scenario.settings.sites = vec![site("east", self.east, clients), site("west", self.west, clients)];
+        }
+        scenario.settings.sites[1].standby = setup.variant == DUAL_PRIMARY;
+
+        if setup.variant == SITE_LOST {
+            for node in 1..=self.east {
+                let target = Target(format!("n{node}"));
+                let crash = timed_fault(self.partition_at_s, self.partition_s, Crash { target }.into());
+                scenario.faults.push(crash);
+            }
+        }
+        scenario
     }
 }
 
@@ -93,47 +152,29 @@ impl LessonModel for SplitBrain {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let mut predict = |variant, [east, west]: [bool; 2], diverges: bool, rationale: &str| {
-            for (claim, served) in [(EAST, east), (WEST, west)] {
-                let availability = (100.0 * indicator(served), "%");
-                claims.add(claim, variant, availability, Absolute(5.0), rationale);
-            }
-            let diverges = (indicator(diverges), "");
-            claims.add(SPLIT_BRAIN, variant, diverges, Absolute(0.0), rationale);
-        };
-        let has_quorum = |voters: u16, total: u16| voters >= majority(total);
         let rationale =
             "the primary keeps serving the east, while the standby in the west assumes a crash and takes over";
-        predict(DUAL_PRIMARY, [true, true], true, rationale);
+        Availability { east: true, west: true }.predict(claims, DUAL_PRIMARY, rationale);
+
         let voters = self.voters();
         let rationale = format!(
             "only a quorum of {} out of {voters} voters can commit",
             majority(voters)
         );
-        predict(
-            RAFT,
-            [has_quorum(self.east, voters), has_quorum(self.west, voters)],
-            false,
-            &rationale,
-        );
+        Availability::by_quorum(self.east, self.west, voters).predict(claims, RAFT, &rationale);
+
         let voters = self.voters_with_witness();
-        let witness_vote = |side| u16::from(self.witness_side == side);
-        let east = self.east_with_witness + witness_vote(Side::East);
-        let west = self.west_with_witness + witness_vote(Side::West);
+        let mut east = self.east_with_witness;
+        let mut west = self.west_with_witness;
+        match self.witness_side {
+            Side::East => east += 1,
+            Side::West => west += 1,
+        }
         let rationale = format!("including the witness, the east has {east} of {voters} votes and the west has {west}");
-        predict(
-            WITNESS,
-            [has_quorum(east, voters), has_quorum(west, voters)],
-            false,
-            &rationale,
-        );
+        Availability::by_quorum(east, west, voters).predict(claims, WITNESS, &rationale);
+
         let rationale = "with the east lost, the west can serve requests only if it has a quorum by itself";
-        predict(
-            SITE_LOST,
-            [false, has_quorum(self.west, self.voters())],
-            false,
-            rationale,
-        );
+        Availability::by_quorum(0, self.west, self.voters()).predict(claims, SITE_LOST, rationale);
     }
 
     fn faults(&self) -> Vec<Fault> {
@@ -141,72 +182,24 @@ impl LessonModel for SplitBrain {
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        let mut scenario = builtin_scenario(if setup.variant == WITNESS {
-            "split-brain-witness"
-        } else {
-            "split-brain"
-        });
-        scenario.faults = setup.faults.clone();
-        fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
-        let clients = scenario.settings.sites[0].clients;
-        match setup.variant {
-            WITNESS => {
-                scenario.settings.sites[0] = site("east", self.east_with_witness, clients);
-                scenario.settings.sites[1] = site("west", self.west_with_witness, clients);
-                scenario.faults.push(self.witness_partition());
-            }
-            _ => scenario.settings.sites = vec![site("east", self.east, clients), site("west", self.west, clients)],
-        }
-        if setup.variant == SITE_LOST {
-            let crash = |node| {
-                Crash {
-                    target: Target(format!("n{node}")),
-                }
-                .into()
-            };
-            scenario
-                .faults
-                .extend((1..=self.east).map(|node| timed_fault(self.partition_at_s, self.partition_s, crash(node))));
-        }
-        scenario.settings.sites[1].standby = setup.variant == DUAL_PRIMARY;
         let system = if setup.variant == DUAL_PRIMARY {
             schism_kv::DUAL_PRIMARY
         } else {
             schism_kv::RAFT
         };
-        let period_s = settled_period_s(&scenario, self.partition_at_s, self.partition_s);
+        let scenario = self.scenario(setup);
+        let period = settled_period(&scenario, self.partition_at_s, self.partition_s);
+        let spec = generate(scenario, system, setup.seed)?;
+
         let evidence = |run: &_| last_contact_table(run, self.partition_at_s + LOG_SNAPSHOT_S);
-        run_checked(
-            &generate(scenario.clone(), system, setup.seed)?,
-            system,
-            evidence,
-            |run| {
-                vec![
-                    Measurement::new(
-                        EAST,
-                        percent_served(
-                            run,
-                            OperationFilter {
-                                sites: &["east"],
-                                period_s,
-                                writes: None,
-                            },
-                        ),
-                    ),
-                    Measurement::new(
-                        WEST,
-                        percent_served(
-                            run,
-                            OperationFilter {
-                                sites: &["west"],
-                                period_s,
-                                writes: None,
-                            },
-                        ),
-                    ),
-                    Measurement::new(SPLIT_BRAIN, indicator(has_split_brain(&run.outcome))),
-                ]
-            },
-        )
+        run_checked(&spec, system, evidence, |run| {
+            let kind = OperationKind::Any;
+            let served = |sites| percent_served(run, OperationFilter { sites, period, kind });
+            vec![
+                Measurement::new(EAST, served(&["east"])),
+                Measurement::new(WEST, served(&["west"])),
+                Measurement::new(SPLIT_BRAIN, indicator(has_split_brain(&run.outcome))),
+            ]
+        })
     }
 }

@@ -8,49 +8,98 @@ use std::collections::BTreeMap;
 /// The TCP logs, by host name.
 pub(crate) type TcpLogs = BTreeMap<String, Vec<TcpLogEntry>>;
 
-/// The endpoints of one connection, starting with the one that opened it.
-pub(crate) type ConnectionEndpoints = Vec<(String, SocketId)>;
-
-/// Returns the endpoints of a connection opened by the host `opened_by`. If no host received the SYN, returns only the
-/// endpoint that sent it.
-pub(crate) fn find_endpoints(logs: &TcpLogs, opened_by: &str, id: SocketId) -> ConnectionEndpoints {
-    let syn = |entry: &TcpLogEntry| match entry.event {
-        TcpEvent::Sent(segment) if segment.is_initial_syn() => Some(segment),
-        _ => None,
-    };
-    let opener_log = logs.get(opened_by).into_iter().flatten();
-    let sent = opener_log.filter(|entry| entry.id == id).find_map(syn);
-    let is_matching_syn = |entry: &&TcpLogEntry| match entry.event {
-        TcpEvent::Received(segment) => {
-            sent.is_some_and(|sent: Segment| (sent.from, sent.seq) == (segment.from, segment.seq))
-        }
-        _ => false,
-    };
-    let others = logs.iter().filter(|(name, _)| *name != opened_by);
-    let other = others.filter_map(|(name, log)| Some((name.clone(), log.iter().find(is_matching_syn)?.id)));
-    [(opened_by.to_string(), id)].into_iter().chain(other.take(1)).collect()
+/// One end of a connection.
+pub(crate) struct ConnectionEnd<'a> {
+    pub host: &'a str,
+    pub id: SocketId,
 }
 
-/// Builds a connection's timeline, with a row for each time at which either endpoint logged an event.
-pub(crate) fn connection_timeline(title: &str, logs: &TcpLogs, endpoints: &ConnectionEndpoints) -> EvidenceTable {
-    let mut table = EvidenceTable::new(title, &["ms", "host", "receives", "sends", "new state"]);
-    let mut rows: BTreeMap<(u64, usize), [Vec<String>; 3]> = BTreeMap::new();
-    for (endpoint, (name, id)) in endpoints.iter().enumerate() {
-        for entry in logs.get(name).into_iter().flatten().filter(|entry| entry.id == *id) {
-            let [received, sent, state] = rows.entry((entry.at_ns, endpoint)).or_default();
-            match entry.event {
-                TcpEvent::Received(segment) => received.push(segment.to_string()),
-                TcpEvent::Sent(segment) => sent.push(segment.to_string()),
-                TcpEvent::StateChanged(new_state) => state.push(new_state.to_string()),
-                TcpEvent::Failed(failure) => state.push(format!("({failure})")),
+impl ConnectionEnd<'_> {
+    fn entries<'l>(&self, logs: &'l TcpLogs) -> impl Iterator<Item = &'l TcpLogEntry> {
+        let log = logs.get(self.host).into_iter().flatten();
+        log.filter(|entry| entry.id == self.id)
+    }
+}
+
+/// Returns the end that received the SYN of `opener`, if any did.
+fn find_peer<'l>(logs: &'l TcpLogs, opener: &ConnectionEnd<'_>) -> Option<ConnectionEnd<'l>> {
+    let syn: Segment = opener.entries(logs).find_map(|entry| match entry.event {
+        TcpEvent::Sent(segment) if segment.is_initial_syn() => Some(segment),
+        _ => None,
+    })?;
+
+    for (host, log) in logs {
+        if host == opener.host {
+            continue;
+        }
+        for entry in log {
+            if let TcpEvent::Received(segment) = entry.event
+                && segment.from == syn.from
+                && segment.seq == syn.seq
+            {
+                return Some(ConnectionEnd { host, id: entry.id });
             }
         }
     }
-    let first_ns = rows.keys().next().map_or(0, |(at_ns, _)| *at_ns);
-    for ((at_ns, endpoint), cells) in rows {
-        let ms = ((at_ns - first_ns) / 1_000_000).to_string();
-        let cells = cells.map(|items| items.join(", "));
-        table.push_row([ms, endpoints[endpoint].0.clone()].into_iter().chain(cells));
+    None
+}
+
+/// The position of a row in a timeline.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RowKey {
+    at_ns: u64,
+    /// The index of the end. The opener comes first.
+    end: usize,
+}
+
+/// The events at one end of a connection at one instant.
+#[derive(Default)]
+struct Row {
+    received: Vec<String>,
+    sent: Vec<String>,
+    states: Vec<String>,
+}
+
+impl Row {
+    fn add(&mut self, event: TcpEvent) {
+        match event {
+            TcpEvent::Received(segment) => self.received.push(segment.to_string()),
+            TcpEvent::Sent(segment) => self.sent.push(segment.to_string()),
+            TcpEvent::StateChanged(state) => self.states.push(state.to_string()),
+            TcpEvent::Failed(failure) => self.states.push(format!("({failure})")),
+        }
+    }
+}
+
+/// Builds a connection's timeline, with a row for each time at which either end logged an event.
+pub(crate) fn connection_timeline(title: &str, logs: &TcpLogs, opener: ConnectionEnd<'_>) -> EvidenceTable {
+    let ends = match find_peer(logs, &opener) {
+        Some(peer) => vec![opener, peer],
+        None => vec![opener],
+    };
+
+    let mut rows: BTreeMap<RowKey, Row> = BTreeMap::new();
+    for (index, end) in ends.iter().enumerate() {
+        for entry in end.entries(logs) {
+            let key = RowKey {
+                at_ns: entry.at_ns,
+                end: index,
+            };
+            rows.entry(key).or_default().add(entry.event);
+        }
+    }
+
+    let mut table = EvidenceTable::new(title, &["ms", "host", "receives", "sends", "new state"]);
+    let first_ns = rows.keys().next().map_or(0, |key| key.at_ns);
+    for (key, row) in rows {
+        let elapsed_ms = (key.at_ns - first_ns) / 1_000_000;
+        table.push_row([
+            elapsed_ms.to_string(),
+            ends[key.end].host.to_string(),
+            row.received.join(", "),
+            row.sent.join(", "),
+            row.states.join(", "),
+        ]);
     }
     table
 }

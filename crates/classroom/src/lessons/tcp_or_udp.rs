@@ -63,52 +63,46 @@ pub(super) struct TcpOrUdp {
 }
 
 impl TcpOrUdp {
-    /// Builds a timeline for each frame. The timeline shows how long the frame was in flight, blocked by a lost packet,
-    /// and waiting in the playout buffer.
-    fn timelines(&self, log: &RunLog) -> Vec<RequestTimeline> {
-        let one_way_ns = self.latency_ms * 1_000_000;
-        let timeline = |frame: &Frame| {
-            let mut spans = Vec::new();
-            let mut at_ns = frame.captured_ns;
-            let mut push_span = |until_ns: u64, kind, label: &str| {
-                if until_ns > at_ns {
-                    spans.push(RequestSpan {
-                        kind,
-                        label: label.into(),
-                        from_ns: at_ns,
-                        until_ns,
-                    });
-                    at_ns = until_ns;
-                }
-            };
-            match frame.received_ns {
-                Some(arrived_ns) => {
-                    // Sending and receiving are each rounded to a simulator tick.
-                    if arrived_ns > frame.captured_ns + one_way_ns + 2 * self.tick_ms * 1_000_000 {
-                        let label = "blocked until this packet or an earlier one was retransmitted";
-                        push_span(arrived_ns - one_way_ns, SpanKind::Lost, label);
-                    }
-                    push_span(arrived_ns, SpanKind::Distance, "to the viewer");
-                }
-                None => push_span(frame.captured_ns + one_way_ns, SpanKind::Lost, "lost in transit"),
+    /// Builds the timeline of a frame. It shows how long the frame was in flight, blocked by a lost packet, and waiting
+    /// in the playout buffer.
+    fn timeline(&self, frame: &Frame) -> RequestTimeline {
+        let mut spans = Vec::new();
+        let mut at_ns = frame.captured_ns;
+        let mut push_span = |until_ns: u64, kind, label: &str| {
+            if until_ns > at_ns {
+                spans.push(RequestSpan {
+                    kind,
+                    label: label.into(),
+                    from_ns: at_ns,
+                    until_ns,
+                });
+                at_ns = until_ns;
             }
-            if let Some(shown_ns) = frame.shown_ns {
-                push_span(shown_ns, SpanKind::Idle, "waits in the playout buffer");
-            }
-            RequestTimeline::new(
-                frame.captured_ns,
-                frame.shown_ns.or(frame.received_ns),
-                frame.shown_ns.is_some(),
-                spans,
-            )
         };
-        let mut timelines: Vec<RequestTimeline> = log
-            .frames
-            .iter()
-            .flatten()
-            .filter(|frame| frame.captured_ns > 0)
-            .map(timeline)
-            .collect();
+
+        let one_way_ns = self.latency_ms * 1_000_000;
+        match frame.received_ns {
+            Some(arrived_ns) => {
+                // Sending and receiving are each rounded to a simulator tick.
+                let latest_without_loss_ns = frame.captured_ns + one_way_ns + 2 * self.tick_ms * 1_000_000;
+                if arrived_ns > latest_without_loss_ns {
+                    let label = "blocked until this packet or an earlier one was retransmitted";
+                    push_span(arrived_ns - one_way_ns, SpanKind::Lost, label);
+                }
+                push_span(arrived_ns, SpanKind::Distance, "to the viewer");
+            }
+            None => push_span(frame.captured_ns + one_way_ns, SpanKind::Lost, "lost in transit"),
+        }
+        if let Some(shown_ns) = frame.shown_ns {
+            push_span(shown_ns, SpanKind::Idle, "waits in the playout buffer");
+        }
+
+        let ended_ns = frame.shown_ns.or(frame.received_ns);
+        RequestTimeline::new(frame.captured_ns, ended_ns, frame.shown_ns.is_some(), spans)
+    }
+
+    fn timelines(&self, log: &RunLog) -> Vec<RequestTimeline> {
+        let mut timelines: Vec<_> = log.captured_frames().map(|frame| self.timeline(frame)).collect();
         timelines.sort_by_key(|timeline| timeline.at_ns);
         timelines
     }
@@ -146,19 +140,73 @@ impl TcpOrUdp {
 
     /// Returns the expected number of late frames per lost packet.
     fn late_frames_per_loss(&self, due_ms: f64) -> f64 {
-        let (loss, retransmit_ms) = (self.loss(), self.fast_retransmit_ms());
+        let loss = self.loss();
+        let retransmit_ms = self.fast_retransmit_ms();
         let single_loss = self.late_frames(retransmit_ms, due_ms);
         let timed_out = self.late_frames(retransmit_ms + RTO.as_millis() as f64, due_ms);
+
         // If a second packet is lost before the first is retransmitted, the two retransmissions happen one after the
         // other.
         let wait_ms = f64::from(DUPLICATE_ACKS) * self.interval_ms + 2.0 * self.latency_ms as f64;
-        let double_loss = (1..=(wait_ms / self.interval_ms) as u32).map(|second| {
-            let delays_third_ack = second <= DUPLICATE_ACKS;
+        let packets_during_wait = (wait_ms / self.interval_ms) as u32;
+        let mut extra_for_double_losses = 0.0;
+        for distance in 1..=packets_during_wait {
+            let delays_third_ack = distance <= DUPLICATE_ACKS;
             let first_ms = retransmit_ms + if delays_third_ack { self.interval_ms } else { 0.0 };
-            let before = self.late_frames(first_ms, due_ms).min(f64::from(second));
-            before + (self.late_frames(first_ms + wait_ms, due_ms) - f64::from(second)).max(0.0) - 2.0 * single_loss
-        });
-        single_loss + loss * double_loss.sum::<f64>() + loss * (timed_out - single_loss)
+            let late_before_second = self.late_frames(first_ms, due_ms).min(f64::from(distance));
+            let late_from_second = (self.late_frames(first_ms + wait_ms, due_ms) - f64::from(distance)).max(0.0);
+            extra_for_double_losses += late_before_second + late_from_second - 2.0 * single_loss;
+        }
+
+        let extra_for_lost_retransmission = timed_out - single_loss;
+        single_loss + loss * extra_for_double_losses + loss * extra_for_lost_retransmission
+    }
+
+    /// Predicts the missing frames over TCP, with the normal and with the longer playout delay.
+    fn predict_tcp(&self, claims: &mut Predictions) {
+        let late = self.loss_percent * self.late_frames_per_loss(self.due_ms);
+        let rationale = "the loss rate times the number of frames that become due while a lost packet is retransmitted";
+        claims.add(MISSING, TCP, (late, "%"), Relative(0.15), rationale);
+        claims.add(
+            LATE,
+            TCP,
+            (late, "%"),
+            Relative(0.15),
+            "every missing frame is late, not lost",
+        );
+        claims.add(LOST, TCP, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
+
+        for claim in [MISSING, LATE] {
+            let rationale = "even a packet that is lost twice arrives before it is due";
+            claims.add(claim, TCP_BUFFERED, (0.0, "%"), Absolute(0.5), rationale);
+        }
+        claims.add(
+            LOST,
+            TCP_BUFFERED,
+            (0.0, "%"),
+            Absolute(0.0),
+            "lost packets are retransmitted",
+        );
+    }
+
+    /// Predicts the missing frames over datagrams, with one and with two copies of each frame.
+    fn predict_datagrams(&self, claims: &mut Predictions) {
+        for claim in [MISSING, LOST] {
+            let rationale = "the packet loss rate, because nothing is retransmitted";
+            claims.add(claim, DATAGRAMS, (self.loss_percent, "%"), Relative(0.15), rationale);
+        }
+
+        let both_lost = self.loss() * self.loss_percent;
+        // Only about ten frames are affected, so the tolerance is wide.
+        let tolerance = Absolute(3.0 * both_lost);
+        for claim in [MISSING, LOST] {
+            let rationale = "the packet loss rate squared, because both copies must be lost";
+            claims.add(claim, DATAGRAMS_TWICE, (both_lost, "%"), tolerance, rationale);
+        }
+
+        for variant in [DATAGRAMS, DATAGRAMS_TWICE] {
+            claims.add(LATE, variant, (0.0, "%"), Absolute(0.0), "no frame waits for another");
+        }
     }
 }
 
@@ -179,6 +227,12 @@ struct RunLog {
     bytes: u64,
 }
 
+impl RunLog {
+    fn captured_frames(&self) -> impl Iterator<Item = &Frame> {
+        self.frames.iter().flatten().filter(|frame| frame.captured_ns > 0)
+    }
+}
+
 impl LessonModel for TcpOrUdp {
     fn bounds(&self) -> Vec<ParameterBound> {
         let once_ms = self.latency_ms as f64 + self.interval_ms + 10.0;
@@ -186,6 +240,7 @@ impl LessonModel for TcpOrUdp {
         let frames = f64::from(self.streams) * f64::from(self.frames());
         // Require about a thousand losses, so that sampling noise is small relative to the tolerance.
         let min = (100.0 * 800.0 / frames).max(0.2);
+
         vec![
             ("interval_ms", ACK_DELAY.as_millis() as f64..=100.0),
             // At higher rates, losses are rarely isolated.
@@ -200,43 +255,9 @@ impl LessonModel for TcpOrUdp {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let (relative, near_zero) = (Relative(0.15), Absolute(0.5));
-        let late = self.loss_percent * self.late_frames_per_loss(self.due_ms);
-        let rationale = "the loss rate times the number of frames that become due while a lost packet is retransmitted";
-        claims.add(MISSING, TCP, (late, "%"), relative, rationale);
-        claims.add(
-            LATE,
-            TCP,
-            (late, "%"),
-            relative,
-            "every missing frame is late, not lost",
-        );
-        claims.add(LOST, TCP, (0.0, "%"), Absolute(0.0), "lost packets are retransmitted");
-        for claim in [MISSING, LATE] {
-            let rationale = "even a packet that is lost twice arrives before it is due";
-            claims.add(claim, TCP_BUFFERED, (0.0, "%"), near_zero, rationale);
-        }
-        claims.add(
-            LOST,
-            TCP_BUFFERED,
-            (0.0, "%"),
-            Absolute(0.0),
-            "lost packets are retransmitted",
-        );
-        for claim in [MISSING, LOST] {
-            let rationale = "the packet loss rate, because nothing is retransmitted";
-            claims.add(claim, DATAGRAMS, (self.loss_percent, "%"), relative, rationale);
-        }
-        let both_lost = self.loss() * self.loss_percent;
-        // Only about ten frames are affected, so the tolerance is wide.
-        let tolerance = Absolute(3.0 * both_lost);
-        for claim in [MISSING, LOST] {
-            let rationale = "the packet loss rate squared, because both copies must be lost";
-            claims.add(claim, DATAGRAMS_TWICE, (both_lost, "%"), tolerance, rationale);
-        }
-        for variant in [DATAGRAMS, DATAGRAMS_TWICE] {
-            claims.add(LATE, variant, (0.0, "%"), Absolute(0.0), "no frame waits for another");
-        }
+        self.predict_tcp(claims);
+        self.predict_datagrams(claims);
+
         for variant in [TCP, TCP_BUFFERED, DATAGRAMS, DATAGRAMS_TWICE] {
             let due = (self.playout_delay_ms(variant), "ms");
             claims.add(
@@ -247,6 +268,7 @@ impl LessonModel for TcpOrUdp {
                 "the configured delay between sending a frame and showing it",
             );
         }
+
         for (variant, bytes) in [(DATAGRAMS, 1.0), (DATAGRAMS_TWICE, 2.0)] {
             claims.add(
                 BYTES,
@@ -260,14 +282,13 @@ impl LessonModel for TcpOrUdp {
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let stream_start = |kind| {
+        let mut load = Vec::new();
+        for kind in 0..self.streams {
             let at_ms = 1000.0 * START_S + stream.random_range(0.0..self.interval_ms);
-            RequestArrival {
-                at_us: (1000.0 * at_ms) as u64,
-                kind,
-            }
-        };
-        let mut load: Vec<RequestArrival> = (0..self.streams).map(stream_start).collect();
+            let at_us = (1000.0 * at_ms) as u64;
+            load.push(RequestArrival { at_us, kind });
+        }
+
         load.sort_by_key(|arrival| arrival.at_us);
         load
     }
@@ -281,6 +302,7 @@ impl LessonModel for TcpOrUdp {
         let deployment = Sim::deploy(self, setup, self.tick_ms, self.ends_s(), self.latency_ms);
         let sim = deployment.state.clone();
         sim.log().frames = vec![vec![Frame::default(); self.frames() as usize]; self.streams as usize];
+
         let observed = deployment
             .host(VIEWER, Sim::viewer)
             .host(CAMERA, Sim::camera)
@@ -295,16 +317,16 @@ impl LessonModel for TcpOrUdp {
 impl Sim {
     /// Starts the host's TCP stack, in the variants that use TCP.
     fn start_stack(&self, host: &Host) -> Option<TcpHandle> {
-        let start = || {
-            TcpHandle::start(
-                host,
-                TcpSettings {
-                    no_delay: true,
-                    ..TcpSettings::default()
-                },
-            )
+        if !matches!(self.variant, TCP | TCP_BUFFERED) {
+            return None;
+        }
+
+        let settings = TcpSettings {
+            no_delay: true,
+            ..TcpSettings::default()
         };
-        matches!(self.variant, TCP | TCP_BUFFERED).then(|| start().expect("each process starts only one TCP stack"))
+        let tcp = TcpHandle::start(host, settings).expect("each process starts only one TCP stack");
+        Some(tcp)
     }
 
     fn record_arrival(&self, host: &Host, stream: u32, number: usize) {
@@ -325,8 +347,12 @@ impl Sim {
         for number in 0..self.params.frames() {
             let captured_ns = self.capture_time_ns(stream, number);
             sleep_until(&host, captured_ns + due_ns).await;
+
             let frame = &mut self.log().frames[stream.kind as usize][number as usize];
-            (frame.captured_ns, frame.shown_ns) = (captured_ns, frame.received_ns.map(|_| host.now_ns()));
+            frame.captured_ns = captured_ns;
+            if frame.received_ns.is_some() {
+                frame.shown_ns = Some(host.now_ns());
+            }
         }
     }
 
@@ -351,9 +377,12 @@ impl Sim {
             if chunk.is_empty() {
                 return;
             }
+
             let before = bytes / FRAME_BYTES;
             bytes += chunk.len();
-            (before..bytes / FRAME_BYTES).for_each(|number| self.record_arrival(&host, stream, number));
+            for number in before..bytes / FRAME_BYTES {
+                self.record_arrival(&host, stream, number);
+            }
         }
     }
 
@@ -372,22 +401,25 @@ impl Sim {
 
     async fn camera(self: Rc<Self>, host: Host) {
         let tcp = self.start_stack(&host);
-        // Open all connections concurrently, before packet loss starts.
-        let opening: Vec<_> = (0..self.params.streams as u16)
-            .map(|stream| {
-                let (tcp, task_host) = (tcp.clone(), host.clone());
-                host.spawn(async move {
-                    let connection = tcp?.connect(host_id(&task_host, VIEWER), PORT + stream).await;
-                    Some(Rc::new(
-                        connection.expect("the viewer is listening and there is no loss yet"),
-                    ))
-                })
-            })
-            .collect();
+
+        // Open all connections concurrently, before packet loss starts. Without TCP, each task returns `None`.
+        let mut opening = Vec::new();
+        for stream in 0..self.params.streams as u16 {
+            let tcp = tcp.clone();
+            let task_host = host.clone();
+            let task = host.spawn(async move {
+                let connection = tcp?.connect(host_id(&task_host, VIEWER), PORT + stream).await;
+                let connection = connection.expect("the viewer is listening and there is no loss yet");
+                Some(Rc::new(connection))
+            });
+            opening.push(task);
+        }
+
         let mut connections = Vec::new();
         for opened in opening {
             connections.push(opened.await.expect("the connect task does not panic"));
         }
+
         let send = |stream: RequestArrival| {
             self.clone()
                 .send(host.clone(), stream, connections[stream.kind as usize].clone())
@@ -411,30 +443,31 @@ impl Sim {
 
     /// Returns the payload for a frame.
     fn frame(&self, number: u32) -> Vec<u8> {
-        let previous = (self.variant == DATAGRAMS_TWICE && number > 0).then(|| number - 1);
         let mut bytes = Vec::new();
-        for number in [number].into_iter().chain(previous) {
+        let mut append_frame = |number: u32| {
             bytes.extend(number.to_be_bytes());
             bytes.resize(bytes.len() + FRAME_BYTES - SEQUENCE_BYTES, 0);
+        };
+
+        append_frame(number);
+        if self.variant == DATAGRAMS_TWICE && number > 0 {
+            append_frame(number - 1);
         }
+
         self.log().bytes += bytes.len() as u64;
         bytes
     }
 
     fn measure(&self) -> Vec<Measurement> {
         let log = self.log();
-        let frames: Vec<&Frame> = log
-            .frames
-            .iter()
-            .flatten()
-            .filter(|frame| frame.captured_ns > 0)
-            .collect();
+        let frames: Vec<&Frame> = log.captured_frames().collect();
         let shown: Vec<u64> = frames
             .iter()
             .filter_map(|frame| Some(frame.shown_ns? - frame.captured_ns))
             .collect();
         let lost = frames.iter().filter(|frame| frame.received_ns.is_none()).count();
         let missing = frames.len() - shown.len();
+
         vec![
             Measurement::new(MISSING, percent(missing, frames.len())),
             Measurement::new(LATE, percent(missing - lost, frames.len())),
@@ -446,24 +479,27 @@ impl Sim {
 
     /// Builds a table of the player's statistics.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let (p, log) = (&self.params, self.log());
+        let params = &self.params;
+        let log = self.log();
         let header = ["second", "frames sent", "shown", "late", "lost", "median ms", "p99 ms"];
         let mut table = EvidenceTable::new("player statistics and frame delays", &header);
-        let length_ns = (p.stream_s * 1e9) as u64 / u64::from(EVIDENCE_TABLE_ROWS);
+
+        let length_ns = (params.stream_s * 1e9) as u64 / u64::from(EVIDENCE_TABLE_ROWS);
         for period in 0..u64::from(EVIDENCE_TABLE_ROWS) {
             let from_ns = (START_S * 1e9) as u64 + period * length_ns;
             let is_in_period = |frame: &&Frame| (from_ns..from_ns + length_ns).contains(&frame.captured_ns);
             let frames: Vec<&Frame> = log.frames.iter().flatten().filter(is_in_period).collect();
+
             let delays: Vec<u64> = frames
                 .iter()
                 .filter_map(|frame| Some(frame.received_ns? - frame.captured_ns))
                 .collect();
-            let (sent, received, shown) = (
-                frames.len(),
-                delays.len(),
-                frames.iter().filter(|frame| frame.shown_ns.is_some()).count(),
-            );
-            let [median, p99] = [0.5, 0.99].map(|quantile| percentile_ms(delays.clone(), quantile));
+            let sent = frames.len();
+            let received = delays.len();
+            let shown = frames.iter().filter(|frame| frame.shown_ns.is_some()).count();
+            let median = percentile_ms(delays.iter().copied(), 0.5);
+            let p99 = percentile_ms(delays, 0.99);
+
             table.push_cells(&[
                 &(from_ns / 1_000_000_000),
                 &sent,

@@ -7,15 +7,15 @@
 //! only through keep-alive probes.
 
 use super::components;
-use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
+use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard};
 use super::simulation_helpers::{blackhole, host_id, sleep_until, timed_fault, with_timeout, workload_rng};
-use super::tcp_log_tables::{TcpLogs, connection_timeline, find_endpoints};
+use super::tcp_log_tables::{ConnectionEnd, TcpLogs, connection_timeline};
 use crate::tcp::events::{TcpError, TcpEvent, TcpLogEntry};
-use crate::tcp::{RTO, State, TcpHandle, TcpSettings, TcpStream};
+use crate::tcp::{KeepAlive, RTO, State, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
 use schism::fault::kinds::PowerLoss;
 use schism::host::Host;
@@ -24,8 +24,10 @@ use schism_core::fault::schedule::{Fault, Target};
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
+use strum::VariantArray;
 
 const KERNEL_ONLY: &str = "kernel-only";
 const KEEP_ALIVE: &str = "keep-alive";
@@ -69,6 +71,11 @@ const PARTITIONED_HOST: &str = "branch";
 const POWER_LOSS_HOST: &str = "depot";
 const PORT: u16 = 80;
 
+/// The request that makes a server abort the connection.
+const ABORT_REQUEST: &[u8] = b"leave";
+/// The response to any other request.
+const RESPONSE: &[u8] = b"answer";
+
 /// The lesson's parameters, documented with their symbols in `lessons/tcp-states.toml`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -85,8 +92,8 @@ pub(super) struct TcpStates {
     tick_ms: u64,
 }
 
-/// A situation in which the client opens a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// A situation in which the client opens a connection. Its index is the kind of its request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
 enum ConnectionCase {
     IdleHealthy,
     IdlePartitioned,
@@ -100,54 +107,39 @@ enum ConnectionCase {
     ShortPartition,
 }
 
-const CONNECTION_CASES: [(ConnectionCase, &str, &str); 10] = [
-    (
-        ConnectionCase::IdleHealthy,
-        HEALTHY_HOST,
-        "waits for a message from the shop",
-    ),
-    (
-        ConnectionCase::IdlePartitioned,
-        PARTITIONED_HOST,
-        "waits for a message from the branch",
-    ),
-    (
-        ConnectionCase::IdlePowerLoss,
-        POWER_LOSS_HOST,
-        "waits for a message from the depot",
-    ),
-    (ConnectionCase::Refused, HEALTHY_HOST, "connects to a closed port"),
-    (
-        ConnectionCase::Exchange,
-        HEALTHY_HOST,
-        "sends a request to the shop and closes",
-    ),
-    (
-        ConnectionCase::Reset,
-        HEALTHY_HOST,
-        "sends a request to a server that aborts",
-    ),
-    (
-        ConnectionCase::LostSyn,
-        PARTITIONED_HOST,
-        "connects to the branch, first partition",
-    ),
-    (
-        ConnectionCase::UnansweredSyn,
-        PARTITIONED_HOST,
-        "connects to the branch, second partition",
-    ),
-    (
-        ConnectionCase::UnansweredRequest,
-        PARTITIONED_HOST,
-        "sends to the branch, second partition",
-    ),
-    (
-        ConnectionCase::ShortPartition,
-        PARTITIONED_HOST,
-        "sends to the branch, third partition",
-    ),
-];
+impl ConnectionCase {
+    fn server(self) -> &'static str {
+        match self {
+            Self::IdleHealthy | Self::Refused | Self::Exchange | Self::Reset => HEALTHY_HOST,
+            Self::IdlePowerLoss => POWER_LOSS_HOST,
+            Self::IdlePartitioned
+            | Self::LostSyn
+            | Self::UnansweredSyn
+            | Self::UnansweredRequest
+            | Self::ShortPartition => PARTITIONED_HOST,
+        }
+    }
+
+    fn port(self) -> u16 {
+        if self == Self::Refused { PORT + 1 } else { PORT }
+    }
+
+    /// Describes what the application does.
+    fn action(self) -> &'static str {
+        match self {
+            Self::IdleHealthy => "waits for a message from the shop",
+            Self::IdlePartitioned => "waits for a message from the branch",
+            Self::IdlePowerLoss => "waits for a message from the depot",
+            Self::Refused => "connects to a closed port",
+            Self::Exchange => "sends a request to the shop and closes",
+            Self::Reset => "sends a request to a server that aborts",
+            Self::LostSyn => "connects to the branch, first partition",
+            Self::UnansweredSyn => "connects to the branch, second partition",
+            Self::UnansweredRequest => "sends to the branch, second partition",
+            Self::ShortPartition => "sends to the branch, third partition",
+        }
+    }
+}
 
 /// Returns the number of transmissions within `span_s`, including the first.
 fn transmissions(span_s: f64) -> u32 {
@@ -159,8 +151,54 @@ fn retransmission_s(n: u32) -> f64 {
     RTO.as_secs_f64() * (2.0_f64.powi(n as i32) - 1.0)
 }
 
-/// The result that an application reports when its deadline expires.
-const DEADLINE_EXCEEDED: &str = "deadline exceeded";
+/// The last thing that an application sees on its connection.
+#[derive(Debug, Clone, PartialEq)]
+enum Outcome {
+    Connected,
+    Received(Vec<u8>),
+    EndOfStream,
+    Failed(TcpError),
+    DeadlineExceeded,
+}
+
+impl Outcome {
+    fn is_response(&self) -> bool {
+        matches!(self, Outcome::Received(bytes) if bytes == RESPONSE)
+    }
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Outcome::Connected => f.write_str("connected"),
+            Outcome::Received(bytes) => f.write_str(&String::from_utf8_lossy(bytes)),
+            Outcome::EndOfStream => f.write_str("end of stream"),
+            Outcome::Failed(error) => error.fmt(f),
+            Outcome::DeadlineExceeded => f.write_str("deadline exceeded"),
+        }
+    }
+}
+
+/// The outcomes of waiting in vain.
+const TIMEOUTS: &[Outcome] = &[Outcome::Failed(TcpError::TimedOut), Outcome::DeadlineExceeded];
+
+/// The predictions for one variant.
+struct VariantClaims<'a> {
+    claims: &'a mut Predictions,
+    variant: &'static str,
+}
+
+impl VariantClaims<'_> {
+    /// Adds a prediction with a tolerance of 5 %, or of one percentage point if it is 0 %.
+    fn add(&mut self, claim: &'static str, value: (f64, &'static str), rationale: &str) {
+        let tolerance = if value == (0.0, "%") {
+            Absolute(1.0)
+        } else {
+            Relative(0.05)
+        };
+        self.claims.add(claim, self.variant, value, tolerance, rationale);
+    }
+}
 
 impl TcpStates {
     fn round_trip_s(&self) -> f64 {
@@ -195,10 +233,11 @@ impl TcpStates {
     /// Returns the response time of a request sent during the short partition. Returns `None` if the response time is
     /// unpredictable because a retransmission nearly coincides with the end of the partition.
     fn short_partition_latency_s(&self) -> Option<f64> {
-        let retry =
-            (1..=self.retries).find(|retry| retransmission_s(*retry) > self.short_partition_s - MAX_SEND_DELAY_S)?;
-        (retransmission_s(retry) > self.short_partition_s + MAX_SEND_DELAY_S)
-            .then(|| retransmission_s(retry) + self.round_trip_s())
+        let retry_s = (1..=self.retries)
+            .map(retransmission_s)
+            .find(|at_s| *at_s > self.short_partition_s - MAX_SEND_DELAY_S)?;
+        let is_clearly_after_partition = retry_s > self.short_partition_s + MAX_SEND_DELAY_S;
+        is_clearly_after_partition.then_some(retry_s + self.round_trip_s())
     }
 
     /// Returns the minimum time from the last received segment until keep-alive aborts the connection.
@@ -213,6 +252,7 @@ impl TcpStates {
         while probe_s < lost_s {
             probe_s += self.round_trip_s() + self.probe_interval_s;
         }
+
         for _ in 0..self.probes {
             if probe_s > reconnect_s {
                 return probe_s + self.round_trip_s();
@@ -223,14 +263,135 @@ impl TcpStates {
     }
 
     fn settings(&self, variant: &str) -> TcpSettings {
-        let interval = Duration::from_secs_f64(self.probe_interval_s);
+        let keep_alive = KeepAlive {
+            interval: Duration::from_secs_f64(self.probe_interval_s),
+            probes: self.probes,
+        };
         TcpSettings {
             syn_retries: self.syn_retries,
             retries: self.retries,
             time_wait: Duration::from_secs_f64(self.time_wait_s),
-            keep_alive: (variant == KEEP_ALIVE).then_some((interval, self.probes)),
+            keep_alive: (variant == KEEP_ALIVE).then_some(keep_alive),
             is_logged: true,
             ..TcpSettings::default()
+        }
+    }
+
+    /// Predicts how long a peer that can be reached takes to refuse, reset or accept a connection.
+    fn predict_responses(&self, claims: &mut VariantClaims<'_>) {
+        let round_trip_ms = 1000.0 * self.round_trip_s();
+        let rationale = "one round trip, because the peer replies immediately with a reset";
+        claims.add(REFUSED, (round_trip_ms, "ms"), rationale);
+        claims.add(RESET, (round_trip_ms, "ms"), rationale);
+
+        let lost_ms = 1000.0 * retransmission_s(1) + round_trip_ms;
+        claims.add(
+            LOST_SYN,
+            (lost_ms, "ms"),
+            "one retransmission timeout plus a round trip",
+        );
+    }
+
+    /// Predicts how long an application waits for an unreachable peer, and how many SYNs are sent meanwhile.
+    fn predict_timeouts(&self, claims: &mut VariantClaims<'_>) {
+        let syns_rationale = "one initial SYN, and another after each retransmission timeout";
+
+        if claims.variant == DEADLINE {
+            let rationale = "the application's deadline";
+            claims.add(CONNECT_TIMEOUT, (self.timeout_s, "s"), rationale);
+            claims.add(REQUEST_TIMEOUT, (self.timeout_s, "s"), rationale);
+
+            // Predict nothing if the deadline coincides with a retransmission.
+            if transmissions(self.timeout_s - 0.05) == transmissions(self.timeout_s + 0.05) {
+                let syns = f64::from(transmissions(self.timeout_s));
+                claims.add(SYNS_SENT, (syns, "SYNs"), syns_rationale);
+            }
+        } else {
+            let syns = self.syn_retries + 1;
+            let rationale = "the sum of the retransmission timeouts, each twice the previous one";
+            claims.add(CONNECT_TIMEOUT, (retransmission_s(syns), "s"), rationale);
+            claims.add(REQUEST_TIMEOUT, (retransmission_s(self.retries + 1), "s"), rationale);
+            claims.add(SYNS_SENT, (f64::from(syns), "SYNs"), syns_rationale);
+        }
+    }
+
+    /// Predicts how long an application waits for the result of a request that it sends during the short partition.
+    fn predict_short_partition(&self, claims: &mut VariantClaims<'_>) {
+        // The peer sends probes too, and must not abort before the partition heals.
+        let silence_s = self.short_partition_s + OPEN_AHEAD_S + MAX_SEND_DELAY_S;
+        if claims.variant == KEEP_ALIVE && self.keep_alive_timeout_s() <= silence_s {
+            return;
+        }
+        let Some(mut wait_s) = self.short_partition_latency_s() else {
+            return;
+        };
+
+        if claims.variant == DEADLINE {
+            wait_s = wait_s.min(self.timeout_s);
+        }
+        claims.add(
+            SHORT_PARTITION,
+            (wait_s, "s"),
+            "the request waits for the first retransmission after the partition, unless its deadline expires",
+        );
+    }
+
+    /// Predicts which idle connections are still open at the end.
+    fn predict_idle_connections(claims: &mut VariantClaims<'_>) {
+        let unreachable_open = if claims.variant == KERNEL_ONLY { 100.0 } else { 0.0 };
+        claims.add(
+            DEAD_IDLE_HELD,
+            (unreachable_open, "%"),
+            "only a probe or a deadline detects a crashed peer",
+        );
+        claims.add(
+            IDLE_SURVIVES_PARTITION,
+            (unreachable_open, "%"),
+            "a connection that sends nothing does not notice a partition",
+        );
+
+        let healthy_open = if claims.variant == DEADLINE { 0.0 } else { 100.0 };
+        claims.add(
+            HEALTHY_IDLE_KEPT,
+            (healthy_open, "%"),
+            "only a deadline closes healthy connections, because it cannot tell an idle peer from a crashed one",
+        );
+    }
+
+    fn predict_normal_exchange(&self, claims: &mut VariantClaims<'_>) {
+        claims.add(SEGMENTS, (9.0, "packets"), "three to open, two for data, four to close");
+        claims.add(
+            TIME_WAIT,
+            (self.time_wait_s, "s"),
+            "the side that closes first enters TIME-WAIT",
+        );
+    }
+
+    /// Predicts how long keep-alive takes to detect a power loss and a partition.
+    fn predict_keep_alive(&self, claims: &mut Predictions) {
+        let mut claims = VariantClaims {
+            claims,
+            variant: KEEP_ALIVE,
+        };
+        let rationale = "keep-alive fails when enough consecutive probes go unanswered, or when the peer sends a reset";
+
+        let power_loss_detection_s =
+            self.keep_alive_error_s(POWER_LOSS_AT_S, POWER_LOSS_AT_S + self.power_off_s) - POWER_LOSS_AT_S;
+        claims.add(IDLE_POWER_LOSS, (power_loss_detection_s, "s"), rationale);
+
+        let partition_s = self.keep_alive_error_s(LONG_PARTITION_AT_S, f64::INFINITY) - LONG_PARTITION_AT_S;
+        claims.add(IDLE_PARTITION, (partition_s, "s"), rationale);
+    }
+
+    /// Returns the earliest time at which the connection of a case is opened.
+    fn start_s(&self, case: ConnectionCase) -> f64 {
+        match case {
+            ConnectionCase::IdleHealthy | ConnectionCase::IdlePartitioned | ConnectionCase::IdlePowerLoss => OPENED_S,
+            ConnectionCase::Refused | ConnectionCase::Exchange | ConnectionCase::Reset => FAULT_FREE_AT_S,
+            ConnectionCase::LostSyn => BRIEF_PARTITION_AT_S,
+            ConnectionCase::UnansweredSyn => LONG_PARTITION_AT_S,
+            ConnectionCase::UnansweredRequest => LONG_PARTITION_AT_S - OPEN_AHEAD_S,
+            ConnectionCase::ShortPartition => self.short_partition_at_s() - OPEN_AHEAD_S,
         }
     }
 }
@@ -242,7 +403,13 @@ type Sim = components::LessonSim<TcpStates, RunLog>;
 struct ConnectionResult {
     started_ns: u64,
     ended_ns: u64,
-    message: String,
+    outcome: Outcome,
+}
+
+impl ConnectionResult {
+    fn duration_s(&self) -> f64 {
+        (self.ended_ns - self.started_ns) as f64 / 1e9
+    }
 }
 
 #[derive(Default)]
@@ -253,16 +420,80 @@ struct RunLog {
     stacks: TcpLogs,
 }
 
+impl RunLog {
+    /// Returns the time until a case had one of the `expected` outcomes, or NaN if it had another or none.
+    fn time_to_outcome_s(&self, case: ConnectionCase, expected: &[Outcome]) -> f64 {
+        match self.results.get(&case) {
+            Some(result) if expected.contains(&result.outcome) => result.duration_s(),
+            _ => f64::NAN,
+        }
+    }
+
+    /// Returns the time at which a case ended, or NaN if it did not.
+    fn ended_s(&self, case: ConnectionCase) -> f64 {
+        ns_to_secs_or_nan(self.results.get(&case).map(|result| result.ended_ns))
+    }
+
+    /// Returns 100 if the connection of a case was still open at the end, and otherwise 0.
+    fn percent_open(&self, case: ConnectionCase) -> f64 {
+        if self.results.contains_key(&case) { 0.0 } else { 100.0 }
+    }
+
+    fn client_entries(&self, case: ConnectionCase) -> impl Iterator<Item = &TcpLogEntry> {
+        let id = self.ids.get(&case).copied();
+        let client_log = self.stacks.get("client").into_iter().flatten();
+        client_log.filter(move |entry| Some(entry.id) == id)
+    }
+
+    fn syns_sent(&self, case: ConnectionCase) -> usize {
+        self.client_entries(case)
+            .filter(|entry| matches!(entry.event, TcpEvent::Sent(segment) if segment.syn))
+            .count()
+    }
+
+    fn segments(&self, case: ConnectionCase) -> usize {
+        self.client_entries(case)
+            .filter(|entry| matches!(entry.event, TcpEvent::Sent(_) | TcpEvent::Received(_)))
+            .count()
+    }
+
+    fn time_wait_ns(&self, case: ConnectionCase) -> Option<u64> {
+        let change_to = |state| {
+            self.client_entries(case)
+                .find(|entry| entry.event == TcpEvent::StateChanged(state))
+        };
+        let entered = change_to(State::TimeWait)?;
+        let left = change_to(State::Closed)?;
+        Some(left.at_ns - entered.at_ns)
+    }
+
+    fn results_table(&self) -> EvidenceTable {
+        let mut results = EvidenceTable::new(
+            "results seen by the client's applications",
+            &["application", "result", "after s"],
+        );
+        for case in ConnectionCase::VARIANTS {
+            match self.results.get(case) {
+                Some(result) => {
+                    let after = format!("{:.2}", result.duration_s());
+                    results.push_cells(&[&case.action(), &result.outcome, &after]);
+                }
+                None => results.push_cells(&[&case.action(), &"none", &"-"]),
+            }
+        }
+        results
+    }
+}
+
 impl LessonModel for TcpStates {
     fn bounds(&self) -> Vec<ParameterBound> {
         let max_wait_s = |retries: u32| retransmission_s(retries.min(20));
+        let connect_timeout_s = max_wait_s(self.syn_retries.saturating_add(1));
+        let request_timeout_s = max_wait_s(self.retries.saturating_add(1));
+
         vec![
             // The deadline must exceed the time to connect with one lost SYN, and be below the kernel's timeout.
-            (
-                "timeout_s",
-                1.5..=max_wait_s(self.syn_retries.saturating_add(1)).min(max_wait_s(self.retries.saturating_add(1)))
-                    - 0.5,
-            ),
+            ("timeout_s", 1.5..=connect_timeout_s.min(request_timeout_s) - 0.5),
             ("short_partition_s", 0.5..=max_wait_s(self.retries) - 0.5),
             ("tick_ms", 1.0..=self.latency_ms.min(5) as f64),
         ]
@@ -281,134 +512,26 @@ impl LessonModel for TcpStates {
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let mut predict = |claim, variant, value, rationale: &str| {
-            let tolerance = if value == (0.0, "%") {
-                Absolute(1.0)
-            } else {
-                Relative(0.05)
-            };
-            claims.add(claim, variant, value, tolerance, rationale);
-        };
-        let round_trip_ms = 1000.0 * self.round_trip_s();
         for variant in [KERNEL_ONLY, KEEP_ALIVE, DEADLINE] {
-            let has_deadline = variant == DEADLINE;
-            let rationale = "one round trip, because the peer replies immediately with a reset";
-            predict(REFUSED, variant, (round_trip_ms, "ms"), rationale);
-            predict(RESET, variant, (round_trip_ms, "ms"), rationale);
-            let lost_ms = 1000.0 * retransmission_s(1) + round_trip_ms;
-            predict(
-                LOST_SYN,
-                variant,
-                (lost_ms, "ms"),
-                "one retransmission timeout plus a round trip",
-            );
-            let (syn_s, request_s) = match has_deadline {
-                false => (
-                    retransmission_s(self.syn_retries + 1),
-                    retransmission_s(self.retries + 1),
-                ),
-                true => (self.timeout_s, self.timeout_s),
-            };
-            let rationale = match has_deadline {
-                true => "the application's deadline",
-                false => "the sum of the retransmission timeouts, each twice the previous one",
-            };
-            predict(CONNECT_TIMEOUT, variant, (syn_s, "s"), rationale);
-            predict(REQUEST_TIMEOUT, variant, (request_s, "s"), rationale);
-            let syns = if has_deadline {
-                transmissions(self.timeout_s)
-            } else {
-                self.syn_retries + 1
-            };
-            // Predict nothing if the deadline coincides with a retransmission.
-            if !has_deadline || transmissions(self.timeout_s - 0.05) == transmissions(self.timeout_s + 0.05) {
-                predict(
-                    SYNS_SENT,
-                    variant,
-                    (f64::from(syns), "SYNs"),
-                    "one initial SYN, and another after each retransmission timeout",
-                );
-            }
-            // The peer sends probes too, and must not abort before the partition heals.
-            let survives = variant != KEEP_ALIVE
-                || self.keep_alive_timeout_s() > self.short_partition_s + OPEN_AHEAD_S + MAX_SEND_DELAY_S;
-            if let Some(response_s) = self.short_partition_latency_s().filter(|_| survives) {
-                let short_s = if has_deadline {
-                    response_s.min(self.timeout_s)
-                } else {
-                    response_s
-                };
-                predict(
-                    SHORT_PARTITION,
-                    variant,
-                    (short_s, "s"),
-                    "the request waits for the first retransmission after the partition, unless its deadline expires",
-                );
-            }
-            let (dead_held, survive_partition, healthy_open) = match variant {
-                KERNEL_ONLY => (100.0, 100.0, 100.0),
-                KEEP_ALIVE => (0.0, 0.0, 100.0),
-                _ => (0.0, 0.0, 0.0),
-            };
-            predict(
-                DEAD_IDLE_HELD,
-                variant,
-                (dead_held, "%"),
-                "only a probe or a deadline detects a crashed peer",
-            );
-            predict(
-                IDLE_SURVIVES_PARTITION,
-                variant,
-                (survive_partition, "%"),
-                "a connection that sends nothing does not notice a partition",
-            );
-            predict(
-                HEALTHY_IDLE_KEPT,
-                variant,
-                (healthy_open, "%"),
-                "only a deadline closes healthy connections, because it cannot tell an idle peer from a crashed one",
-            );
-            predict(
-                SEGMENTS,
-                variant,
-                (9.0, "packets"),
-                "three to open, two for data, four to close",
-            );
-            predict(
-                TIME_WAIT,
-                variant,
-                (self.time_wait_s, "s"),
-                "the side that closes first enters TIME-WAIT",
-            );
+            let claims = &mut VariantClaims { claims, variant };
+            self.predict_responses(claims);
+            self.predict_timeouts(claims);
+            self.predict_short_partition(claims);
+            Self::predict_idle_connections(claims);
+            self.predict_normal_exchange(claims);
         }
-        let rationale = "keep-alive fails when enough consecutive probes go unanswered, or when the peer sends a reset";
-        let power_loss_detection_s =
-            self.keep_alive_error_s(POWER_LOSS_AT_S, POWER_LOSS_AT_S + self.power_off_s) - POWER_LOSS_AT_S;
-        predict(IDLE_POWER_LOSS, KEEP_ALIVE, (power_loss_detection_s, "s"), rationale);
-        let partition_s = self.keep_alive_error_s(LONG_PARTITION_AT_S, f64::INFINITY) - LONG_PARTITION_AT_S;
-        predict(IDLE_PARTITION, KEEP_ALIVE, (partition_s, "s"), rationale);
+        self.predict_keep_alive(claims);
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let start_s = |case| match case {
-            ConnectionCase::IdleHealthy | ConnectionCase::IdlePartitioned | ConnectionCase::IdlePowerLoss => OPENED_S,
-            ConnectionCase::Refused | ConnectionCase::Exchange | ConnectionCase::Reset => FAULT_FREE_AT_S,
-            ConnectionCase::LostSyn => BRIEF_PARTITION_AT_S,
-            ConnectionCase::UnansweredSyn => LONG_PARTITION_AT_S,
-            ConnectionCase::UnansweredRequest => LONG_PARTITION_AT_S - OPEN_AHEAD_S,
-            ConnectionCase::ShortPartition => self.short_partition_at_s() - OPEN_AHEAD_S,
-        };
-        let mut load: Vec<RequestArrival> = (0..)
-            .zip(CONNECTION_CASES)
-            .map(|(kind, (case, ..))| {
-                let at_s = start_s(case) + stream.random_range(0.005..MAX_SEND_DELAY_S);
-                RequestArrival {
-                    at_us: (at_s * 1e6) as u64,
-                    kind,
-                }
-            })
-            .collect();
+        let mut load = Vec::new();
+        for (kind, &case) in (0..).zip(ConnectionCase::VARIANTS) {
+            let at_s = self.start_s(case) + stream.random_range(0.005..MAX_SEND_DELAY_S);
+            let at_us = (at_s * 1e6) as u64;
+            load.push(RequestArrival { at_us, kind });
+        }
+
         load.sort_by_key(|arrival| (arrival.at_us, arrival.kind));
         load
     }
@@ -439,18 +562,40 @@ impl LessonModel for TcpStates {
     }
 }
 
+/// Answers requests until the connection ends or the client asks for an abort.
+async fn serve_connection(stream: TcpStream) {
+    while let Ok(request) = stream.read().await {
+        if request.is_empty() {
+            return;
+        }
+        if request == ABORT_REQUEST {
+            stream.abort();
+            return;
+        }
+
+        let written = stream.write(RESPONSE).await;
+        if written.is_err() {
+            return;
+        }
+    }
+}
+
 impl Sim {
     /// Starts a host's TCP stack and saves its log at the end of the run.
     fn start_stack(self: &Rc<Self>, host: &Host) -> TcpHandle {
         let tcp =
             TcpHandle::start(host, self.params.settings(self.variant)).expect("each process starts only one TCP stack");
-        let (task_host, sim, task_tcp) = (host.clone(), self.clone(), tcp.clone());
+
+        let task_host = host.clone();
+        let sim = self.clone();
+        let task_tcp = tcp.clone();
         let end_ns = ((self.params.duration_s() - 0.5) * 1e9) as u64;
         host.spawn(async move {
             sleep_until(&task_host, end_ns).await;
             let entries = task_tcp.with_stack(|stack, _| stack.log().to_vec());
             sim.log().stacks.insert(task_host.name().to_string(), entries);
         });
+
         tcp
     }
 
@@ -458,19 +603,7 @@ impl Sim {
         let listener = self.start_stack(&host).listen(PORT);
         loop {
             let stream = listener.accept().await;
-            host.spawn(async move {
-                loop {
-                    match stream.read().await {
-                        Ok(bytes) if bytes == b"leave" => return stream.abort(),
-                        Ok(bytes) if !bytes.is_empty() => {
-                            if stream.write(b"answer").await.is_err() {
-                                return;
-                            }
-                        }
-                        _ => return,
-                    }
-                }
-            });
+            host.spawn(serve_connection(stream));
         }
     }
 
@@ -482,83 +615,89 @@ impl Sim {
         .await;
     }
 
+    /// Runs the case of the request with index `number` and logs its outcome. Returns whether it succeeded.
     async fn run_connection_case(&self, host: &Host, tcp: &TcpHandle, number: usize) -> bool {
-        let (case, target, _) = CONNECTION_CASES[self.load[number].kind as usize];
-        let port = if case == ConnectionCase::Refused {
-            PORT + 1
-        } else {
-            PORT
-        };
+        let case = ConnectionCase::VARIANTS[self.load[number].kind as usize];
         let stream = tcp
-            .start_connect(host_id(host, target), port)
+            .start_connect(host_id(host, case.server()), case.port())
             .expect("an ephemeral port is free");
         self.log().ids.insert(case, stream.id());
+
         let mut started_ns = host.now_ns();
-        let handshake = CallGuard::begin(
-            host,
-            None,
-            &format!("SYN sent: connecting to {target}"),
-            self.params.round_trip_ns(),
-        );
-        let mut message = self
-            .wait(stream.established())
-            .await
-            .map_or_else(|result| result, |()| "connected".to_string());
-        // A reset also counts as a response.
-        if message == "connected" || message == TcpError::Refused.to_string() {
-            handshake.complete();
-        } else {
-            drop(handshake);
-        }
-        if message == "connected" && case != ConnectionCase::LostSyn {
+        let mut outcome = self.handshake(host, &stream, case.server()).await;
+
+        // The case of the lost SYN measures only the handshake.
+        if outcome == Outcome::Connected && case != ConnectionCase::LostSyn {
+            // These cases connect before their partition, and send once it has begun.
             if matches!(case, ConnectionCase::UnansweredRequest | ConnectionCase::ShortPartition) {
                 request_tracing::begin_span(host, SpanKind::Idle, "established: the application is idle");
                 sleep_until(host, started_ns + (OPEN_AHEAD_S * 1e9) as u64).await;
             }
+
             // If there is a request, measure from the time that it is sent.
             started_ns = host.now_ns();
-            message = match case {
-                ConnectionCase::IdleHealthy | ConnectionCase::IdlePartitioned | ConnectionCase::IdlePowerLoss => {
-                    request_tracing::begin_span(host, SpanKind::Idle, "established: the application waits for data");
-                    self.read(&stream).await
-                }
-                ConnectionCase::Reset => self.send_request(host, &stream, b"leave").await,
-                _ => self.send_request(host, &stream, b"question").await,
-            };
+            outcome = self.use_connection(host, &stream, case).await;
         }
-        request_tracing::annotate(host, SpanKind::Processing, &format!("the application sees: {message}"));
-        let served = message == "connected" || message == "answer";
+
+        request_tracing::annotate(host, SpanKind::Processing, &format!("the application sees: {outcome}"));
+        let served = outcome == Outcome::Connected || outcome.is_response();
         let result = ConnectionResult {
             started_ns,
             ended_ns: host.now_ns(),
-            message,
+            outcome,
         };
         self.log().results.insert(case, result);
         served
     }
 
-    /// Awaits `operation`, subject to the variant's deadline. The error is the message that the application sees.
-    async fn wait<T, E: std::fmt::Display>(&self, operation: impl Future<Output = Result<T, E>>) -> Result<T, String> {
+    async fn handshake(&self, host: &Host, stream: &TcpStream, server: &str) -> Outcome {
+        let label = format!("SYN sent: connecting to {server}");
+        let call = CallGuard::begin(host, None, &label, self.params.round_trip_ns());
+        let outcome = match self.wait(stream.established()).await {
+            Ok(()) => Outcome::Connected,
+            Err(failure) => failure,
+        };
+
+        // A reset also counts as a response.
+        if matches!(outcome, Outcome::Connected | Outcome::Failed(TcpError::Refused)) {
+            call.complete();
+        }
+        outcome
+    }
+
+    async fn use_connection(&self, host: &Host, stream: &TcpStream, case: ConnectionCase) -> Outcome {
+        match case {
+            ConnectionCase::IdleHealthy | ConnectionCase::IdlePartitioned | ConnectionCase::IdlePowerLoss => {
+                request_tracing::begin_span(host, SpanKind::Idle, "established: the application waits for data");
+                self.read(stream).await
+            }
+            ConnectionCase::Reset => self.send_request(host, stream, ABORT_REQUEST).await,
+            _ => self.send_request(host, stream, b"question").await,
+        }
+    }
+
+    /// Awaits `operation`, subject to the variant's deadline.
+    async fn wait<T>(&self, operation: impl Future<Output = Result<T, TcpError>>) -> Result<T, Outcome> {
         let limit = if self.variant == DEADLINE {
             self.params.timeout_s
         } else {
             f64::from(u32::MAX)
         };
-        with_timeout(limit, operation)
-            .await
-            .ok_or(DEADLINE_EXCEEDED)?
-            .map_err(|failure| failure.to_string())
-    }
-
-    async fn read(&self, stream: &TcpStream) -> String {
-        match self.wait(stream.read()).await {
-            Ok(bytes) if bytes.is_empty() => "end of stream".into(),
-            Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-            Err(message) => message,
+        match with_timeout(limit, operation).await {
+            Some(result) => result.map_err(Outcome::Failed),
+            None => Err(Outcome::DeadlineExceeded),
         }
     }
 
-    async fn send_request(&self, host: &Host, stream: &TcpStream, request: &[u8]) -> String {
+    async fn read(&self, stream: &TcpStream) -> Outcome {
+        match self.wait(stream.read()).await {
+            Ok(bytes) if bytes.is_empty() => Outcome::EndOfStream,
+            Ok(bytes) => Outcome::Received(bytes),
+            Err(failure) => failure,
+        }
+    }
+
+    async fn send_request(&self, host: &Host, stream: &TcpStream, request: &[u8]) -> Outcome {
         let call = CallGuard::begin(
             host,
             None,
@@ -566,11 +705,12 @@ impl Sim {
             self.params.round_trip_ns(),
         );
         if let Err(failure) = stream.write(request).await {
-            return failure.to_string();
+            return Outcome::Failed(failure);
         }
+
         let result = self.read(stream).await;
         // Any result other than a timeout came from the peer.
-        if result != TcpError::TimedOut.to_string() && result != DEADLINE_EXCEEDED {
+        if !TIMEOUTS.contains(&result) {
             call.complete();
         }
         result
@@ -578,108 +718,66 @@ impl Sim {
 
     fn measure(&self) -> Vec<Measurement> {
         let log = self.log();
-        // NaN if the application saw a different result, or none.
-        let after_s = |case, expected: &[&str]| {
-            let result = log
-                .results
-                .get(&case)
-                .filter(|result| expected.contains(&result.message.as_str()));
-            result.map_or(f64::NAN, |result| (result.ended_ns - result.started_ns) as f64 / 1e9)
-        };
-        let at_s = |case| {
-            log.results
-                .get(&case)
-                .map_or(f64::NAN, |result| result.ended_ns as f64 / 1e9)
-        };
-        let held = |case| percent(usize::from(!log.results.contains_key(&case)), 1);
-        let timed_out: &[&str] = &["connection timed out", DEADLINE_EXCEEDED];
-        let client_log = log.stacks.get("client").into_iter().flatten();
-        let entries_of = |case| {
-            let id = log.ids.get(&case).copied();
-            client_log.clone().filter(move |entry| Some(entry.id) == id)
-        };
-        let syns = entries_of(ConnectionCase::UnansweredSyn)
-            .filter(|entry| matches!(entry.event, TcpEvent::Sent(segment) if segment.syn))
-            .count();
-        let is_segment = |entry: &&TcpLogEntry| matches!(entry.event, TcpEvent::Sent(_) | TcpEvent::Received(_));
-        let became =
-            |state| entries_of(ConnectionCase::Exchange).find(|entry| entry.event == TcpEvent::StateChanged(state));
-        let time_wait_ns = became(State::TimeWait)
-            .zip(became(State::Closed))
-            .map(|(from, to)| to.at_ns - from.at_ns);
+
+        let refused_s = log.time_to_outcome_s(ConnectionCase::Refused, &[Outcome::Failed(TcpError::Refused)]);
+        let reset_s = log.time_to_outcome_s(ConnectionCase::Reset, &[Outcome::Failed(TcpError::Reset)]);
+        let lost_syn_s = log.time_to_outcome_s(ConnectionCase::LostSyn, &[Outcome::Connected]);
+        let connect_timeout_s = log.time_to_outcome_s(ConnectionCase::UnansweredSyn, TIMEOUTS);
+        let request_timeout_s = log.time_to_outcome_s(ConnectionCase::UnansweredRequest, TIMEOUTS);
+
+        let response_or_deadline = [Outcome::Received(RESPONSE.to_vec()), Outcome::DeadlineExceeded];
+        let short_partition_s = log.time_to_outcome_s(ConnectionCase::ShortPartition, &response_or_deadline);
+
+        let power_loss_detection_s = log.ended_s(ConnectionCase::IdlePowerLoss) - POWER_LOSS_AT_S;
+        let partition_detection_s = log.ended_s(ConnectionCase::IdlePartitioned) - LONG_PARTITION_AT_S;
+
         vec![
+            Measurement::new(REFUSED, 1000.0 * refused_s),
+            Measurement::new(RESET, 1000.0 * reset_s),
+            Measurement::new(LOST_SYN, 1000.0 * lost_syn_s),
+            Measurement::new(CONNECT_TIMEOUT, connect_timeout_s),
+            Measurement::new(SYNS_SENT, log.syns_sent(ConnectionCase::UnansweredSyn) as f64),
+            Measurement::new(REQUEST_TIMEOUT, request_timeout_s),
+            Measurement::new(SHORT_PARTITION, short_partition_s),
+            Measurement::new(IDLE_POWER_LOSS, power_loss_detection_s),
+            Measurement::new(IDLE_PARTITION, partition_detection_s),
+            Measurement::new(DEAD_IDLE_HELD, log.percent_open(ConnectionCase::IdlePowerLoss)),
             Measurement::new(
-                REFUSED,
-                1000.0 * after_s(ConnectionCase::Refused, &["connection refused"]),
+                IDLE_SURVIVES_PARTITION,
+                log.percent_open(ConnectionCase::IdlePartitioned),
             ),
-            Measurement::new(
-                RESET,
-                1000.0 * after_s(ConnectionCase::Reset, &["connection reset by peer"]),
-            ),
-            Measurement::new(LOST_SYN, 1000.0 * after_s(ConnectionCase::LostSyn, &["connected"])),
-            Measurement::new(CONNECT_TIMEOUT, after_s(ConnectionCase::UnansweredSyn, timed_out)),
-            Measurement::new(SYNS_SENT, syns as f64),
-            Measurement::new(REQUEST_TIMEOUT, after_s(ConnectionCase::UnansweredRequest, timed_out)),
-            Measurement::new(
-                SHORT_PARTITION,
-                after_s(ConnectionCase::ShortPartition, &["answer", DEADLINE_EXCEEDED]),
-            ),
-            Measurement::new(IDLE_POWER_LOSS, at_s(ConnectionCase::IdlePowerLoss) - POWER_LOSS_AT_S),
-            Measurement::new(
-                IDLE_PARTITION,
-                at_s(ConnectionCase::IdlePartitioned) - LONG_PARTITION_AT_S,
-            ),
-            Measurement::new(DEAD_IDLE_HELD, held(ConnectionCase::IdlePowerLoss)),
-            Measurement::new(IDLE_SURVIVES_PARTITION, held(ConnectionCase::IdlePartitioned)),
-            Measurement::new(HEALTHY_IDLE_KEPT, held(ConnectionCase::IdleHealthy)),
-            Measurement::new(
-                SEGMENTS,
-                entries_of(ConnectionCase::Exchange).filter(is_segment).count() as f64,
-            ),
-            Measurement::new(TIME_WAIT, ns_to_secs_or_nan(time_wait_ns)),
+            Measurement::new(HEALTHY_IDLE_KEPT, log.percent_open(ConnectionCase::IdleHealthy)),
+            Measurement::new(SEGMENTS, log.segments(ConnectionCase::Exchange) as f64),
+            Measurement::new(TIME_WAIT, ns_to_secs_or_nan(log.time_wait_ns(ConnectionCase::Exchange))),
         ]
     }
 
     /// Builds tables of the results that the applications see and of the segments that were sent. The tables omit
     /// values that would reveal the answers to the lesson's questions.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let log = self.log();
-        let mut results = EvidenceTable::new(
-            "results seen by the client's applications",
-            &["application", "result", "after s"],
-        );
-        for (case, _, action) in CONNECTION_CASES {
-            let (message, after) = match log.results.get(&case) {
-                Some(results) => (
-                    results.message.clone(),
-                    format!("{:.2}", (results.ended_ns - results.started_ns) as f64 / 1e9),
-                ),
-                None => ("none".into(), "-".into()),
-            };
-            results.push_row([action.to_string(), message, after]);
-        }
-        let timeline_of = |case, title: &str| {
-            log.ids
-                .get(&case)
-                .map(|id| connection_timeline(title, &log.stacks, &find_endpoints(&log.stacks, "client", *id)))
-        };
-        let mut tables = vec![results];
-        tables.extend(timeline_of(
-            ConnectionCase::Exchange,
-            "a normal connection, at both ends",
-        ));
-        tables.extend(timeline_of(ConnectionCase::Reset, "an aborted connection"));
-        tables.extend(timeline_of(ConnectionCase::LostSyn, "a lost SYN"));
+        let mut timelines = vec![
+            (ConnectionCase::Exchange, "a normal connection, at both ends"),
+            (ConnectionCase::Reset, "an aborted connection"),
+            (ConnectionCase::LostSyn, "a lost SYN"),
+        ];
         if self.variant != DEADLINE {
-            tables.extend(timeline_of(ConnectionCase::UnansweredSyn, "SYNs sent into a partition"));
-            tables.extend(timeline_of(
-                ConnectionCase::UnansweredRequest,
-                "a request sent into a partition",
-            ));
-            tables.extend(timeline_of(
-                ConnectionCase::IdlePowerLoss,
-                "an idle connection whose peer loses power",
-            ));
+            timelines.extend([
+                (ConnectionCase::UnansweredSyn, "SYNs sent into a partition"),
+                (ConnectionCase::UnansweredRequest, "a request sent into a partition"),
+                (
+                    ConnectionCase::IdlePowerLoss,
+                    "an idle connection whose peer loses power",
+                ),
+            ]);
+        }
+
+        let log = self.log();
+        let mut tables = vec![log.results_table()];
+        for (case, title) in timelines {
+            if let Some(&id) = log.ids.get(&case) {
+                let opener = ConnectionEnd { host: "client", id };
+                tables.push(connection_timeline(title, &log.stacks, opener));
+            }
         }
         tables
     }

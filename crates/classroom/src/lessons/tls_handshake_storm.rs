@@ -20,16 +20,17 @@ use super::model_trait::{
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard};
-use super::simulation_helpers::{paced_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng};
+use super::simulation_helpers::{Period, paced_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng};
 use super::tls::{self, HandshakeTraffic, TappedStream, TicketKey};
 use rand::seq::SliceRandom;
-use rustls::{ClientConfig, ServerConfig};
+use rustls::{ClientConfig, HandshakeKind, ServerConfig};
 use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::rng;
 use schism::run::RunError;
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,8 +88,11 @@ impl TlsHandshakeStorm {
         }
     }
 
-    fn cost_s(&self, resumed: bool) -> f64 {
-        self.rest_s + if resumed { 0.0 } else { self.signature_s }
+    fn cost_s(&self, kind: HandshakeKind) -> f64 {
+        match kind {
+            HandshakeKind::Resumed => self.rest_s,
+            _ => self.rest_s + self.signature_s,
+        }
     }
 
     /// Returns the fraction of first reconnection attempts that resume a session.
@@ -103,7 +107,7 @@ impl TlsHandshakeStorm {
     /// Returns the capacity C for first attempts, in handshakes per second.
     fn capacity_per_s(&self, variant: &str) -> f64 {
         let resumed = self.resumed_fraction(variant);
-        let cost_s = resumed * self.cost_s(true) + (1.0 - resumed) * self.cost_s(false);
+        let cost_s = resumed * self.cost_s(HandshakeKind::Resumed) + (1.0 - resumed) * self.cost_s(HandshakeKind::Full);
         f64::from(self.terminators(variant)) * self.cores / cost_s
     }
 
@@ -120,28 +124,127 @@ impl TlsHandshakeStorm {
     fn ends_at_s(&self) -> f64 {
         self.lost_at_s() + self.watched_s
     }
+
+    fn predict_resumption(&self, name: &'static str, claims: &mut Predictions) {
+        let resumed = self.resumed_fraction(name);
+        let rationale = match name {
+            OWN_KEYS => "a ticket is accepted only if the client happens to return to the machine that issued it",
+            SHARED_KEY => "every machine has the ticket key",
+            _ => "session tickets are disabled",
+        };
+
+        // Allow 3.3 standard errors over the completed handshakes.
+        let completed = (self.capacity_per_s(name) * self.timeout_s).min(f64::from(self.clients));
+        let standard_error = (resumed * (1.0 - resumed) / completed).sqrt();
+        let tolerance = (100.0 * 3.3 * standard_error).max(15.0 * resumed).max(1.0);
+        claims.add(RESUMED, name, (100.0 * resumed, "%"), Absolute(tolerance), rationale);
+    }
+
+    /// Adds the predictions for clients that reconnect after a random delay, if that keeps the load below capacity.
+    fn predict_spread(&self, name: &'static str, claims: &mut Predictions) {
+        let clients = f64::from(self.clients);
+        if clients / self.spread_s < 0.9 * self.capacity_per_s(name) {
+            let rationale = "the reconnection rate stays below capacity";
+            claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), rationale);
+            claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), rationale);
+            claims.add(
+                RECONNECT_TIME,
+                name,
+                (self.spread_s, "s"),
+                Relative(0.15),
+                "the jitter period",
+            );
+        }
+    }
+
+    /// Adds the predictions for clients that reconnect at once, unless their handshakes take about one timeout.
+    fn predict_storm(&self, name: &'static str, claims: &mut Predictions) {
+        let clients = f64::from(self.clients);
+        let per_s = self.capacity_per_s(name);
+        let max_wait_s = self.timeout_s - self.network_s();
+        let reconnect_all_s = clients / per_s;
+
+        if reconnect_all_s < 0.9 * max_wait_s {
+            let rationale = "all handshakes finish within the timeout";
+            claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), rationale);
+            claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), rationale);
+            claims.add(
+                RECONNECT_TIME,
+                name,
+                (reconnect_all_s + self.network_s(), "s"),
+                Relative(0.15),
+                "the CPU time for all handshakes, plus the network time",
+            );
+        } else if reconnect_all_s > 1.1 * self.timeout_s {
+            let served = (100.0 * per_s * max_wait_s / clients, "%");
+            claims.add(
+                IN_TIME,
+                name,
+                served,
+                Relative(0.15),
+                "only the handshakes that finish within one timeout succeed; the rest time out in the queue",
+            );
+
+            if reconnect_all_s > 2.2 * self.timeout_s {
+                let rationale = "abandoned handshakes keep the queueing delay above the client timeout indefinitely";
+                claims.add(CONNECTED, name, served, Relative(0.15), rationale);
+            }
+        }
+    }
 }
 
 type Sim = components::LessonSim<TlsHandshakeStorm, RunLog>;
+
+/// One client, with its session cache.
+struct Client {
+    id: u32,
+    config: Arc<ClientConfig>,
+    picker: Rc<ServerPicker>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Phase {
+    /// Before the connections drop.
+    Initial,
+    Reconnect,
+}
 
 /// A client's connection attempt.
 #[derive(Debug, Clone)]
 struct Attempt {
     client: u32,
-    /// The zero-based attempt number since the connections dropped, or `None` for the initial connection.
-    number: Option<u32>,
+    phase: Phase,
+    /// The zero-based attempt number within the phase.
+    number: u32,
     started_ns: u64,
     /// The time at which the handshake completed.
     done_ns: Option<u64>,
     traffic: HandshakeTraffic,
 }
 
+impl Attempt {
+    fn is_resumed(&self) -> bool {
+        self.traffic.is_resumed() == Some(true)
+    }
+}
+
+/// A handshake whose CPU work has finished.
+struct ProcessedHandshake {
+    at_ns: u64,
+    kind: HandshakeKind,
+}
+
 /// The observations recorded during a run.
 #[derive(Default)]
 struct RunLog {
     attempts: Vec<Attempt>,
-    /// For each handshake, the time at which its CPU work finished and whether it resumed a session.
-    processed: Vec<(u64, bool)>,
+    processed: Vec<ProcessedHandshake>,
+}
+
+impl RunLog {
+    fn count_attempts(&self, predicate: impl Fn(&Attempt) -> bool) -> usize {
+        self.attempts.iter().filter(|attempt| predicate(attempt)).count()
+    }
 }
 
 impl LessonModel for TlsHandshakeStorm {
@@ -161,79 +264,17 @@ impl LessonModel for TlsHandshakeStorm {
         vec![
             ("lost_at_s", self.lost_at_s()),
             ("notices_s", DETECTION_S),
-            ("full_s", self.cost_s(false)),
+            ("full_s", self.cost_s(HandshakeKind::Full)),
         ]
     }
 
     fn add_predictions(&self, claims: &mut Predictions) {
-        let clients = f64::from(self.clients);
         for LessonVariant { name, .. } in self.variants() {
-            let resumed = self.resumed_fraction(name);
-            let rationale = match *name {
-                OWN_KEYS => "a ticket is accepted only if the client happens to return to the machine that issued it",
-                SHARED_KEY => "every machine has the ticket key",
-                _ => "session tickets are disabled",
-            };
-            // Allow 3.3 standard errors over the completed handshakes.
-            let completed = (self.capacity_per_s(name) * self.timeout_s).min(clients);
-            let tolerance = (100.0 * 3.3 * (resumed * (1.0 - resumed) / completed).sqrt())
-                .max(15.0 * resumed)
-                .max(1.0);
-            claims.add(RESUMED, name, (100.0 * resumed, "%"), Absolute(tolerance), rationale);
+            self.predict_resumption(name, claims);
             if *name == SPREAD {
-                if clients / self.spread_s < 0.9 * self.capacity_per_s(name) {
-                    let rationale = "the reconnection rate stays below capacity";
-                    claims.add(IN_TIME, name, (100.0, "%"), Absolute(2.0), rationale);
-                    claims.add(CONNECTED, name, (100.0, "%"), Absolute(1.0), rationale);
-                    claims.add(
-                        RECONNECT_TIME,
-                        name,
-                        (self.spread_s, "s"),
-                        Relative(0.15),
-                        "the jitter period",
-                    );
-                }
-                continue;
-            }
-            let per_s = self.capacity_per_s(name);
-            let max_wait_s = self.timeout_s - self.network_s();
-            let reconnect_all_s = clients / per_s;
-            if reconnect_all_s < 0.9 * max_wait_s {
-                claims.add(
-                    IN_TIME,
-                    name,
-                    (100.0, "%"),
-                    Absolute(2.0),
-                    "all handshakes finish within the timeout",
-                );
-                claims.add(
-                    CONNECTED,
-                    name,
-                    (100.0, "%"),
-                    Absolute(1.0),
-                    "all handshakes finish within the timeout",
-                );
-                claims.add(
-                    RECONNECT_TIME,
-                    name,
-                    (reconnect_all_s + self.network_s(), "s"),
-                    Relative(0.15),
-                    "the CPU time for all handshakes, plus the network time",
-                );
-            } else if reconnect_all_s > 1.1 * self.timeout_s {
-                let served = (100.0 * per_s * max_wait_s / clients, "%");
-                claims.add(
-                    IN_TIME,
-                    name,
-                    served,
-                    Relative(0.15),
-                    "only the handshakes that finish within one timeout succeed; the rest time out in the queue",
-                );
-                if reconnect_all_s > 2.2 * self.timeout_s {
-                    let rationale =
-                        "abandoned handshakes keep the queueing delay above the client timeout indefinitely";
-                    claims.add(CONNECTED, name, served, Relative(0.15), rationale);
-                }
+                self.predict_spread(name, claims);
+            } else {
+                self.predict_storm(name, claims);
             }
         }
     }
@@ -242,6 +283,7 @@ impl LessonModel for TlsHandshakeStorm {
         let mut stream = workload_rng(seed);
         let mut load = paced_arrivals(&mut stream, f64::from(self.clients) / self.connect_s, self.connect_s, 0);
         load.truncate(self.clients as usize);
+
         let mut clients: Vec<u32> = (0..load.len() as u32).collect();
         clients.shuffle(&mut stream);
         for (arrival, client) in load.iter_mut().zip(clients) {
@@ -281,6 +323,7 @@ impl Sim {
         };
         let config = Arc::new(tls::server_config(tickets));
         let queue = Rc::new(FifoQueue::default());
+
         let listener = host.listen(PORT).expect("the HTTPS port is free");
         loop {
             let stream = listener.accept().await;
@@ -299,12 +342,13 @@ impl Sim {
         config: Arc<ServerConfig>,
         queue: Rc<FifoQueue>,
     ) {
-        let work = async |resumed| {
-            queue
-                .work(&host, secs_to_ns(self.params.cost_s(resumed) / self.params.cores))
-                .await;
-            self.log().processed.push((host.now_ns(), resumed));
+        let work = async |kind| {
+            let work_ns = secs_to_ns(self.params.cost_s(kind) / self.params.cores);
+            queue.work(&host, work_ns).await;
+            let at_ns = host.now_ns();
+            self.log().processed.push(ProcessedHandshake { at_ns, kind });
         };
+
         // A client disconnect is not a server error.
         let Ok(mut connection) = tls::accept(&mut stream, config, work).await else {
             return;
@@ -312,6 +356,7 @@ impl Sim {
         if tls::send(&mut stream, &mut connection, WELCOME).await.is_err() {
             return;
         }
+
         let lost_ns = secs_to_ns(self.params.lost_at_s());
         if host.now_ns() < lost_ns {
             sleep_until(&host, lost_ns).await;
@@ -333,180 +378,167 @@ impl Sim {
     }
 
     /// Runs a client, which connects, is disconnected, and reconnects. Only the reconnection is traced.
-    async fn client(self: Rc<Self>, host: Host, picker: Rc<ServerPicker>, client: u32) {
-        let resumes = [OWN_KEYS, SHARED_KEY].contains(&self.variant);
-        let config = Arc::new(tls::client_config(resumes));
-        let mut stream = self.connect(&host, &config, &picker, client, false).await;
+    async fn client(self: Rc<Self>, host: Host, picker: Rc<ServerPicker>, id: u32) {
+        let config = match self.variant {
+            OWN_KEYS | SHARED_KEY => Arc::new(tls::resuming_client_config()),
+            _ => Arc::new(tls::client_config()),
+        };
+        let client = Client { id, config, picker };
+        let mut stream = self.connect(&host, &client, Phase::Initial).await;
+
         let mut received = Vec::new();
         // An error also means that the connection has ended.
         let _ = stream.read_to_end(&mut received).await;
         drop(stream);
+
         let reconnect = async {
             request_tracing::begin_span(&host, SpanKind::Idle, "connection lost: waits before reconnecting");
-            let fraction =
-                rng::scale_below(rng::hash(self.seed, &[u64::from(client)]), 1 << 32) as f64 / (1u64 << 32) as f64;
-            let max_delay_s = if self.variant == SPREAD {
-                self.params.spread_s
-            } else {
-                DETECTION_S
-            };
-            host.sleep(Duration::from_secs_f64(fraction * max_delay_s)).await;
-            Some(self.connect(&host, &config, &picker, client, true).await)
+            host.sleep(self.reconnect_delay(id)).await;
+            Some(self.connect(&host, &client, Phase::Reconnect).await)
         };
         let _stream = request_tracing::trace_request(host.clone(), reconnect).await;
         std::future::pending().await
     }
 
+    /// Returns the uniformly random time for which a client waits before it reconnects.
+    fn reconnect_delay(&self, client: u32) -> Duration {
+        let fraction =
+            rng::scale_below(rng::hash(self.seed, &[u64::from(client)]), 1 << 32) as f64 / (1u64 << 32) as f64;
+        let max_delay_s = if self.variant == SPREAD {
+            self.params.spread_s
+        } else {
+            DETECTION_S
+        };
+        Duration::from_secs_f64(fraction * max_delay_s)
+    }
+
+    /// Performs the TCP and TLS handshakes with the next terminator.
+    async fn handshake(&self, host: &Host, client: &Client) -> io::Result<TlsStream<TappedStream<Stream>>> {
+        let target = terminator_name(client.picker.next());
+        let round_trip_ns = 2 * self.params.latency_ms * 1_000_000;
+        let handshake = CallGuard::begin(host, None, &format!("TCP handshake with {target}"), round_trip_ns);
+        let stream = TappedStream::new(host.connect(&target, PORT).await?);
+        handshake.complete();
+
+        // Under load, queueing dominates the round trip.
+        let label = format!("TLS handshake with {target}, including the wait for its CPU");
+        request_tracing::begin_span(host, SpanKind::Queueing, &label);
+        let connector = TlsConnector::from(client.config.clone());
+        connector.connect(tls::server_name(), stream).await
+    }
+
     /// Retries until a handshake completes within the timeout.
-    async fn connect(
-        &self,
-        host: &Host,
-        config: &Arc<ClientConfig>,
-        picker: &ServerPicker,
-        client: u32,
-        is_reconnect: bool,
-    ) -> TlsStream<TappedStream<Stream>> {
+    async fn connect(&self, host: &Host, client: &Client, phase: Phase) -> TlsStream<TappedStream<Stream>> {
         for number in 0.. {
-            let started_ns = host.now_ns();
-            let (target, config) = (terminator_name(picker.next()), config.clone());
-            let connect = async move {
-                let round_trip_ns = 2 * self.params.latency_ms * 1_000_000;
-                let handshake = CallGuard::begin(host, None, &format!("TCP handshake with {target}"), round_trip_ns);
-                let stream = TappedStream::new(host.connect(&target, PORT).await?);
-                handshake.complete();
-                // Under load, queueing dominates the round trip.
-                let label = format!("TLS handshake with {target}, including the wait for its CPU");
-                request_tracing::begin_span(host, SpanKind::Queueing, &label);
-                TlsConnector::from(config).connect(tls::server_name(), stream).await
-            };
-            let connected = with_timeout(self.params.timeout_s, connect).await.and_then(Result::ok);
-            let state = if connected.is_some() {
-                "connected"
-            } else {
-                "timed out, retrying"
-            };
-            request_tracing::begin_span(host, SpanKind::Idle, state);
-            let done_ns = connected.as_ref().map(|_| host.now_ns());
-            let traffic = connected
-                .as_ref()
-                .map_or_else(HandshakeTraffic::default, |stream| stream.get_ref().0.traffic.clone());
-            let number = is_reconnect.then_some(number);
-            self.log().attempts.push(Attempt {
-                client,
+            let mut attempt = Attempt {
+                client: client.id,
+                phase,
                 number,
-                started_ns,
-                done_ns,
-                traffic,
-            });
-            if let Some(stream) = connected {
-                return stream;
-            }
+                started_ns: host.now_ns(),
+                done_ns: None,
+                traffic: HandshakeTraffic::default(),
+            };
+
+            let result = with_timeout(self.params.timeout_s, self.handshake(host, client)).await;
+            let Some(Ok(stream)) = result else {
+                request_tracing::begin_span(host, SpanKind::Idle, "timed out, retrying");
+                self.log().attempts.push(attempt);
+                continue;
+            };
+
+            request_tracing::begin_span(host, SpanKind::Idle, "connected");
+            let (tapped, _) = stream.get_ref();
+            attempt.done_ns = Some(host.now_ns());
+            attempt.traffic = tapped.traffic.clone();
+            self.log().attempts.push(attempt);
+            return stream;
         }
         unreachable!("the client retries forever")
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let (p, variant, log) = (&self.params, self.variant, self.log());
-        let first: Vec<&Attempt> = log
-            .attempts
-            .iter()
-            .filter(|attempt| attempt.number == Some(0))
-            .collect();
+        let log = self.log();
+        let clients = self.params.clients as usize;
+        let reconnects = || log.attempts.iter().filter(|attempt| attempt.phase == Phase::Reconnect);
+
+        let first: Vec<&Attempt> = reconnects().filter(|attempt| attempt.number == 0).collect();
         let in_time = first.iter().filter(|attempt| attempt.done_ns.is_some()).count();
-        let resumed = first
-            .iter()
-            .filter(|attempt| attempt.traffic.is_resumed() == Some(true))
-            .count();
-        let done: Vec<u64> = log
-            .attempts
-            .iter()
-            .filter(|attempt| attempt.number.is_some())
-            .filter_map(|attempt| attempt.done_ns)
-            .collect();
-        let all_connected = done.len() == p.clients as usize;
-        let last_ns = done.iter().max().copied().filter(|_| all_connected);
-        let after_s = last_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - p.lost_at_s());
+        let resumed = first.iter().filter(|attempt| attempt.is_resumed()).count();
         // A first attempt that is still in flight at the end is not counted.
-        let attempted = if variant == SPREAD {
-            first.len()
-        } else {
-            p.clients as usize
+        let attempted = if self.variant == SPREAD { first.len() } else { clients };
+
+        let done_ns: Vec<u64> = reconnects().filter_map(|attempt| attempt.done_ns).collect();
+        let all_connected_after_s = match done_ns.iter().max() {
+            Some(&last_ns) if done_ns.len() == clients => last_ns as f64 / 1e9 - self.params.lost_at_s(),
+            _ => f64::NAN,
         };
+
         vec![
             Measurement::new(RESUMED, percent(resumed, in_time)),
             Measurement::new(IN_TIME, percent(in_time, attempted)),
-            Measurement::new(CONNECTED, percent(done.len(), p.clients as usize)),
-            Measurement::new(RECONNECT_TIME, after_s),
+            Measurement::new(CONNECTED, percent(done_ns.len(), clients)),
+            Measurement::new(RECONNECT_TIME, all_connected_after_s),
         ]
     }
 
-    /// Builds tables of the terminators' metrics around the disconnection, and of some clients' handshake sizes.
     fn evidence(&self) -> Vec<EvidenceTable> {
-        let (p, variant, log) = (&self.params, self.variant, self.log());
+        vec![self.terminator_table(), self.handshake_size_table()]
+    }
+
+    /// Builds a table of the terminators' metrics in the seconds before and after the disconnection.
+    fn terminator_table(&self) -> EvidenceTable {
+        let params = &self.params;
+        let log = self.log();
         let header = ["second", "attempts", "processed", "resumed", "in time", "CPU"];
         let mut table = EvidenceTable::new("all TLS terminators; every connection drops at second 0", &header);
-        let total_cores = f64::from(p.terminators(variant)) * p.cores;
+        let total_cores = f64::from(params.terminators(self.variant)) * params.cores;
+
         for second in -1_i32..1 {
-            let from_s = p.lost_at_s() + f64::from(second);
-            let period = secs_to_ns(from_s)..secs_to_ns(from_s + 1.0);
-            let attempts = log
-                .attempts
-                .iter()
-                .filter(|attempt| period.contains(&attempt.started_ns))
-                .count();
-            let done = log
-                .attempts
-                .iter()
-                .filter(|attempt| attempt.done_ns.is_some_and(|at_ns| period.contains(&at_ns)))
-                .count();
-            let processed: Vec<bool> = log
-                .processed
-                .iter()
-                .filter(|(at_ns, _)| period.contains(at_ns))
-                .map(|(_, resumed)| *resumed)
-                .collect();
-            let spent_s = processed
-                .iter()
-                .map(|resumed| p.cost_s(*resumed))
-                .fold(0.0, |sum, cost_s| sum + cost_s);
-            let resumed = processed.iter().filter(|resumed| **resumed).count();
-            table.push_cells(&[
-                &second,
-                &attempts,
-                &processed.len(),
-                &resumed,
-                &done,
-                &format!("{:.0} %", 100.0 * spent_s / total_cores),
-            ]);
+            let period = Period::starting_at(params.lost_at_s() + f64::from(second), 1.0);
+            let attempts = log.count_attempts(|attempt| period.contains_ns(attempt.started_ns));
+            let done = log.count_attempts(|attempt| attempt.done_ns.is_some_and(|at_ns| period.contains_ns(at_ns)));
+
+            let mut processed = 0;
+            let mut resumed = 0;
+            let mut spent_s = 0.0;
+            for handshake in &log.processed {
+                if !period.contains_ns(handshake.at_ns) {
+                    continue;
+                }
+                processed += 1;
+                spent_s += params.cost_s(handshake.kind);
+                if handshake.kind == HandshakeKind::Resumed {
+                    resumed += 1;
+                }
+            }
+
+            let cpu = format!("{:.0} %", 100.0 * spent_s / total_cores);
+            table.push_cells(&[&second, &attempts, &processed, &resumed, &done, &cpu]);
         }
+        table
+    }
+
+    fn handshake_size_table(&self) -> EvidenceTable {
         let mut sizes = EvidenceTable::new(
             "handshake sizes of three clients, in bytes (an RSA-2048 certificate would add about 1000)",
             &["client", "when", "sent", "received", "kind"],
         );
+
         for client in 0..3 {
-            for attempt in log
-                .attempts
-                .iter()
-                .filter(|attempt| attempt.client == client && attempt.done_ns.is_some())
-            {
-                let kind = if attempt.traffic.is_resumed() == Some(true) {
-                    "resumed"
-                } else {
-                    "full"
+            for attempt in &self.log().attempts {
+                if attempt.client != client || attempt.done_ns.is_none() {
+                    continue;
+                }
+
+                let kind = if attempt.is_resumed() { "resumed" } else { "full" };
+                let when = match attempt.phase {
+                    Phase::Initial => "initial",
+                    Phase::Reconnect => "reconnect",
                 };
-                let when = if attempt.number.is_some() {
-                    "reconnect"
-                } else {
-                    "initial"
-                };
-                let HandshakeTraffic {
-                    bytes_sent,
-                    bytes_received,
-                    ..
-                } = &attempt.traffic;
-                sizes.push_cells(&[&client, &when, bytes_sent, bytes_received, &kind]);
+                let traffic = &attempt.traffic;
+                sizes.push_cells(&[&client, &when, &traffic.bytes_sent, &traffic.bytes_received, &kind]);
             }
         }
-        vec![table, sizes]
+        sizes
     }
 }

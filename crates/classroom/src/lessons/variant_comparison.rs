@@ -74,19 +74,28 @@ pub fn compare_with_progress(
     let runs: Vec<_> = variants.into_iter().map(|variant| (variant, OnceLock::new())).collect();
     let next = AtomicUsize::new(0);
     let work = || {
-        while let Some((variant, run)) = runs.get(next.fetch_add(1, Ordering::Relaxed)) {
+        loop {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let Some((variant, run)) = runs.get(index) else { return };
             run.get_or_init(|| run_variant(model, model.setup(variant, seed)));
             on_done();
         }
     };
+
     // More threads than cores would only compete for the caches and need more memory.
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..cores.min(runs.len())).map(|_| scope.spawn(work)).collect();
-        threads
-            .into_iter()
-            .for_each(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        let mut threads = Vec::new();
+        for _ in 0..cores.min(runs.len()) {
+            threads.push(scope.spawn(work));
+        }
+        for thread in threads {
+            if let Err(panic) = thread.join() {
+                std::panic::resume_unwind(panic);
+            }
+        }
     });
+
     let runs = runs
         .into_iter()
         .map(|(_, run)| run.into_inner().expect("every variant has run"));
@@ -132,6 +141,7 @@ fn build_comparison(model: &dyn LessonModel, seed: u64, runs: Vec<VariantRun>) -
 /// Panics if the lesson's code panics.
 pub(crate) fn run_variant(model: &dyn LessonModel, setup: VariantSetup) -> Result<VariantRun, RunError> {
     let results = model.run(&setup)?;
+
     let mut hasher = DigestHasher::default();
     hasher.add(setup.variant);
     hasher.add(&setup.load);
@@ -139,6 +149,7 @@ pub(crate) fn run_variant(model: &dyn LessonModel, setup: VariantSetup) -> Resul
     hasher.add(&serde_json::to_string(&setup.faults).expect("faults serialize to JSON"));
     hasher.add(&results.trace_digest);
     hasher.add(&results.measured);
+
     Ok(VariantRun {
         setup,
         digest: hasher.finish(),

@@ -22,7 +22,7 @@ pub(crate) mod stack;
 mod state_machine;
 
 pub(crate) use events::TcpError;
-pub(crate) use settings::TcpSettings;
+pub(crate) use settings::{KeepAlive, TcpSettings};
 pub(crate) use state_machine::State;
 
 use events::SocketId;
@@ -30,6 +30,7 @@ use schism::trace::HostId;
 use schism_core::host::Host;
 use schism_core::network::datagram_socket;
 use schism_core::network::ip_address::{host_address, host_at_address};
+use segment::TcpEndpoint;
 use stack::TcpStack;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -86,6 +87,7 @@ impl TcpHandle {
         let tcp = TcpHandle {
             shared: Rc::new(shared),
         };
+
         host.spawn(tcp.clone().run());
         Ok(tcp)
     }
@@ -98,17 +100,19 @@ impl TcpHandle {
             timer_changed,
             ..
         } = &*self.shared;
+
         loop {
             let next_ns = self.shared.stack.borrow().next_timer_ns();
             let due = async {
                 match next_ns {
                     Some(at_ns) => {
-                        host.sleep(Duration::from_nanos(at_ns.saturating_sub(host.now_ns())))
-                            .await
+                        let delay = Duration::from_nanos(at_ns.saturating_sub(host.now_ns()));
+                        host.sleep(delay).await
                     }
                     None => std::future::pending().await,
                 }
             };
+
             tokio::select! {
                 biased;
                 datagram = socket.receive() => self.with_stack(|stack, now_ns| stack.receive(now_ns, &datagram.bytes)),
@@ -120,36 +124,34 @@ impl TcpHandle {
 
     /// Runs `f` on the stack, then sends the resulting packets and wakes the affected tasks.
     pub(crate) fn with_stack<T>(&self, f: impl FnOnce(&mut TcpStack, u64) -> T) -> T {
-        let SharedStack {
-            host,
-            socket,
-            stack,
-            timer_changed,
-            incoming,
-            open_streams,
-        } = &*self.shared;
-        let (result, outgoing, changed, is_earlier) = {
-            let mut stack = stack.borrow_mut();
-            let before_ns = stack.next_timer_ns();
-            let result = f(&mut stack, host.now_ns());
-            let after_ns = stack.next_timer_ns();
-            let is_earlier = after_ns.is_some_and(|at_ns| before_ns.is_none_or(|before_ns| at_ns < before_ns));
-            (result, stack.take_outgoing(), stack.take_changed(), is_earlier)
-        };
+        let shared = &*self.shared;
+
+        let mut stack = shared.stack.borrow_mut();
+        let old_timer_ns = stack.next_timer_ns();
+        let result = f(&mut stack, shared.host.now_ns());
+        let new_timer_ns = stack.next_timer_ns();
+        let outgoing = stack.take_outgoing();
+        let changed = stack.take_changed();
+        drop(stack);
+
         for (to, packet) in outgoing {
-            socket.send(&packet, (host_at_address(to), CARRIER_PORT));
+            shared.socket.send(&packet, (host_at_address(to), CARRIER_PORT));
         }
-        if is_earlier {
-            timer_changed.notify_one();
+
+        if let Some(new_ns) = new_timer_ns
+            && old_timer_ns.is_none_or(|old_ns| new_ns < old_ns)
+        {
+            shared.timer_changed.notify_one();
         }
+
         for id in changed {
-            // A connection without a stream has not been accepted yet.
-            open_streams
-                .borrow()
-                .get(&id)
-                .map_or(incoming, Rc::as_ref)
-                .notify_waiters();
+            match shared.open_streams.borrow().get(&id) {
+                Some(stream_changed) => stream_changed.notify_waiters(),
+                // A connection without a stream has not been accepted yet.
+                None => shared.incoming.notify_waiters(),
+            }
         }
+
         result
     }
 
@@ -178,7 +180,8 @@ impl TcpHandle {
     /// # Errors
     /// Returns an error if no ephemeral port is free.
     pub(crate) fn start_connect(&self, to: HostId, port: u16) -> Result<TcpStream, TcpError> {
-        let id = self.with_stack(|stack, now_ns| stack.connect(now_ns, (host_address(to), port)))?;
+        let remote = TcpEndpoint::new(host_address(to), port);
+        let id = self.with_stack(|stack, now_ns| stack.connect(now_ns, remote))?;
         Ok(self.create_stream(id))
     }
 
@@ -283,6 +286,7 @@ impl Drop for TcpStream {
         if host.sim_state().is_down(host.id()) {
             return;
         }
+
         self.tcp.shared.open_streams.borrow_mut().remove(&self.id);
         self.tcp.with_stack(|stack, now_ns| stack.release(now_ns, self.id));
     }

@@ -5,7 +5,17 @@ use std::fmt;
 use std::net::Ipv4Addr;
 
 /// An address and a port.
-pub(crate) type TcpEndpoint = (Ipv4Addr, u16);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TcpEndpoint {
+    pub address: Ipv4Addr,
+    pub port: u16,
+}
+
+impl TcpEndpoint {
+    pub(crate) const fn new(address: Ipv4Addr, port: u16) -> TcpEndpoint {
+        TcpEndpoint { address, port }
+    }
+}
 
 /// The header and payload length of a TCP segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,8 +44,8 @@ impl Segment {
         let ip = Ipv4Packet::new_checked(packet).ok()?;
         let tcp = TcpPacket::new_checked(ip.payload()).ok()?;
         Some(Segment {
-            from: (ip.src_addr(), tcp.src_port()),
-            to: (ip.dst_addr(), tcp.dst_port()),
+            from: TcpEndpoint::new(ip.src_addr(), tcp.src_port()),
+            to: TcpEndpoint::new(ip.dst_addr(), tcp.dst_port()),
             syn: tcp.syn(),
             fin: tcp.fin(),
             rst: tcp.rst(),
@@ -58,21 +68,29 @@ impl Segment {
 
 impl fmt::Display for Segment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_bare = !self.syn && !self.fin && !self.rst && self.bytes == 0;
-        let flags = [(self.syn, "SYN"), (self.fin, "FIN"), (self.rst, "RST")];
-        let mut parts: Vec<String> = flags
-            .into_iter()
-            .filter(|(is_set, _)| *is_set)
-            .map(|(_, name)| name.to_string())
-            .collect();
+        let mut parts: Vec<String> = Vec::new();
+        if self.syn {
+            parts.push("SYN".into());
+        }
+        if self.fin {
+            parts.push("FIN".into());
+        }
+        if self.rst {
+            parts.push("RST".into());
+        }
+
+        // Almost every segment has the ACK flag, so it is shown only where it identifies the segment.
+        let is_bare = parts.is_empty() && self.bytes == 0;
         if self.ack.is_some() && (self.syn || is_bare) {
             parts.push("ACK".into());
         }
+
         match self.bytes {
             0 => {}
             1 => parts.push("1 byte".into()),
             bytes => parts.push(format!("{bytes} bytes")),
         }
+
         f.write_str(&parts.join(" "))
     }
 }

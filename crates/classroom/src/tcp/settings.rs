@@ -21,9 +21,8 @@ pub(crate) struct TcpSettings {
     pub accept_backlog: usize,
     /// The ephemeral port range (`ip_local_port_range`).
     pub ports: RangeInclusive<u16>,
-    /// The interval between keep-alive probes (`SO_KEEPALIVE`), and the number of unanswered probes after which the
-    /// connection is aborted (`tcp_keepalive_probes`).
-    pub keep_alive: Option<(Duration, u32)>,
+    /// The keep-alive probes, if they are enabled (`SO_KEEPALIVE`).
+    pub keep_alive: Option<KeepAlive>,
     /// Whether Nagle's algorithm is disabled (`TCP_NODELAY`).
     pub no_delay: bool,
     /// The size of the receive buffer and of the send buffer, in bytes (`SO_RCVBUF`, `SO_SNDBUF`).
@@ -48,4 +47,13 @@ impl Default for TcpSettings {
             is_logged: false,
         }
     }
+}
+
+/// The settings of keep-alive probes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct KeepAlive {
+    /// The interval between probes.
+    pub interval: Duration,
+    /// The number of unanswered probes after which the connection is aborted (`tcp_keepalive_probes`).
+    pub probes: u32,
 }

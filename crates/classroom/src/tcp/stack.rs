@@ -12,17 +12,32 @@ use schism::rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
 
+/// The way in which a connection was opened.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Direction {
+    /// By the peer (a passive open).
+    Incoming,
+    /// By this host (an active open).
+    Outgoing,
+}
+
 struct Connection {
     machine: TcpStateMachine,
     local_port: u16,
     remote: TcpEndpoint,
-    /// Whether the connection was opened passively.
-    is_incoming: bool,
+    direction: Direction,
     /// Whether the application has released the connection.
     is_orphan: bool,
     state: State,
     failure: Option<TcpError>,
     timer_ns: Option<u64>,
+}
+
+impl Connection {
+    /// Returns whether the connection occupies a place in its port's SYN queue.
+    fn is_half_open(&self) -> bool {
+        self.direction == Direction::Incoming && self.state == State::SynReceived
+    }
 }
 
 #[derive(Default)]
@@ -91,11 +106,14 @@ impl TcpStack {
             .count()
     }
 
-    /// Returns the lengths of a listening port's SYN queue and accept queue.
-    pub(crate) fn queue_lengths(&self, port: u16) -> (usize, usize) {
-        self.listening
-            .get(&port)
-            .map_or((0, 0), |port| (port.half_open, port.accept_queue.len()))
+    /// Returns the length of a listening port's SYN queue.
+    pub(crate) fn syn_queue_length(&self, port: u16) -> usize {
+        self.listening.get(&port).map_or(0, |queues| queues.half_open)
+    }
+
+    /// Returns the length of a listening port's accept queue.
+    pub(crate) fn accept_queue_length(&self, port: u16) -> usize {
+        self.listening.get(&port).map_or(0, |queues| queues.accept_queue.len())
     }
 
     /// Starts listening on a port.
@@ -113,23 +131,26 @@ impl TcpStack {
     /// # Errors
     /// Returns an error if no ephemeral port is free.
     pub(crate) fn connect(&mut self, now_ns: u64, remote: TcpEndpoint) -> Result<SocketId, TcpError> {
-        let Some(port) = self.allocate_port(remote) else {
-            return Err(TcpError::NoPort);
-        };
+        let port = self.allocate_port(remote).ok_or(TcpError::NoPort)?;
+        let local = TcpEndpoint::new(self.address, port);
+
         let (id, seed) = self.next_id_and_seed();
-        let machine = TcpStateMachine::connecting((self.address, port), remote, seed, &self.settings);
-        self.insert(id, machine, port, remote, false);
+        let machine = TcpStateMachine::connecting(local, remote, seed, &self.settings);
+        self.insert(id, machine, port, remote, Direction::Outgoing);
         *self.ports_in_use.entry(remote).or_default() += 1;
+
         self.sync_state(now_ns, id, None);
         self.poll_one(now_ns, id);
         Ok(id)
     }
 
     fn allocate_port(&mut self, remote: TcpEndpoint) -> Option<u16> {
-        let (first, last) = self.settings.ports.clone().into_inner();
-        if self.ports_in_use.get(&remote).copied().unwrap_or_default() >= self.settings.ports.len() {
+        let in_use = self.ports_in_use.get(&remote).copied().unwrap_or_default();
+        if in_use >= self.settings.ports.len() {
             return None;
         }
+
+        let (first, last) = self.settings.ports.clone().into_inner();
         let mut ports = (self.next_port..=last).chain(first..self.next_port);
         let port = ports.find(|port| !self.connections_by_endpoints.contains_key(&(*port, remote)))?;
         self.next_port = if port == last { first } else { port + 1 };
@@ -148,19 +169,23 @@ impl TcpStack {
         machine: TcpStateMachine,
         local_port: u16,
         remote: TcpEndpoint,
-        is_incoming: bool,
+        direction: Direction,
     ) {
-        let state = if is_incoming { State::Listen } else { State::Closed };
+        let state = match direction {
+            Direction::Incoming => State::Listen,
+            Direction::Outgoing => State::Closed,
+        };
         let connection = Connection {
             machine,
             local_port,
             remote,
-            is_incoming,
+            direction,
             is_orphan: false,
             state,
             failure: None,
             timer_ns: None,
         };
+
         self.connections.insert(id, connection);
         self.connections_by_endpoints.insert((local_port, remote), id);
     }
@@ -168,30 +193,47 @@ impl TcpStack {
     /// Processes an incoming packet.
     pub(crate) fn receive(&mut self, now_ns: u64, packet: &[u8]) {
         let Some(segment) = Segment::parse(packet) else { return };
-        let pair = (segment.to.1, segment.from);
-        if let Some(id) = self.connections_by_endpoints.get(&pair).copied() {
+        let port = segment.to.port;
+
+        if let Some(&id) = self.connections_by_endpoints.get(&(port, segment.from)) {
             // A new SYN replaces a connection in TIME-WAIT, as on Linux with timestamps (RFC 6191).
-            if !(segment.is_initial_syn() && self.connections[&id].state == State::TimeWait) {
-                return self.deliver(now_ns, id, &segment, packet);
+            let replaces_connection = segment.is_initial_syn() && self.connections[&id].state == State::TimeWait;
+            if !replaces_connection {
+                self.deliver(now_ns, id, &segment, packet);
+                return;
             }
             self.terminate(now_ns, id, None);
         }
-        let Some(port) = self.listening.get(&segment.to.1).filter(|_| segment.is_initial_syn()) else {
-            let sent = self.reset_responder.receive(now_ns, &segment, packet);
-            return sent
-                .into_iter()
-                .for_each(|packet| self.send_packet(segment.from.0, packet));
-        };
-        if port.accept_queue.len() >= self.settings.accept_backlog {
-            self.counters.accept_queue_full += 1;
-        } else if port.half_open >= self.settings.syn_backlog {
-            self.counters.syn_queue_full += 1;
+
+        if segment.is_initial_syn() && self.listening.contains_key(&port) {
+            self.receive_syn(now_ns, &segment, packet);
         } else {
-            let (id, seed) = self.next_id_and_seed();
-            let machine = TcpStateMachine::listening(self.address, segment.to.1, seed, &self.settings);
-            self.insert(id, machine, segment.to.1, segment.from, true);
-            self.deliver(now_ns, id, &segment, packet);
+            for reset in self.reset_responder.receive(now_ns, &segment, packet) {
+                self.send_packet(segment.from.address, reset);
+            }
         }
+    }
+
+    /// Creates a connection for a SYN to a listening port, unless one of the port's queues is full.
+    fn receive_syn(&mut self, now_ns: u64, segment: &Segment, packet: &[u8]) {
+        let port = segment.to.port;
+        if self.is_accept_queue_full(port) {
+            self.counters.accept_queue_full += 1;
+            return;
+        }
+        if self.syn_queue_length(port) >= self.settings.syn_backlog {
+            self.counters.syn_queue_full += 1;
+            return;
+        }
+
+        let (id, seed) = self.next_id_and_seed();
+        let machine = TcpStateMachine::listening(self.address, port, seed, &self.settings);
+        self.insert(id, machine, port, segment.from, Direction::Incoming);
+        self.deliver(now_ns, id, segment, packet);
+    }
+
+    fn is_accept_queue_full(&self, port: u16) -> bool {
+        self.accept_queue_length(port) >= self.settings.accept_backlog
     }
 
     /// Delivers a packet to a connection.
@@ -199,12 +241,12 @@ impl TcpStack {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        let is_half_open = connection.state == State::SynReceived && connection.is_incoming;
-        if is_half_open && !segment.rst && self.queue_lengths(segment.to.1).1 >= self.settings.accept_backlog {
+        if connection.is_half_open() && !segment.rst && self.is_accept_queue_full(segment.to.port) {
             // As on Linux, ignore the final ACK. The SYN-ACK will be retransmitted.
             self.counters.accept_queue_full += 1;
             return;
         }
+
         self.log_event(now_ns, id, TcpEvent::Received(*segment));
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -216,11 +258,14 @@ impl TcpStack {
 
     /// Processes the expired timers.
     pub(crate) fn poll(&mut self, now_ns: u64) {
-        while let Some((_, id)) = self.timers.first().filter(|(at_ns, _)| *at_ns <= now_ns).copied() {
+        while let Some(&(at_ns, id)) = self.timers.first()
+            && at_ns <= now_ns
+        {
             self.timers.pop_first();
             let Some(connection) = self.connections.get_mut(&id) else {
                 continue;
             };
+
             connection.timer_ns = None;
             if connection.state == State::TimeWait {
                 self.terminate(now_ns, id, None);
@@ -265,16 +310,21 @@ impl TcpStack {
             let Some(segment) = Segment::parse(&packet) else {
                 continue;
             };
+
             if let Some(connection) = self.connections.get_mut(&id)
-                && connection
-                    .machine
-                    .exceeds_retry_limit(&segment, connection.state, &self.settings)
+                && segment.must_be_acknowledged()
             {
-                return self.terminate(now_ns, id, Some(TcpError::TimedOut));
+                connection.machine.count_transmission(&segment);
+                if connection.machine.exceeds_retry_limit(connection.state, &self.settings) {
+                    self.terminate(now_ns, id, Some(TcpError::TimedOut));
+                    return;
+                }
             }
+
             self.log_event(now_ns, id, TcpEvent::Sent(segment));
-            self.send_packet(segment.to.0, packet);
+            self.send_packet(segment.to.address, packet);
         }
+
         self.set_timer(now_ns, id);
     }
 
@@ -285,14 +335,18 @@ impl TcpStack {
         if connection.state == State::TimeWait || connection.failure.is_some() {
             return;
         }
+
         let next_ns = connection.machine.next_timer_ns(now_ns);
         if connection.timer_ns == next_ns {
             return;
         }
+
         if let Some(old_ns) = std::mem::replace(&mut connection.timer_ns, next_ns) {
             self.timers.remove(&(old_ns, id));
         }
-        self.timers.extend(next_ns.map(|next_ns| (next_ns, id)));
+        if let Some(next_ns) = next_ns {
+            self.timers.insert((next_ns, id));
+        }
     }
 
     /// Updates the queues, timers and log after a possible state transition.
@@ -301,23 +355,29 @@ impl TcpStack {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        let (old_state, new_state) = (connection.state, connection.machine.state());
+
+        let old_state = connection.state;
+        let new_state = connection.machine.state();
         if old_state == new_state {
             return;
         }
         connection.state = new_state;
-        if connection.is_incoming {
-            let port = self.listening.entry(connection.local_port).or_default();
-            port.half_open += usize::from(new_state == State::SynReceived);
-            port.half_open -= usize::from(old_state == State::SynReceived);
-            if old_state == State::SynReceived {
+
+        // An incoming connection enters its port's SYN queue, and moves from there to the accept queue.
+        if connection.direction == Direction::Incoming {
+            let queues = self.listening.entry(connection.local_port).or_default();
+            if new_state == State::SynReceived {
+                queues.half_open += 1;
+            } else if old_state == State::SynReceived {
+                queues.half_open -= 1;
                 match new_state {
-                    State::Established | State::CloseWait => port.accept_queue.push_back(id),
+                    State::Established | State::CloseWait => queues.accept_queue.push_back(id),
                     // The application never accepted the connection.
                     _ => connection.is_orphan = true,
                 }
             }
         }
+
         match new_state {
             State::TimeWait => {
                 let until_ns = now_ns + self.settings.time_wait.as_nanos() as u64;
@@ -329,9 +389,10 @@ impl TcpStack {
             }
             // smoltcp returns a half-open connection to LISTEN when it is reset.
             State::Closed | State::Listen => {
-                let failure = match (old_state, received.is_some_and(|segment| segment.rst)) {
-                    (State::SynSent, true) => Some(TcpError::Refused),
-                    (_, true) => Some(TcpError::Reset),
+                let was_reset = received.is_some_and(|segment| segment.rst);
+                let failure = match old_state {
+                    State::SynSent if was_reset => Some(TcpError::Refused),
+                    _ if was_reset => Some(TcpError::Reset),
                     _ => None,
                 };
                 self.terminate(now_ns, id, failure);
@@ -346,27 +407,34 @@ impl TcpStack {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        let was_half_open = connection.is_incoming && connection.state == State::SynReceived;
+        let was_half_open = connection.is_half_open();
+        let is_held_by_application = !connection.is_orphan && !was_half_open;
+
         connection.state = State::Closed;
         connection.failure = failure.or(connection.failure).or(Some(TcpError::Closed));
         if let Some(old_ns) = connection.timer_ns.take() {
             self.timers.remove(&(old_ns, id));
         }
-        let (port, remote) = (connection.local_port, connection.remote);
-        let (is_incoming, is_orphan) = (connection.is_incoming, connection.is_orphan);
-        if self.connections_by_endpoints.remove(&(port, remote)).is_some() {
-            if !is_incoming && let Some(used) = self.ports_in_use.get_mut(&remote) {
+
+        let endpoints = (connection.local_port, connection.remote);
+        let was_open = self.connections_by_endpoints.remove(&endpoints).is_some();
+        if was_open {
+            if connection.direction == Direction::Outgoing
+                && let Some(used) = self.ports_in_use.get_mut(&connection.remote)
+            {
                 *used -= 1;
             }
-            if let Some(port) = self.listening.get_mut(&port).filter(|_| was_half_open) {
-                port.half_open -= 1;
+            if was_half_open && let Some(queues) = self.listening.get_mut(&connection.local_port) {
+                queues.half_open -= 1;
             }
-            failure
-                .into_iter()
-                .for_each(|failure| self.log_event(now_ns, id, TcpEvent::Failed(failure)));
+
+            if let Some(failure) = failure {
+                self.log_event(now_ns, id, TcpEvent::Failed(failure));
+            }
             self.log_event(now_ns, id, TcpEvent::StateChanged(State::Closed));
         }
-        if is_orphan || was_half_open {
+
+        if !is_held_by_application {
             self.connections.remove(&id);
         }
     }
@@ -387,11 +455,13 @@ impl TcpStack {
 
     /// Returns the port at the client end of a connection, or 0 if the connection no longer exists.
     pub(crate) fn client_port(&self, id: SocketId) -> u16 {
-        let port = |connection: &Connection| match connection.is_incoming {
-            true => connection.remote.1,
-            false => connection.local_port,
+        let Some(connection) = self.connections.get(&id) else {
+            return 0;
         };
-        self.connections.get(&id).map_or(0, port)
+        match connection.direction {
+            Direction::Incoming => connection.remote.port,
+            Direction::Outgoing => connection.local_port,
+        }
     }
 
     /// Returns the result of a connection's handshake, or `None` while it is in progress.
@@ -410,6 +480,7 @@ impl TcpStack {
         let Some(connection) = self.connections.get_mut(&id) else {
             return Some(Err(TcpError::Closed));
         };
+
         let socket = connection.machine.socket();
         if socket.recv_queue() > 0 {
             let mut bytes = vec![0; socket.recv_queue()];
@@ -419,6 +490,7 @@ impl TcpStack {
             self.poll_one(now_ns, id);
             return Some(Ok(bytes));
         }
+
         match (connection.state, connection.failure) {
             (_, Some(failure @ (TcpError::Reset | TcpError::TimedOut | TcpError::Refused))) => Some(Err(failure)),
             (State::CloseWait | State::LastAck | State::Closing | State::TimeWait | State::Closed, _) => {
@@ -436,6 +508,7 @@ impl TcpStack {
         if let Some(failure) = connection.failure {
             return Some(Err(failure));
         }
+
         match connection.machine.socket().send_slice(bytes) {
             Ok(0) if !bytes.is_empty() => None,
             Ok(count) => {
@@ -448,10 +521,8 @@ impl TcpStack {
 
     /// Closes the sending direction of a connection.
     pub(crate) fn close(&mut self, now_ns: u64, id: SocketId) {
-        if let Some(connection) = self
-            .connections
-            .get_mut(&id)
-            .filter(|connection| connection.failure.is_none())
+        if let Some(connection) = self.connections.get_mut(&id)
+            && connection.failure.is_none()
         {
             connection.machine.socket().close();
             self.poll_one(now_ns, id);
@@ -460,10 +531,8 @@ impl TcpStack {
 
     /// Aborts a connection with a reset, skipping TIME-WAIT.
     pub(crate) fn abort(&mut self, now_ns: u64, id: SocketId) {
-        if let Some(connection) = self
-            .connections
-            .get_mut(&id)
-            .filter(|connection| connection.failure.is_none())
+        if let Some(connection) = self.connections.get_mut(&id)
+            && connection.failure.is_none()
         {
             connection.machine.socket().abort();
             self.poll_one(now_ns, id);
@@ -475,6 +544,7 @@ impl TcpStack {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
+
         connection.is_orphan = true;
         match connection.state {
             State::Closed => {

@@ -4,7 +4,7 @@
 
 use super::segment::{Segment, TcpEndpoint};
 use super::settings::TcpSettings;
-use smoltcp::iface::{Config, Interface, SocketHandle, SocketSet};
+use smoltcp::iface::{Config, Interface, PollResult, SocketHandle, SocketSet};
 use smoltcp::phy::{Device, DeviceCapabilities, Medium, RxToken, TxToken};
 use smoltcp::socket::tcp;
 use smoltcp::time::{Duration as Span, Instant};
@@ -89,9 +89,11 @@ impl TcpStateMachine {
         let mut device = PacketBuffers::default();
         let mut config = Config::new(HardwareAddress::Ip);
         config.random_seed = seed;
+
         let mut interface = Interface::new(config, &mut device, Instant::ZERO);
         let address = IpCidr::new(address.into(), PREFIX_LEN);
         interface.update_ip_addrs(|addresses| addresses.push(address).expect("the interface has room for one address"));
+
         let sockets = SocketSet::new(Vec::new());
         TcpStateMachine {
             interface,
@@ -105,15 +107,15 @@ impl TcpStateMachine {
     }
 
     fn with_socket(address: Ipv4Addr, seed: u64, settings: &TcpSettings) -> TcpStateMachine {
-        let mut machine = TcpStateMachine::without_socket(address, seed);
         let buffer = || tcp::SocketBuffer::new(vec![0; settings.buffer_bytes]);
         let mut socket = tcp::Socket::new(buffer(), buffer());
         socket.set_nagle_enabled(!settings.no_delay);
-        socket.set_keep_alive(
-            settings
-                .keep_alive
-                .map(|(interval, _)| Span::from_micros(interval.as_micros() as u64)),
-        );
+        if let Some(keep_alive) = settings.keep_alive {
+            let interval = Span::from_micros(keep_alive.interval.as_micros() as u64);
+            socket.set_keep_alive(Some(interval));
+        }
+
+        let mut machine = TcpStateMachine::without_socket(address, seed);
         machine.socket = Some(machine.sockets.add(socket));
         machine
     }
@@ -132,11 +134,15 @@ impl TcpStateMachine {
         seed: u64,
         settings: &TcpSettings,
     ) -> TcpStateMachine {
-        let mut machine = TcpStateMachine::with_socket(local.0, seed, settings);
+        let mut machine = TcpStateMachine::with_socket(local.address, seed, settings);
         let handle = machine.socket.expect("the socket was just created");
         let socket = machine.sockets.get_mut::<tcp::Socket>(handle);
         socket
-            .connect(machine.interface.context(), remote, local)
+            .connect(
+                machine.interface.context(),
+                (remote.address, remote.port),
+                (local.address, local.port),
+            )
             .expect("a new socket can connect");
         machine
     }
@@ -158,11 +164,14 @@ impl TcpStateMachine {
     /// Processes a packet and returns the packets to send in response.
     pub(crate) fn receive(&mut self, now_ns: u64, segment: &Segment, packet: &[u8]) -> Vec<Vec<u8>> {
         self.probes = 0;
-        if let Some((ack, oldest)) = segment.ack.zip(self.unacknowledged)
+        if let Some(ack) = segment.ack
+            && let Some(oldest) = self.unacknowledged
             && ack > oldest
         {
-            (self.unacknowledged, self.transmissions) = (Some(ack), 0);
+            self.unacknowledged = Some(ack);
+            self.transmissions = 0;
         }
+
         self.device.incoming = Some(packet.to_vec());
         if self.state() == State::TimeWait {
             // Skip smoltcp's timers, because the stack controls the duration of TIME-WAIT.
@@ -172,17 +181,20 @@ impl TcpStateMachine {
             self.interface
                 .poll(instant(now_ns), &mut self.device, &mut self.sockets);
         }
+
         std::mem::take(&mut self.device.outgoing)
     }
 
     /// Returns the packets that are due to be sent.
     pub(crate) fn poll(&mut self, now_ns: u64) -> Vec<Vec<u8>> {
         if self.state() != State::TimeWait {
-            while self
-                .interface
-                .poll_egress(instant(now_ns), &mut self.device, &mut self.sockets)
-                != smoltcp::iface::PollResult::None
-            {}
+            let now = instant(now_ns);
+            loop {
+                let progress = self.interface.poll_egress(now, &mut self.device, &mut self.sockets);
+                if progress == PollResult::None {
+                    break;
+                }
+            }
         }
         std::mem::take(&mut self.device.outgoing)
     }
@@ -191,14 +203,12 @@ impl TcpStateMachine {
     /// been polled.
     pub(crate) fn next_timer_ns(&mut self, now_ns: u64) -> Option<u64> {
         let at = self.interface.poll_at(instant(now_ns), &self.sockets)?;
-        Some((at.total_micros().max(0) as u64 * 1000).max(now_ns + 1))
+        let at_ns = at.total_micros().max(0) as u64 * 1000;
+        Some(at_ns.max(now_ns + 1))
     }
 
-    /// Records that `segment` is about to be sent in `state`. Returns `true` if this would exceed the retry limits.
-    pub(crate) fn exceeds_retry_limit(&mut self, segment: &Segment, state: State, settings: &TcpSettings) -> bool {
-        if !segment.must_be_acknowledged() {
-            return false;
-        }
+    /// Records that `segment`, which must be acknowledged, is about to be sent.
+    pub(crate) fn count_transmission(&mut self, segment: &Segment) {
         let first = *self.unacknowledged.get_or_insert(segment.seq);
         if segment.seq == first {
             self.transmissions += 1;
@@ -206,11 +216,19 @@ impl TcpStateMachine {
             // A segment that repeats an acknowledged byte is a keep-alive probe.
             self.probes += 1;
         }
+    }
+
+    /// Returns whether more retransmissions or keep-alive probes were counted than the settings allow in `state`.
+    pub(crate) fn exceeds_retry_limit(&self, state: State, settings: &TcpSettings) -> bool {
         let retries = match state {
             State::SynSent => settings.syn_retries,
             State::SynReceived => settings.syn_ack_retries,
             _ => settings.retries,
         };
-        self.transmissions > retries + 1 || settings.keep_alive.is_some_and(|(_, probes)| self.probes > probes)
+        let exceeds_retries = self.transmissions > retries + 1;
+        let exceeds_probes = settings
+            .keep_alive
+            .is_some_and(|keep_alive| self.probes > keep_alive.probes);
+        exceeds_retries || exceeds_probes
     }
 }

@@ -1,16 +1,18 @@
 //! Tests of two TCP stacks joined by a lossy link, without the simulator.
 
 use super::events::{SocketId, TcpError, TcpEvent};
-use super::segment::Segment;
+use super::segment::{Segment, TcpEndpoint};
 use super::stack::TcpStack;
-use super::{DUPLICATE_ACKS, RTO, State, TcpSettings};
-use std::collections::BTreeMap;
+use super::{DUPLICATE_ACKS, KeepAlive, RTO, State, TcpSettings};
+use std::collections::VecDeque;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
 const CLIENT: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 const SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 2);
 const PORT: u16 = 80;
+const OPEN_ENDPOINT: TcpEndpoint = TcpEndpoint::new(SERVER, PORT);
+const CLOSED_ENDPOINT: TcpEndpoint = TcpEndpoint::new(SERVER, 81);
 /// The one-way delay.
 const LATENCY_NS: u64 = 20 * MS;
 const MS: u64 = 1_000_000;
@@ -18,13 +20,19 @@ const S: u64 = 1000 * MS;
 
 type DropFilter = Box<dyn FnMut(u64, &Segment) -> bool>;
 
+struct Packet {
+    arrival_ns: u64,
+    to: Ipv4Addr,
+    bytes: Vec<u8>,
+}
+
 /// A client, a server, and the packets in flight between them.
 struct StackPair {
     now_ns: u64,
     client: TcpStack,
     server: TcpStack,
-    in_flight: BTreeMap<(u64, u64), (Ipv4Addr, Vec<u8>)>,
-    sent: u64,
+    /// In order of arrival, because the latency is constant.
+    in_flight: VecDeque<Packet>,
     /// A predicate that receives the time and a segment, and returns whether to drop the segment.
     should_drop: DropFilter,
 }
@@ -36,15 +44,16 @@ impl StackPair {
             ..TcpSettings::default()
         };
         change(&mut settings);
+
         let mut server = TcpStack::new(SERVER, settings.clone(), 2);
         server.listen(PORT);
         let client = TcpStack::new(CLIENT, settings, 1);
+
         StackPair {
             now_ns: S,
             client,
             server,
-            in_flight: BTreeMap::new(),
-            sent: 0,
+            in_flight: VecDeque::new(),
             should_drop: Box::new(|_, _| false),
         }
     }
@@ -55,12 +64,34 @@ impl StackPair {
     }
 
     fn flush(&mut self) {
-        for (to, packet) in [self.client.take_outgoing(), self.server.take_outgoing()].concat() {
-            if !(self.should_drop)(self.now_ns, &Segment::parse(&packet).unwrap()) {
-                self.sent += 1;
-                self.in_flight
-                    .insert((self.now_ns + LATENCY_NS, self.sent), (to, packet));
+        for (to, bytes) in [self.client.take_outgoing(), self.server.take_outgoing()].concat() {
+            let segment = Segment::parse(&bytes).unwrap();
+            let is_dropped = (self.should_drop)(self.now_ns, &segment);
+            if !is_dropped {
+                let arrival_ns = self.now_ns + LATENCY_NS;
+                self.in_flight.push_back(Packet { arrival_ns, to, bytes });
             }
+        }
+    }
+
+    /// Returns the time of the next arrival or timer.
+    fn next_event_ns(&self) -> Option<u64> {
+        let arrival_ns = self.in_flight.front().map(|packet| packet.arrival_ns);
+        let events_ns = [arrival_ns, self.client.next_timer_ns(), self.server.next_timer_ns()];
+        events_ns.into_iter().flatten().min()
+    }
+
+    fn deliver_arrived_packets(&mut self) {
+        while let Some(next) = self.in_flight.front()
+            && next.arrival_ns <= self.now_ns
+        {
+            let packet = self.in_flight.pop_front().unwrap();
+            if packet.to == CLIENT {
+                self.client.receive(self.now_ns, &packet.bytes);
+            } else {
+                self.server.receive(self.now_ns, &packet.bytes);
+            }
+            self.flush();
         }
     }
 
@@ -68,35 +99,22 @@ impl StackPair {
     fn run(&mut self, span_ns: u64) {
         let until_ns = self.now_ns + span_ns;
         self.flush();
-        loop {
-            let arrives = self.in_flight.keys().next().map(|(at_ns, _)| *at_ns);
-            let next = [arrives, self.client.next_timer_ns(), self.server.next_timer_ns()]
-                .into_iter()
-                .flatten()
-                .min();
-            let Some(next_ns) = next.filter(|next_ns| *next_ns <= until_ns) else {
-                break;
-            };
+
+        while let Some(next_ns) = self.next_event_ns()
+            && next_ns <= until_ns
+        {
             self.now_ns = next_ns;
-            while let Some(first) = self.in_flight.first_entry().filter(|first| first.key().0 <= next_ns) {
-                let (to, packet) = first.remove();
-                let stack = if to == CLIENT {
-                    &mut self.client
-                } else {
-                    &mut self.server
-                };
-                stack.receive(next_ns, &packet);
-                self.flush();
-            }
+            self.deliver_arrived_packets();
             self.client.poll(next_ns);
             self.server.poll(next_ns);
             self.flush();
         }
+
         self.now_ns = until_ns;
     }
 
     fn connect(&mut self) -> SocketId {
-        self.client.connect(self.now_ns, (SERVER, PORT)).unwrap()
+        self.client.connect(self.now_ns, OPEN_ENDPOINT).unwrap()
     }
 
     /// Opens a connection and returns its IDs at the client and at the server.
@@ -137,13 +155,27 @@ fn sent(stack: &TcpStack, id: SocketId) -> Vec<(u64, String)> {
         .collect()
 }
 
+/// Returns a filter that drops only the first segment with a payload of one byte.
+fn drop_first_single_byte() -> impl FnMut(u64, &Segment) -> bool {
+    let mut has_dropped = false;
+    move |_, segment| {
+        if has_dropped || segment.bytes != 1 {
+            return false;
+        }
+        has_dropped = true;
+        true
+    }
+}
+
 #[test]
 fn graceful_close_leaves_the_first_closer_in_time_wait() {
     let mut pair = StackPair::new(|settings| settings.time_wait = Duration::from_secs(20));
     let (client_id, server_id) = pair.connected();
+
     assert_eq!(pair.client.write(pair.now_ns, client_id, b"hello"), Some(Ok(5)));
     pair.run(LATENCY_NS);
     assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(b"hello".to_vec())));
+
     pair.client.close(pair.now_ns, client_id);
     pair.run(LATENCY_NS);
     assert_eq!(
@@ -151,26 +183,25 @@ fn graceful_close_leaves_the_first_closer_in_time_wait() {
         Some(Ok(Vec::new())),
         "expected end of stream"
     );
+
     assert_eq!(
         pair.server.write(pair.now_ns, server_id, b"bye"),
         Some(Ok(3)),
         "the other direction is still open"
     );
+
     pair.server.close(pair.now_ns, server_id);
     pair.run(4 * LATENCY_NS);
     assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Ok(b"bye".to_vec())));
-    assert_eq!(
-        (
-            pair.client.count_in_state(State::TimeWait),
-            pair.server.count_in_state(State::TimeWait)
-        ),
-        (1, 0)
-    );
+    assert_eq!(pair.client.count_in_state(State::TimeWait), 1);
+    assert_eq!(pair.server.count_in_state(State::TimeWait), 0);
+
     // This is longer than smoltcp's built-in TIME-WAIT of ten seconds.
     pair.run(19 * S);
     assert_eq!(pair.client.count_in_state(State::TimeWait), 1);
     pair.run(2 * S);
     assert_eq!(pair.client.count_in_state(State::TimeWait), 0);
+
     use State::*;
     assert_eq!(
         states(&pair.client, client_id),
@@ -184,14 +215,17 @@ fn graceful_close_leaves_the_first_closer_in_time_wait() {
 
 #[test]
 fn timeout_refusal_and_reset_are_distinct_errors() {
-    let mut pair = StackPair::new(|settings| settings.syn_retries = 3).with_drops(|_, segment| segment.to.0 == SERVER);
+    let mut pair =
+        StackPair::new(|settings| settings.syn_retries = 3).with_drops(|_, segment| segment.to.address == SERVER);
     let id = pair.connect();
+
     pair.run(15 * S - MS);
     assert_eq!(
         pair.client.handshake_result(id),
         None,
         "the attempt must last (2^(r+1) - 1) RTO"
     );
+
     pair.run(2 * MS);
     assert_eq!(pair.client.handshake_result(id), Some(Err(TcpError::TimedOut)));
     let syns = sent(&pair.client, id);
@@ -202,7 +236,7 @@ fn timeout_refusal_and_reset_are_distinct_errors() {
     );
 
     let mut pair = StackPair::new(|_| {});
-    let id = pair.client.connect(pair.now_ns, (SERVER, 81)).unwrap();
+    let id = pair.client.connect(pair.now_ns, CLOSED_ENDPOINT).unwrap();
     pair.run(2 * LATENCY_NS);
     assert_eq!(pair.client.handshake_result(id), Some(Err(TcpError::Refused)));
 
@@ -210,27 +244,26 @@ fn timeout_refusal_and_reset_are_distinct_errors() {
     pair.server.abort(pair.now_ns, server_id);
     pair.run(LATENCY_NS);
     assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::Reset)));
-    assert_eq!(
-        (
-            pair.client.count_in_state(State::TimeWait),
-            pair.server.count_in_state(State::TimeWait)
-        ),
-        (0, 0)
-    );
+    assert_eq!(pair.client.count_in_state(State::TimeWait), 0);
+    assert_eq!(pair.server.count_in_state(State::TimeWait), 0);
 }
 
 #[test]
 fn restarted_peer_resets_only_when_data_is_sent() {
     let mut pair = StackPair::new(|_| {});
     let (client_id, _) = pair.connected();
+
     pair.server = TcpStack::new(SERVER, TcpSettings::default(), 3);
     pair.server.listen(PORT);
+
     pair.run(3600 * S);
     assert_eq!(
-        (pair.client.state(client_id), pair.client.read(pair.now_ns, client_id)),
-        (State::Established, None),
+        pair.client.state(client_id),
+        State::Established,
         "the connection must be half-open"
     );
+    assert_eq!(pair.client.read(pair.now_ns, client_id), None);
+
     pair.client
         .write(pair.now_ns, client_id, b"are you there?")
         .unwrap()
@@ -245,32 +278,39 @@ fn restarted_peer_resets_only_when_data_is_sent() {
 
 #[test]
 fn keep_alive_times_out_after_unanswered_probes() {
-    let probing = |settings: &mut TcpSettings| settings.keep_alive = Some((Duration::from_secs(5), 3));
-    let mut pair = StackPair::new(probing).with_drops(|at_ns, _| at_ns > 60 * S);
+    let keep_alive = KeepAlive {
+        interval: Duration::from_secs(5),
+        probes: 3,
+    };
+    let mut pair =
+        StackPair::new(|settings| settings.keep_alive = Some(keep_alive)).with_drops(|at_ns, _| at_ns > 60 * S);
     let (client_id, _) = pair.connected();
     pair.run(50 * S);
     assert_eq!(pair.client.state(client_id), State::Established);
+
     // Three probes go unanswered, and the connection times out when the fourth is due.
     pair.run(35 * S);
     assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::TimedOut)));
 }
 
 #[test]
-fn lost_segment_is_retransmitted_after_rto_or_three_duplicate_acks() {
-    let mut lost = false;
-    let mut pair =
-        StackPair::new(|_| {}).with_drops(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
+fn lost_segment_is_retransmitted_after_rto() {
+    let mut pair = StackPair::new(|_| {}).with_drops(drop_first_single_byte());
     let (client_id, server_id) = pair.connected();
+
     pair.client.write(pair.now_ns, client_id, b"x").unwrap().unwrap();
     pair.run(RTO.as_nanos() as u64 + LATENCY_NS - MS);
     assert_eq!(pair.server.read(pair.now_ns, server_id), None);
+
     pair.run(2 * MS);
     assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(b"x".to_vec())));
+}
 
-    let mut lost = false;
-    let mut pair = StackPair::new(|settings| settings.no_delay = true)
-        .with_drops(move |_, segment| segment.bytes == 1 && !std::mem::replace(&mut lost, true));
+#[test]
+fn lost_segment_is_retransmitted_after_three_duplicate_acks() {
+    let mut pair = StackPair::new(|settings| settings.no_delay = true).with_drops(drop_first_single_byte());
     let (client_id, server_id) = pair.connected();
+
     for bytes in 1..=1 + DUPLICATE_ACKS as usize {
         assert_eq!(
             pair.server.read(pair.now_ns, server_id),
@@ -283,6 +323,7 @@ fn lost_segment_is_retransmitted_after_rto_or_three_duplicate_acks() {
             .unwrap();
         pair.run(MS);
     }
+
     pair.run(3 * LATENCY_NS);
     assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(vec![b'y'; 10])));
 }
@@ -292,9 +333,11 @@ fn connection_times_out_when_retries_are_exhausted() {
     let mut pair = StackPair::new(|settings| settings.retries = 2).with_drops(|at_ns, _| at_ns > 10 * S);
     let (client_id, _) = pair.connected();
     pair.run(10 * S);
+
     pair.client.write(pair.now_ns, client_id, b"x").unwrap().unwrap();
     pair.run(7 * S - MS);
     assert_eq!(pair.client.state(client_id), State::Established);
+
     pair.run(2 * MS);
     assert_eq!(
         pair.client.write(pair.now_ns, client_id, b"x"),
@@ -303,43 +346,49 @@ fn connection_times_out_when_retries_are_exhausted() {
 }
 
 #[test]
-fn syn_and_accept_queues_are_bounded() {
+fn syn_queue_is_bounded() {
     let mut pair = StackPair::new(|settings| settings.syn_backlog = 2);
-    let ids = [(); 3].map(|()| pair.connect());
+    let ids = [pair.connect(), pair.connect(), pair.connect()];
+
     pair.run(LATENCY_NS);
-    assert_eq!(
-        (pair.server.queue_lengths(PORT), pair.server.counters().syn_queue_full),
-        ((2, 0), 1)
-    );
+    assert_eq!(pair.server.syn_queue_length(PORT), 2);
+    assert_eq!(pair.server.accept_queue_length(PORT), 0);
+    assert_eq!(pair.server.counters().syn_queue_full, 1);
+
     pair.run(2 * LATENCY_NS);
-    assert_eq!(pair.server.queue_lengths(PORT), (0, 2));
+    assert_eq!(pair.server.syn_queue_length(PORT), 0);
+    assert_eq!(pair.server.accept_queue_length(PORT), 2);
+
     pair.run(S);
     assert!(
         ids.iter().all(|id| pair.client.handshake_result(*id) == Some(Ok(()))),
         "the third must connect by retransmitting its SYN"
     );
+}
 
+#[test]
+fn accept_queue_is_bounded() {
     let mut pair = StackPair::new(|settings| settings.accept_backlog = 1);
-    let ids = [(); 2].map(|()| pair.connect());
+    let ids = [pair.connect(), pair.connect()];
+
     pair.run(4 * LATENCY_NS);
-    assert_eq!(
-        (
-            pair.server.queue_lengths(PORT),
-            pair.server.counters().accept_queue_full
-        ),
-        ((1, 1), 1)
-    );
+    assert_eq!(pair.server.syn_queue_length(PORT), 1);
+    assert_eq!(pair.server.accept_queue_length(PORT), 1);
+    assert_eq!(pair.server.counters().accept_queue_full, 1);
     assert!(
         ids.iter().all(|id| pair.client.handshake_result(*id) == Some(Ok(()))),
         "the client must not notice the full accept queue"
     );
+
     pair.server.accept(PORT).unwrap();
     pair.run(2 * S);
+    assert_eq!(pair.server.syn_queue_length(PORT), 0);
     assert_eq!(
-        pair.server.queue_lengths(PORT),
-        (0, 1),
+        pair.server.accept_queue_length(PORT),
+        1,
         "the retransmitted SYN-ACK must complete the handshake"
     );
+
     pair.connect();
     pair.run(LATENCY_NS);
     assert_eq!(
@@ -359,14 +408,16 @@ fn ephemeral_ports_are_released_after_time_wait() {
         pair.server.release(pair.now_ns, server_id);
         pair.run(4 * LATENCY_NS);
     }
+
     assert_eq!(pair.client.count_in_state(State::TimeWait), 3);
-    assert_eq!(pair.client.connect(pair.now_ns, (SERVER, PORT)), Err(TcpError::NoPort));
+    assert_eq!(pair.client.connect(pair.now_ns, OPEN_ENDPOINT), Err(TcpError::NoPort));
     assert!(
-        pair.client.connect(pair.now_ns, (SERVER, 81)).is_ok(),
+        pair.client.connect(pair.now_ns, CLOSED_ENDPOINT).is_ok(),
         "a port can be reused for a different destination"
     );
+
     pair.run(60 * S);
-    assert!(pair.client.connect(pair.now_ns, (SERVER, PORT)).is_ok());
+    assert!(pair.client.connect(pair.now_ns, OPEN_ENDPOINT).is_ok());
 }
 
 #[test]
@@ -378,12 +429,8 @@ fn new_syn_replaces_a_time_wait_connection() {
         pair.run(LATENCY_NS);
         pair.client.release(pair.now_ns, client_id);
         pair.run(4 * LATENCY_NS);
-        assert_eq!(
-            (
-                pair.client.count_in_state(State::TimeWait),
-                pair.server.count_in_state(State::TimeWait)
-            ),
-            (0, 1)
-        );
+
+        assert_eq!(pair.client.count_in_state(State::TimeWait), 0);
+        assert_eq!(pair.server.count_in_state(State::TimeWait), 1);
     }
 }

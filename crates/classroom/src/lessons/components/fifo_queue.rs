@@ -34,14 +34,17 @@ impl FifoQueue {
     pub(crate) async fn work(&self, host: &Host, work_ns: u64) -> u64 {
         let now_ns = host.now_ns();
         let until_ns = self.enqueue(host, work_ns);
+
         if let Some(context) = request_tracing::current_context() {
-            let (kind, label) = match self.is_link {
-                true => (SpanKind::Transfer, "response transmission".to_string()),
-                false => (SpanKind::Processing, format!("processing on {}", host.name())),
+            let (kind, label) = if self.is_link {
+                (SpanKind::Transfer, "response transmission".to_string())
+            } else {
+                (SpanKind::Processing, format!("processing on {}", host.name()))
             };
             context.begin_span(now_ns, SpanKind::Queueing, &format!("queued on {}", host.name()));
             context.begin_span(until_ns - work_ns, kind, &label);
         }
+
         sleep_until(host, until_ns).await;
         host.now_ns() - now_ns
     }

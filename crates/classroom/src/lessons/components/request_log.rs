@@ -1,7 +1,7 @@
 //! The request log of a run.
 
 use super::super::evidence_tables::{percent, percentile_ms};
-use super::super::simulation_helpers::period_ns;
+use super::super::simulation_helpers::Period;
 
 /// One request of the workload. `D` is additional data that the lesson records.
 #[derive(Debug, Clone, Copy, Default)]
@@ -17,7 +17,14 @@ pub(crate) struct RequestRecord<D> {
     pub detail: D,
 }
 
-/// A selection of requests, in order of arrival. Periods are half-open and in seconds.
+impl<D> RequestRecord<D> {
+    /// Returns the time until the request completed or was abandoned, or `None` if the run ended first.
+    pub(crate) fn latency_ns(&self) -> Option<u64> {
+        Some(self.ended_ns? - self.at_ns)
+    }
+}
+
+/// A selection of requests, in order of arrival.
 pub(crate) struct RequestLog<D>(pub(super) Vec<RequestRecord<D>>);
 
 impl<D: Copy> RequestLog<D> {
@@ -34,17 +41,13 @@ impl<D: Copy> RequestLog<D> {
     }
 
     /// Returns the requests that started in a period.
-    pub(crate) fn offered_in(&self, period_s: (f64, f64)) -> RequestLog<D> {
-        self.filter(|request| period_ns(period_s).contains(&request.at_ns))
+    pub(crate) fn offered_in(&self, period: Period) -> RequestLog<D> {
+        self.filter(|request| period.contains_ns(request.at_ns))
     }
 
     /// Returns the requests that ended in a period.
-    pub(crate) fn ended_in(&self, period_s: (f64, f64)) -> RequestLog<D> {
-        self.filter(|request| {
-            request
-                .ended_ns
-                .is_some_and(|ended_ns| period_ns(period_s).contains(&ended_ns))
-        })
+    pub(crate) fn ended_in(&self, period: Period) -> RequestLog<D> {
+        self.filter(|request| request.ended_ns.is_some_and(|ended_ns| period.contains_ns(ended_ns)))
     }
 
     pub(crate) fn served(&self) -> RequestLog<D> {
@@ -68,7 +71,7 @@ impl<D: Copy> RequestLog<D> {
     pub(crate) fn latencies_ns(&self) -> impl Iterator<Item = u64> {
         self.iter()
             .filter(|request| request.ok)
-            .filter_map(|request| Some(request.ended_ns? - request.at_ns))
+            .filter_map(RequestRecord::latency_ns)
     }
 
     /// Formats a quantile (0 to 1) of the latencies as a table cell.

@@ -28,6 +28,11 @@ pub(crate) enum BalancingPolicy {
 }
 
 impl BalancingPolicy {
+    /// Returns whether the server depends only on the client's address.
+    pub(crate) fn is_hashing(self) -> bool {
+        matches!(self, BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash)
+    }
+
     /// Picks a server by hashing the client's address, or returns `None` if the policy does not hash. `candidates` must
     /// not be empty.
     pub(crate) fn pick_by_address(self, client: u32, candidates: &[usize]) -> Option<usize> {
@@ -80,12 +85,11 @@ pub(crate) struct ServerPicker {
 impl ServerPicker {
     /// Creates a picker whose round-robin order starts at `first`.
     pub(crate) fn new(policy: BalancingPolicy, servers: usize, first: usize) -> ServerPicker {
-        let (in_flight, excluded_until_ns) = (vec![Cell::new(0); servers], vec![Cell::new(0); servers]);
         ServerPicker {
             policy,
             next: Cell::new(first),
-            in_flight,
-            excluded_until_ns,
+            in_flight: vec![Cell::new(0); servers],
+            excluded_until_ns: vec![Cell::new(0); servers],
         }
     }
 
@@ -103,17 +107,15 @@ impl ServerPicker {
     /// Picks one of `candidates` for a client. The request counts as in flight until [`ServerPicker::finish_request`]. If there
     /// are no candidates, a non-hashing policy picks the next server in round-robin order.
     pub(crate) fn pick(&self, client: u32, candidates: &[usize]) -> usize {
-        let load = |server: &usize| {
-            if self.policy == BalancingPolicy::LeastConnections {
-                self.in_flight[*server].get()
-            } else {
-                0
+        let picked = match self.policy {
+            BalancingPolicy::RoundRobin => self.round_robin_order(candidates).next(),
+            BalancingPolicy::LeastConnections => self
+                .round_robin_order(candidates)
+                .min_by_key(|server| self.in_flight[*server].get()),
+            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
+                self.policy.pick_by_address(client, candidates)
             }
         };
-        let picked = self
-            .policy
-            .pick_by_address(client, candidates)
-            .or_else(|| self.round_robin_order(candidates).min_by_key(load));
         self.start(picked.unwrap_or(self.next.get()))
     }
 
@@ -127,16 +129,21 @@ impl ServerPicker {
         if candidates.len() < 2 {
             return self.pick(0, candidates);
         }
+
         let candidates: Vec<usize> = self.round_robin_order(candidates).collect();
         let first = host.random_below(candidates.len() as u64) as usize;
-        let second = (first + 1 + host.random_below(candidates.len() as u64 - 1) as usize) % candidates.len();
-        self.start(std::cmp::min_by_key(candidates[first], candidates[second], |server| {
-            self.in_flight[*server].get()
-        }))
+        // The offset is neither 0 nor a full turn, so the two servers differ.
+        let offset = 1 + host.random_below(candidates.len() as u64 - 1) as usize;
+        let second = (first + offset) % candidates.len();
+
+        let load = |server: &usize| self.in_flight[*server].get();
+        let less_loaded = std::cmp::min_by_key(candidates[first], candidates[second], load);
+        self.start(less_loaded)
     }
 
     fn round_robin_order(&self, candidates: &[usize]) -> impl Iterator<Item = usize> {
-        let (next, count) = (self.next.get(), self.in_flight.len());
+        let next = self.next.get();
+        let count = self.in_flight.len();
         (0..count)
             .map(move |turn| (next + turn) % count)
             .filter(|server| candidates.contains(server))
@@ -165,12 +172,15 @@ impl ServerPicker {
         let interval_ns = Duration::from_secs_f64(check.interval_s).as_nanos() as u64;
         let mut next_ns = host.random_below(interval_ns);
         let mut failures = 0;
+
         loop {
             sleep_until(&host, next_ns).await;
             next_ns += interval_ns;
+
             let reply = get_ok(&host, &server_name(server), check.path, check.interval_s).await;
             failures = if reply.is_some() { 0 } else { failures + 1 };
-            self.exclude(server, if failures >= check.failures { u64::MAX } else { 0 });
+            let excluded_until_ns = if failures >= check.failures { u64::MAX } else { 0 };
+            self.exclude(server, excluded_until_ns);
         }
     }
 }
@@ -194,6 +204,7 @@ mod tests {
         let picker = ServerPicker::new(BalancingPolicy::LeastConnections, 4, 0);
         let picked: Vec<_> = (0..8).map(|client| picker.pick(client, &ALL)).collect();
         assert_eq!(picked, [ALL, ALL].concat());
+
         picker.finish_request(2);
         picker.finish_request(2);
         assert_eq!([8, 9].map(|client| picker.pick(client, &ALL)), [2, 2]);
@@ -206,11 +217,10 @@ mod tests {
                 .filter(|client| policy.pick_by_address(*client, &ALL) == policy.pick_by_address(*client, &ALL[..3]));
             1000 - stays.count()
         };
-        assert!(
-            (700..800).contains(&moved(BalancingPolicy::IpHash)),
-            "{}",
-            moved(BalancingPolicy::IpHash)
-        );
+
+        let moved_by_ip_hash = moved(BalancingPolicy::IpHash);
+        assert!((700..800).contains(&moved_by_ip_hash), "{moved_by_ip_hash}");
+
         let on_removed = (0..1000)
             .filter(|client| BalancingPolicy::ConsistentHash.pick_by_address(*client, &ALL) == Some(3))
             .count();

@@ -34,32 +34,25 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Less
         duration_s: f64,
         latency_ms: u64,
     ) -> Deployment<Self> {
-        let VariantSetup {
-            variant,
-            seed,
-            load,
-            faults,
-        } = setup.clone();
-        let requests = RefCell::new(
-            load.iter()
-                .map(|arrival| RequestRecord {
-                    kind: arrival.kind,
-                    ..RequestRecord::default()
-                })
-                .collect(),
-        );
-        let sim = Rc::new(LessonSim {
+        let requests = setup
+            .load
+            .iter()
+            .map(|arrival| RequestRecord {
+                kind: arrival.kind,
+                ..RequestRecord::default()
+            })
+            .collect();
+        let state = Rc::new(LessonSim {
             params: params.clone(),
-            variant,
-            seed,
-            load,
+            variant: setup.variant,
+            seed: setup.seed,
+            load: setup.load.clone(),
             log: RefCell::default(),
-            requests,
+            requests: RefCell::new(requests),
         });
-        Deployment {
-            state: sim,
-            builder: SimulationBuilder::new(seed, tick_ms, duration_s, latency_ms).with_faults(&faults),
-        }
+
+        let builder = SimulationBuilder::new(setup.seed, tick_ms, duration_s, latency_ms).with_faults(&setup.faults);
+        Deployment { state, builder }
     }
 
     /// Borrows the lesson's log. The guard must not be held across an `await` or another call of this method.
@@ -109,21 +102,25 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Less
         request: impl AsyncFn(&Self, &Host, usize) -> bool + 'static,
     ) {
         let request = Rc::new(request);
-        for (number, arrival) in self
-            .load
-            .iter()
-            .enumerate()
-            .filter(|(_, arrival)| is_selected(arrival.kind))
-        {
+        for (number, arrival) in self.load.iter().enumerate() {
+            if !is_selected(arrival.kind) {
+                continue;
+            }
             sleep_until(&host, arrival.at_us * 1000).await;
-            let (sim, client, request) = (self.clone(), host.clone(), request.clone());
+
+            let sim = self.clone();
+            let client = host.clone();
+            let request = request.clone();
             host.spawn(async move {
                 sim.requests.borrow_mut()[number].at_ns = client.now_ns();
                 let ok = request_tracing::trace_request(client.clone(), request(&sim, &client, number)).await;
+
                 let logged = &mut sim.requests.borrow_mut()[number];
-                (logged.ended_ns, logged.ok) = (Some(client.now_ns()), ok);
+                logged.ended_ns = Some(client.now_ns());
+                logged.ok = ok;
             });
         }
+
         std::future::pending().await
     }
 }
@@ -150,15 +147,16 @@ impl<S: 'static> Deployment<S> {
 
     /// Adds `count` hosts. Both `name` and `process` receive the host's index.
     pub(crate) fn hosts<F: Future<Output = ()> + 'static>(
-        self,
+        mut self,
         count: usize,
         name: impl Fn(usize) -> String,
         process: impl Fn(Rc<S>, Host, usize) -> F + Clone + 'static,
     ) -> Self {
-        (0..count).fold(self, |deployment, index| {
+        for index in 0..count {
             let process = process.clone();
-            deployment.host(&name(index), move |sim, host| process(sim, host, index))
-        })
+            self = self.host(&name(index), move |sim, host| process(sim, host, index));
+        }
+        self
     }
 
     /// Runs the simulation, then computes the measurements and evidence.

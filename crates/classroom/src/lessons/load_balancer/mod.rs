@@ -18,7 +18,7 @@ use super::model_trait::{
 };
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Predictions, Tolerance};
-use super::simulation_helpers::{blackhole, paced_arrivals_with_surge, timed_fault};
+use super::simulation_helpers::{LoadPhase, Period, blackhole, paced_arrivals_with_surge, timed_fault};
 use schism::run::RunError;
 use schism_core::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
@@ -71,6 +71,7 @@ fn variant_config(variant: &str) -> VariantConfig {
         has_deep_checks: true,
         ..shallow(BalancingPolicy::LeastConnections)
     };
+
     match variant {
         "round-robin" => shallow(BalancingPolicy::RoundRobin),
         "least-connections" => shallow(BalancingPolicy::LeastConnections),
@@ -138,16 +139,15 @@ impl LoadBalancer {
         1.0 / (1.0 + latency_s / self.response_s(1.0) * f64::from(self.servers - 1))
     }
 
-    /// Returns the slow server's arrival rate under round-robin and its capacity, in requests per second.
-    fn slow_server_rates(&self) -> (f64, f64) {
-        let capacity = f64::from(self.workers) / (self.slow_factor * self.work_s);
-        (self.requests_per_s / f64::from(self.servers), capacity)
+    /// Returns the slow server's capacity, in requests per second.
+    fn slow_server_capacity(&self) -> f64 {
+        f64::from(self.workers) / (self.slow_factor * self.work_s)
     }
 
     /// Returns the time until the slow server's queueing delay exceeds the client timeout when it receives `per_s`
     /// requests per second, or infinity if that never happens.
     fn time_to_overload_s(&self, per_s: f64) -> f64 {
-        let capacity = self.slow_server_rates().1;
+        let capacity = self.slow_server_capacity();
         let max_wait_s = self.timeout_s - self.slow_factor * self.work_s - 2.0 * self.network_s();
         if per_s > capacity {
             (max_wait_s * capacity / (per_s - capacity)).max(0.0)
@@ -159,14 +159,17 @@ impl LoadBalancer {
     /// Returns an upper bound on the time that the slow server's queue takes to drain.
     fn drain_s(&self) -> f64 {
         // Hashing may send the server a third more requests than round-robin.
-        let (per_s, capacity) = (1.3 * self.slow_server_rates().0, self.slow_server_rates().1);
+        let per_s = 1.3 * (self.requests_per_s / f64::from(self.servers));
+        let backlog = self.slow_s * (per_s - self.slow_server_capacity()).max(0.0);
+
         let normal_capacity = f64::from(self.workers) / self.work_s;
-        self.slow_s * (per_s - capacity).max(0.0) / (normal_capacity - per_s).max(1.0) + self.timeout_s
+        let spare_capacity = (normal_capacity - per_s).max(1.0);
+        backlog / spare_capacity + self.timeout_s
     }
 
     /// Returns the measurement window while a server is slow.
-    fn slow_window_s(&self) -> (f64, f64) {
-        (
+    fn slow_window(&self) -> Period {
+        Period::new(
             SLOW_AT_S + self.slow_s / 2.0 - self.timeout_s / 2.0,
             SLOW_AT_S + self.slow_s - self.timeout_s,
         )
@@ -181,8 +184,8 @@ impl LoadBalancer {
         f64::from(self.failed_checks) * self.check_interval_s + self.network_s()
     }
 
-    fn failing_window_s(&self) -> (f64, f64) {
-        (
+    fn failing_window(&self) -> Period {
+        Period::new(
             self.fails_at_s() + self.ejection_s(),
             self.fails_at_s() + self.failing_s - self.timeout_s,
         )
@@ -196,8 +199,8 @@ impl LoadBalancer {
         self.leaves_at_s() + MAINTENANCE_S + GAP_S
     }
 
-    fn down_window_s(&self) -> (f64, f64) {
-        (self.crashes_at_s(), self.crashes_at_s() + self.down_s - self.timeout_s)
+    fn down_window(&self) -> Period {
+        Period::new(self.crashes_at_s(), self.crashes_at_s() + self.down_s - self.timeout_s)
     }
 
     fn surge_at_s(&self) -> f64 {
@@ -210,7 +213,8 @@ impl LoadBalancer {
 
     /// Returns the CPU time of a request at a load balancer.
     fn balancer_work_s(&self, config: &VariantConfig) -> f64 {
-        (self.pass_s + if config.tls_at_servers { 0.0 } else { self.tls_s }) / self.balancer_cores
+        let tls_s = if config.tls_at_servers { 0.0 } else { self.tls_s };
+        (self.pass_s + tls_s) / self.balancer_cores
     }
 
     /// Returns a load balancer's capacity C, in requests per second.
@@ -222,33 +226,29 @@ impl LoadBalancer {
         (0..self.servers as usize).collect()
     }
 
-    /// Returns the fraction of clients that hash to `server`, or `None` if the policy does not hash.
-    fn hashed_fraction(&self, policy: BalancingPolicy, server: usize) -> Option<f64> {
+    /// Returns the fraction of clients that a hashing policy sends to `server`.
+    fn hashed_fraction(&self, policy: BalancingPolicy, server: usize) -> f64 {
         let all = self.all_servers();
-        let assignments = (0..self.clients)
-            .map(|client| policy.pick_by_address(client, &all))
-            .collect::<Option<Vec<_>>>()?;
-        let count = assignments.iter().filter(|picked| **picked == server).count();
-        Some(count as f64 / f64::from(self.clients))
+        let assigned = (0..self.clients).filter(|&client| policy.pick_by_address(client, &all) == Some(server));
+        assigned.count() as f64 / f64::from(self.clients)
     }
 
     /// Returns the fraction of clients that hash to a different server when the last one is removed.
-    fn remapped_fraction(&self, policy: BalancingPolicy) -> Option<f64> {
-        let (all, rest) = (self.all_servers(), &self.all_servers()[..self.servers as usize - 1]);
-        let moves = (0..self.clients)
-            .map(|client| Some(policy.pick_by_address(client, &all)? != policy.pick_by_address(client, rest)?))
-            .collect::<Option<Vec<_>>>()?;
-        Some(moves.iter().filter(|moves| **moves).count() as f64 / f64::from(self.clients))
+    fn remapped_fraction(&self, policy: BalancingPolicy) -> f64 {
+        let all = self.all_servers();
+        let rest = &all[..all.len() - 1];
+        let moved = (0..self.clients)
+            .filter(|&client| policy.pick_by_address(client, &all) != policy.pick_by_address(client, rest));
+        moved.count() as f64 / f64::from(self.clients)
     }
 
     /// Returns the tolerance for the fraction of requests sent to one server. With a hashing policy, the fraction
     /// depends on which clients happen to send.
     fn fraction_tolerance(policy: BalancingPolicy, fraction: f64, sample_size: f64) -> Tolerance {
-        match policy {
-            BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => Relative(0.15),
-            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
-                Tolerance::for_proportion(fraction, sample_size)
-            }
+        if policy.is_hashing() {
+            Tolerance::for_proportion(fraction, sample_size)
+        } else {
+            Relative(0.15)
         }
     }
 
@@ -256,8 +256,8 @@ impl LoadBalancer {
     /// clients.
     fn predict_slow(&self, name: &'static str, policy: BalancingPolicy, claims: &mut Predictions) {
         let servers = f64::from(self.servers);
-        let (from_s, until_s) = self.slow_window_s();
-        let requests = self.requests_per_s * (until_s - from_s);
+        let requests = self.requests_per_s * self.slow_window().duration_s();
+
         let (sent, rationale) = match policy {
             BalancingPolicy::RoundRobin => (1.0 / servers, "1 / number of servers"),
             BalancingPolicy::LeastConnections => (
@@ -265,46 +265,64 @@ impl LoadBalancer {
                 "a server's request rate is inversely proportional to its response time",
             ),
             BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => (
-                self.hashed_fraction(policy, SLOW_SERVER).unwrap_or_default(),
+                self.hashed_fraction(policy, SLOW_SERVER),
                 "the fraction of clients that hash to this server",
             ),
         };
-        claims.add(
-            SENT_TO_SLOW,
-            name,
-            (100.0 * sent, "%"),
-            Self::fraction_tolerance(policy, sent, requests),
-            rationale,
-        );
+        let tolerance = Self::fraction_tolerance(policy, sent, requests);
+        claims.add(SENT_TO_SLOW, name, (100.0 * sent, "%"), tolerance, rationale);
+
+        self.predict_timeouts(name, policy, sent, claims);
+    }
+
+    /// Predicts the failures at a slow server that gets the fraction `sent` of the requests, unless its load is too
+    /// close to its capacity to tell.
+    fn predict_timeouts(&self, name: &'static str, policy: BalancingPolicy, sent: f64, claims: &mut Predictions) {
+        let window = self.slow_window();
         let per_s = sent * self.requests_per_s;
-        let capacity = self.slow_server_rates().1;
         let responds_in_time = self.response_s(self.slow_factor) + self.network_s() < 0.9 * self.timeout_s;
-        let per_client = requests / f64::from(self.clients);
-        let (lost, affected, rationale) = if per_s < 0.8 * capacity && responds_in_time {
-            (0.0, 0.0, "the server is slow but keeps up")
-        } else if SLOW_AT_S + 1.2 * self.time_to_overload_s(per_s) < from_s {
-            let affected = match policy {
-                BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => sent * (1.0 - (-per_client).exp()),
-                BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => 1.0 - (-per_client * sent).exp(),
-            };
+        let keeps_up = per_s < 0.8 * self.slow_server_capacity() && responds_in_time;
+        let is_overloaded_before_window = SLOW_AT_S + 1.2 * self.time_to_overload_s(per_s) < window.from_s;
+
+        let (lost, rationale) = if keeps_up {
+            (0.0, "the server is slow but keeps up")
+        } else if is_overloaded_before_window {
             (
                 sent,
-                affected,
                 "the slow server gets more requests than it can handle, so its clients time out before it responds",
             )
         } else {
             return;
         };
-        let served = match policy {
-            BalancingPolicy::RoundRobin | BalancingPolicy::LeastConnections => Absolute(2.0),
-            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => Tolerance::for_proportion(sent, requests),
+        let tolerance = if policy.is_hashing() {
+            Tolerance::for_proportion(sent, self.requests_per_s * window.duration_s())
+        } else {
+            Absolute(2.0)
         };
-        claims.add(SERVED_WHILE_SLOW, name, (100.0 * (1.0 - lost), "%"), served, rationale);
-        let rationale = match policy {
-            BalancingPolicy::IpHash | BalancingPolicy::ConsistentHash => {
-                "only the clients that hash to the slow server are affected"
-            }
-            _ => "a client is affected if any of its requests goes to the slow server",
+        let served = (100.0 * (1.0 - lost), "%");
+        claims.add(SERVED_WHILE_SLOW, name, served, tolerance, rationale);
+
+        self.predict_affected(name, policy, lost, claims);
+    }
+
+    /// Predicts the share of clients with a failed request, if the fraction `lost` of all requests fails at the slow
+    /// server.
+    fn predict_affected(&self, name: &'static str, policy: BalancingPolicy, lost: f64, claims: &mut Predictions) {
+        let requests = self.requests_per_s * self.slow_window().duration_s();
+        let per_client = requests / f64::from(self.clients);
+        // The probability of at least one event in a Poisson distribution.
+        let at_least_one = |mean: f64| 1.0 - (-mean).exp();
+
+        let (affected, rationale) = if policy.is_hashing() {
+            (
+                lost * at_least_one(per_client),
+                "only the clients that hash to the slow server are affected",
+            )
+        } else {
+            (
+                at_least_one(per_client * lost),
+                "a client is affected if any of its requests goes to the slow server",
+            )
         };
         let tolerance = if affected == 0.0 {
             Absolute(2.0)
@@ -316,8 +334,6 @@ impl LoadBalancer {
 
     /// Adds the predictions for a server that fails immediately.
     fn predict_failing(&self, name: &'static str, config: &VariantConfig, claims: &mut Predictions) {
-        let (from_s, until_s) = self.failing_window_s();
-        let requests = self.requests_per_s * (until_s - from_s);
         let (sent, rationale) = match config.policy {
             BalancingPolicy::RoundRobin => (1.0 / f64::from(self.servers), "1 / number of servers"),
             BalancingPolicy::LeastConnections => (
@@ -325,20 +341,25 @@ impl LoadBalancer {
                 "the failing server responds fastest, so it gets the most requests",
             ),
             policy => (
-                self.hashed_fraction(policy, FAILING_SERVER).unwrap_or_default(),
+                self.hashed_fraction(policy, FAILING_SERVER),
                 "the fraction of clients that hash to this server",
             ),
         };
+
         if !config.has_deep_checks {
+            let requests = self.requests_per_s * self.failing_window().duration_s();
             let tolerance = Self::fraction_tolerance(config.policy, sent, requests);
-            return claims.add(ERROR_RATE, name, (100.0 * sent, "%"), tolerance, rationale);
+            claims.add(ERROR_RATE, name, (100.0 * sent, "%"), tolerance, rationale);
+            return;
         }
+
         let rationale = "the server fails its health checks and is ejected";
         claims.add(ERROR_RATE, name, (0.0, "%"), Absolute(1.0), rationale);
         if config.policy != BalancingPolicy::LeastConnections {
             // There are too few errors for a reliable prediction.
             return;
         }
+
         let per_s = sent * self.requests_per_s;
         let errors = per_s * (f64::from(self.failed_checks) - 0.5) * self.check_interval_s;
         // The phase of the health checks is random.
@@ -353,6 +374,28 @@ impl LoadBalancer {
         );
     }
 
+    /// Predicts the share of clients whose server changes when one is removed.
+    fn predict_remapped(&self, name: &'static str, policy: BalancingPolicy, claims: &mut Predictions) {
+        let (moved, rationale) = match policy {
+            BalancingPolicy::LeastConnections => return,
+            BalancingPolicy::RoundRobin => (
+                1.0 - 1.0 / f64::from(self.servers),
+                "round-robin has no client affinity",
+            ),
+            BalancingPolicy::IpHash => (
+                self.remapped_fraction(policy),
+                "with n servers, only 1 / n of the addresses hash to the same server after one is removed",
+            ),
+            BalancingPolicy::ConsistentHash => (
+                self.remapped_fraction(policy),
+                "only the clients of the removed server are remapped",
+            ),
+        };
+
+        let tolerance = Tolerance::for_proportion(moved, f64::from(self.clients));
+        claims.add(CLIENTS_REMAPPED, name, (100.0 * moved, "%"), tolerance, rationale);
+    }
+
     /// Adds the predictions for a crash of the load balancer and for the surge.
     fn predict_balancer(&self, name: &'static str, config: &VariantConfig, claims: &mut Predictions) {
         let (served, rationale) = match config.balancers {
@@ -363,19 +406,25 @@ impl LoadBalancer {
             ),
         };
         claims.add(SERVED_BALANCER_DOWN, name, (served, "%"), Absolute(2.0), rationale);
+
         let capacity = self.capacity_per_s(config);
         let each_per_s = self.surge_per_s / config.balancers as f64;
         if each_per_s <= 0.95 * capacity {
             let rationale = "each load balancer has enough CPU capacity for its part of the surge";
-            return claims.add(SERVED_IN_SURGE, name, (100.0, "%"), Absolute(2.0), rationale);
+            claims.add(SERVED_IN_SURGE, name, (100.0, "%"), Absolute(2.0), rationale);
+            return;
         }
+
         let max_wait_s = self.timeout_s - self.response_s(1.0) - self.network_s();
-        let first_s = capacity * max_wait_s / (each_per_s - capacity);
-        if each_per_s > capacity && 1.2 * first_s + WINDOW_S <= self.surge_s {
-            let rationale = "the time until the load balancer's queue is too long for a response to arrive in time, plus the \
-                 client timeout";
-            let first_timeout = (first_s + self.timeout_s, "s");
-            claims.add(FIRST_TIMEOUT, name, first_timeout, Absolute(0.15 * first_s), rationale);
+        let saturated_s = capacity * max_wait_s / (each_per_s - capacity);
+        let is_saturated_before_window = each_per_s > capacity && 1.2 * saturated_s + WINDOW_S <= self.surge_s;
+        if is_saturated_before_window {
+            let rationale = "the time until the load balancer's queue is too long for a response to arrive in time, \
+                plus the client timeout";
+            let first_timeout = (saturated_s + self.timeout_s, "s");
+            let tolerance = Absolute(0.15 * saturated_s);
+            claims.add(FIRST_TIMEOUT, name, first_timeout, tolerance, rationale);
+
             let rationale =
                 "abandoned requests stay in the load balancer's queue, so new requests time out behind them";
             claims.add(SERVED_IN_SURGE, name, (0.0, "%"), Absolute(2.0), rationale);
@@ -388,6 +437,7 @@ impl LessonModel for LoadBalancer {
         let servers = f64::from(self.servers);
         let normal_capacity = f64::from(self.workers) / self.work_s;
         let capacity = self.capacity_per_s(&variant_config("round-robin"));
+
         vec![
             ("tick_ms", 1.0..=self.latency_ms as f64),
             // Hashing may send one server 50 % more requests than another.
@@ -432,28 +482,21 @@ impl LessonModel for LoadBalancer {
             let config = &variant_config(name);
             self.predict_slow(name, config.policy, claims);
             self.predict_failing(name, config, claims);
-            let (moved, rationale) = match (config.policy, self.remapped_fraction(config.policy)) {
-                (BalancingPolicy::RoundRobin, _) => (
-                    Some(1.0 - 1.0 / f64::from(self.servers)),
-                    "round-robin has no client affinity",
-                ),
-                (BalancingPolicy::IpHash, moved) => (
-                    moved,
-                    "with n servers, only 1 / n of the addresses hash to the same server after one is removed",
-                ),
-                (_, moved) => (moved, "only the clients of the removed server are remapped"),
-            };
-            if let Some(moved) = moved {
-                let tolerance = Tolerance::for_proportion(moved, f64::from(self.clients));
-                claims.add(CLIENTS_REMAPPED, name, (100.0 * moved, "%"), tolerance, rationale);
-            }
+            self.predict_remapped(name, config.policy, claims);
             self.predict_balancer(name, config, claims);
         }
     }
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
-        let normal_load = (self.requests_per_s, self.surge_at_s());
-        paced_arrivals_with_surge(seed, normal_load, (self.surge_per_s, self.surge_s), self.clients)
+        let normal = LoadPhase {
+            per_s: self.requests_per_s,
+            duration_s: self.surge_at_s(),
+        };
+        let surge = LoadPhase {
+            per_s: self.surge_per_s,
+            duration_s: self.surge_s,
+        };
+        paced_arrivals_with_surge(seed, normal, surge, self.clients)
     }
 
     fn faults(&self) -> Vec<Fault> {
@@ -465,20 +508,13 @@ impl LessonModel for LoadBalancer {
     }
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
-        Sim::deploy(
-            self,
-            setup,
-            self.tick_ms,
-            self.surge_ends_s() + self.timeout_s + 1.0,
-            self.latency_ms,
-        )
-        .hosts(self.servers as usize, server_name, Sim::server)
-        .hosts(
-            variant_config(setup.variant).balancers,
-            balancer_name,
-            |sim, host, _| sim.balancer(host),
-        )
-        .host("clients", Sim::clients)
-        .run(Sim::measure, Sim::evidence)
+        let duration_s = self.surge_ends_s() + self.timeout_s + 1.0;
+        let balancers = variant_config(setup.variant).balancers;
+
+        Sim::deploy(self, setup, self.tick_ms, duration_s, self.latency_ms)
+            .hosts(self.servers as usize, server_name, Sim::server)
+            .hosts(balancers, balancer_name, |sim, host, _| sim.balancer(host))
+            .host("clients", Sim::clients)
+            .run(Sim::measure, Sim::evidence)
     }
 }

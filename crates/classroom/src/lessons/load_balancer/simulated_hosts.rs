@@ -6,7 +6,7 @@ use super::super::components::{
 use super::super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
 use super::super::http::{HttpConnection, HttpResponse, get, parse_numbers, serve};
 use super::super::predictions::Measurement;
-use super::super::simulation_helpers::{period_ns, secs_to_ns, with_timeout};
+use super::super::simulation_helpers::{Period, secs_to_ns, with_timeout};
 use super::{
     CLIENTS_AFFECTED, CLIENTS_REMAPPED, DEEP_CHECK_PATH, ERROR_RATE, ERRORS_UNTIL_EJECTED, FAILING_SERVER,
     FIRST_TIMEOUT, LoadBalancer, MAINTENANCE_S, SENT_TO_SLOW, SERVED_BALANCER_DOWN, SERVED_IN_SURGE, SERVED_WHILE_SLOW,
@@ -31,16 +31,19 @@ pub(super) struct RoutingOutcome {
 }
 
 /// A guard that counts a request as in flight at a server until it completes or is abandoned.
-struct InFlight<'a>(&'a ServerPicker, usize);
+struct InFlight<'a> {
+    picker: &'a ServerPicker,
+    server: usize,
+}
 
 impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        self.0.finish_request(self.1);
+        self.picker.finish_request(self.server);
     }
 }
 
 fn is_during(host: &Host, from_s: f64, for_s: f64) -> bool {
-    period_ns((from_s, from_s + for_s)).contains(&host.now_ns())
+    Period::starting_at(from_s, for_s).contains_ns(host.now_ns())
 }
 
 impl Sim {
@@ -48,28 +51,32 @@ impl Sim {
     pub(super) async fn server(self: Rc<Self>, host: Host, index: usize) {
         let workers = Rc::new(Semaphore::new(self.params.workers as usize));
         serve(host, async move |host, path| {
-            if path != SHALLOW_CHECK_PATH
-                && index == FAILING_SERVER
-                && is_during(host, self.params.fails_at_s(), self.params.failing_s)
-            {
+            if path == SHALLOW_CHECK_PATH {
+                return HttpResponse::ok();
+            }
+
+            if index == FAILING_SERVER && is_during(host, self.params.fails_at_s(), self.params.failing_s) {
                 host.sleep(Duration::from_secs_f64(self.params.fails_in_s)).await;
                 return HttpResponse::from_status(StatusCode::INTERNAL_SERVER_ERROR);
             }
-            if path == SHALLOW_CHECK_PATH || path == DEEP_CHECK_PATH {
+
+            if path == DEEP_CHECK_PATH {
                 return HttpResponse::ok();
             }
+
             // Spawn a task, so that the work is done even if the client stops waiting.
             let work = host.spawn(self.clone().work(host.clone(), index, workers.clone()));
-            work.await
-                .map_or(HttpResponse::from_status(StatusCode::INTERNAL_SERVER_ERROR), |()| {
-                    HttpResponse::ok()
-                })
+            match work.await {
+                Ok(()) => HttpResponse::ok(),
+                Err(_) => HttpResponse::from_status(StatusCode::INTERNAL_SERVER_ERROR),
+            }
         })
         .await;
     }
 
     async fn work(self: Rc<Self>, host: Host, index: usize, workers: Rc<Semaphore>) {
         let _permit = workers.acquire().await;
+
         let is_slow = index == SLOW_SERVER && is_during(&host, SLOW_AT_S, self.params.slow_s);
         let factor = if is_slow { self.params.slow_factor } else { 1.0 };
         let tls_s = if variant_config(self.variant).tls_at_servers {
@@ -86,8 +93,11 @@ impl Sim {
     /// If no server passes, this returns every server that is not in maintenance. In that case, the fault is more
     /// likely to be in the load balancer's own connectivity than in all of the servers.
     fn candidates(&self, host: &Host, picker: &ServerPicker) -> Vec<usize> {
-        let present =
-            self.params.servers as usize - usize::from(is_during(host, self.params.leaves_at_s(), MAINTENANCE_S));
+        let mut present = self.params.servers as usize;
+        if is_during(host, self.params.leaves_at_s(), MAINTENANCE_S) {
+            present -= 1;
+        }
+
         let passed: Vec<usize> = picker
             .available(host)
             .into_iter()
@@ -103,8 +113,10 @@ impl Sim {
     /// Runs a load balancer. For each request, it spends CPU time, picks a server, and relays the server's response.
     /// Request paths have the form `/number/client`.
     pub(super) async fn balancer(self: Rc<Self>, host: Host) {
-        let (config, queue) = (variant_config(self.variant), FifoQueue::default());
+        let config = variant_config(self.variant);
+        let queue = FifoQueue::default();
         let picker = Rc::new(ServerPicker::new(config.policy, self.params.servers as usize, 0));
+
         let path = if config.has_deep_checks {
             DEEP_CHECK_PATH
         } else {
@@ -118,12 +130,18 @@ impl Sim {
                 failures: self.params.failed_checks,
             },
         );
+
         serve(host, async move |host, path| {
             let [number, client] = parse_numbers(&path);
             queue.work(host, secs_to_ns(self.params.balancer_work_s(&config))).await;
+
             let picked = picker.pick(client as u32, &self.candidates(host, &picker));
-            let _in_flight = InFlight(&picker, picked);
+            let _in_flight = InFlight {
+                picker: &picker,
+                server: picked,
+            };
             self.detail(number as usize).server = Some(picked);
+
             let response = with_timeout(self.params.timeout_s, get(host, &server_name(picked), "/work")).await;
             response
                 .and_then(Result::ok)
@@ -139,6 +157,7 @@ impl Sim {
             let reply = with_timeout(sim.params.timeout_s, sim.request(host, &balancers, &path))
                 .await
                 .flatten();
+
             let status = reply.map(|reply| reply.status);
             sim.detail(number).is_error = status == Some(StatusCode::INTERNAL_SERVER_ERROR);
             status == Some(StatusCode::OK)
@@ -151,12 +170,8 @@ impl Sim {
     async fn request(&self, host: &Host, balancers: &ServerPicker, path: &str) -> Option<HttpResponse> {
         for _ in 0..variant_config(self.variant).balancers {
             let chosen = balancers.pick(0, &balancers.available(host));
-            match with_timeout(
-                self.params.connect_s,
-                HttpConnection::open(host, &balancer_name(chosen)),
-            )
-            .await
-            {
+            let name = balancer_name(chosen);
+            match with_timeout(self.params.connect_s, HttpConnection::open(host, &name)).await {
                 Some(Ok(mut connection)) => return connection.get(path).await.ok(),
                 _ => balancers.exclude(chosen, host.now_ns() + secs_to_ns(self.params.down_s)),
             }
@@ -165,61 +180,59 @@ impl Sim {
     }
 
     pub(super) fn measure(&self) -> Vec<Measurement> {
-        let (p, requests) = (&self.params, self.requests());
-        let (slow, failing) = (
-            requests.offered_in(p.slow_window_s()),
-            requests.offered_in(p.failing_window_s()),
-        );
+        let params = &self.params;
+        let requests = self.requests();
+
+        let slow = requests.offered_in(params.slow_window());
+        let sent_to_slow = slow.percent(|request| request.detail.server == Some(SLOW_SERVER));
+        // A request's kind is its client.
         let affected: BTreeSet<u32> = slow.unserved().iter().map(|request| request.kind).collect();
-        let incident = requests.offered_in((p.fails_at_s(), p.fails_at_s() + p.failing_s + p.timeout_s));
-        let surge = requests.offered_in((p.surge_at_s(), p.surge_ends_s()));
+
+        let failing = requests.offered_in(params.failing_window());
+        let incident_ends_s = params.fails_at_s() + params.failing_s + params.timeout_s;
+        let incident = requests.offered_in(Period::new(params.fails_at_s(), incident_ends_s));
+        let errors = incident.filter(|request| request.detail.is_error).count();
+
+        let balancer_down = requests.offered_in(params.down_window());
+
+        let surge = requests.offered_in(Period::new(params.surge_at_s(), params.surge_ends_s()));
         let first_timeout_ns = surge.unserved().iter().filter_map(|request| request.ended_ns).min();
+        let until_timeout_ns = first_timeout_ns.map(|ended_ns| ended_ns - secs_to_ns(params.surge_at_s()));
+        let end_of_surge = surge.offered_in(Period::ending_at(params.surge_ends_s(), WINDOW_S));
+
         vec![
-            Measurement::new(
-                SENT_TO_SLOW,
-                slow.percent(|request| request.detail.server == Some(SLOW_SERVER)),
-            ),
+            Measurement::new(SENT_TO_SLOW, sent_to_slow),
             Measurement::new(SERVED_WHILE_SLOW, slow.percent_served()),
-            Measurement::new(CLIENTS_AFFECTED, percent(affected.len(), p.clients as usize)),
+            Measurement::new(CLIENTS_AFFECTED, percent(affected.len(), params.clients as usize)),
             Measurement::new(ERROR_RATE, failing.percent(|request| request.detail.is_error)),
-            Measurement::new(
-                ERRORS_UNTIL_EJECTED,
-                incident.filter(|request| request.detail.is_error).count() as f64,
-            ),
+            Measurement::new(ERRORS_UNTIL_EJECTED, errors as f64),
             Measurement::new(CLIENTS_REMAPPED, self.percent_remapped()),
-            Measurement::new(
-                SERVED_BALANCER_DOWN,
-                requests.offered_in(p.down_window_s()).percent_served(),
-            ),
-            Measurement::new(
-                FIRST_TIMEOUT,
-                ns_to_secs_or_nan(first_timeout_ns.map(|ended_ns| ended_ns - secs_to_ns(p.surge_at_s()))),
-            ),
-            Measurement::new(
-                SERVED_IN_SURGE,
-                surge
-                    .offered_in((p.surge_ends_s() - WINDOW_S, p.surge_ends_s()))
-                    .percent_served(),
-            ),
+            Measurement::new(SERVED_BALANCER_DOWN, balancer_down.percent_served()),
+            Measurement::new(FIRST_TIMEOUT, ns_to_secs_or_nan(until_timeout_ns)),
+            Measurement::new(SERVED_IN_SURGE, end_of_surge.percent_served()),
         ]
     }
 
     /// Returns the percentage of clients whose server changes when a server is removed.
     fn percent_remapped(&self) -> f64 {
-        let (p, served) = (&self.params, self.requests().served());
-        let before = served.offered_in((p.fails_at_s() + p.failing_s + p.ejection_s(), p.leaves_at_s()));
-        let after = served.offered_in((p.leaves_at_s(), p.leaves_at_s() + MAINTENANCE_S));
+        let params = &self.params;
+        let served = self.requests().served();
+        let recovered_s = params.fails_at_s() + params.failing_s + params.ejection_s();
+        let before = served.offered_in(Period::new(recovered_s, params.leaves_at_s()));
+        let after = served.offered_in(Period::starting_at(params.leaves_at_s(), MAINTENANCE_S));
+
         let has_moved = |client| {
             let last = before.iter().rfind(|request| request.kind == client)?;
-            Some(last.detail.server != after.iter().find(|request| request.kind == client)?.detail.server)
+            let next = after.iter().find(|request| request.kind == client)?;
+            Some(last.detail.server != next.detail.server)
         };
-        let moves: Vec<bool> = (0..p.clients).filter_map(has_moved).collect();
+        let moves: Vec<bool> = (0..params.clients).filter_map(has_moved).collect();
         percent(moves.iter().filter(|has_moved| **has_moved).count(), moves.len())
     }
 
     /// Builds a per-server table from the load balancer's log while one server is slow.
     pub(super) fn evidence(&self) -> Vec<EvidenceTable> {
-        let (from_s, until_s) = self.params.slow_window_s();
+        let window = self.params.slow_window();
         let header = [
             "server",
             "checks",
@@ -229,15 +242,20 @@ impl Sim {
             "median ms",
         ];
         let mut table = EvidenceTable::new(
-            format!("load balancer log, seconds {from_s:.0} to {until_s:.0}"),
+            format!(
+                "load balancer log, seconds {:.0} to {:.0}",
+                window.from_s, window.until_s
+            ),
             &header,
         );
+
         for index in self.params.all_servers() {
             let sent = self
                 .requests()
-                .offered_in((from_s, until_s))
+                .offered_in(window)
                 .filter(|request| request.detail.server == Some(index));
-            let (served, unserved) = (sent.served().count(), sent.unserved().count());
+            let served = sent.served().count();
+            let unserved = sent.unserved().count();
             table.push_cells(&[
                 &server_name(index),
                 &"passed",

@@ -19,9 +19,12 @@ where
     let sent = page_config.on_packet_sent.clone();
     let endpoint =
         quic::bind_server(&host, ALPN_ID, page_config.max_packet_bytes, sent).expect("the HTTPS port is free");
+
     loop {
         let connection = endpoint.accept().await;
-        let (task_host, page_config, ready) = (host.clone(), page_config.clone(), ready.clone());
+        let task_host = host.clone();
+        let page_config = page_config.clone();
+        let ready = ready.clone();
         host.spawn(async move {
             // A client disconnect is not a server error.
             if connection.established().await.is_ok() {
@@ -48,29 +51,35 @@ async fn serve_connection<F>(
     else {
         return;
     };
+
     while let Ok(Some(request)) = requests.accept().await {
-        let (task_host, ready, chunk, packets) = (
-            host.clone(),
-            ready.clone(),
-            page_config.chunk(),
-            page_config.packets_per_resource,
-        );
+        let task_host = host.clone();
+        let ready = ready.clone();
+        let chunk = page_config.chunk();
+        let packets = page_config.packets_per_resource;
         host.spawn(async move {
             let Ok((request, mut stream)) = request.resolve_request().await else {
                 return;
             };
             prepare_resource(&task_host, &request, &ready).await;
-            let mut sent = stream.send_response(Response::new(())).await;
-            for _ in 0..packets {
-                if sent.is_ok() {
-                    sent = stream.send_data(chunk.clone()).await;
-                }
-            }
-            if sent.is_ok() {
-                let _ = stream.finish().await;
-            }
+
+            // A client disconnect is not a server error.
+            let _ = send_resource(&mut stream, &chunk, packets).await;
         });
     }
+}
+
+/// Sends a response whose body is `packets` copies of `chunk`.
+async fn send_resource(
+    stream: &mut h3::server::RequestStream<impl h3::quic::SendStream<Bytes>, Bytes>,
+    chunk: &Bytes,
+    packets: u32,
+) -> Result<(), h3::error::StreamError> {
+    stream.send_response(Response::new(())).await?;
+    for _ in 0..packets {
+        stream.send_data(chunk.clone()).await?;
+    }
+    stream.finish().await
 }
 
 /// A cloneable handle to an HTTP/3 client connection.
@@ -85,6 +94,7 @@ impl Http3Connection {
     pub(crate) async fn open(host: &Host, server: &str, page_config: &PageConfig) -> io::Result<Http3Connection> {
         let to = host.sim_state().host_by_name(server).ok_or(io::ErrorKind::NotFound)?;
         let connection = quic::connect(host, to, ALPN_ID, page_config.max_packet_bytes).await?;
+
         let (mut driver, requests) = h3::client::builder()
             .send_grease(false)
             .build(connection)
@@ -106,6 +116,7 @@ impl Http3Connection {
         let request = Request::get(uri).body(()).map_err(io::Error::other)?;
         let mut stream = self.0.send_request(request).await.map_err(io::Error::other)?;
         stream.finish().await.map_err(io::Error::other)?;
+
         stream.recv_response().await.map_err(io::Error::other)?;
         let mut length = 0;
         while let Some(chunk) = stream.recv_data().await.map_err(io::Error::other)? {

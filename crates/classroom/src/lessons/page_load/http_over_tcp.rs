@@ -67,14 +67,15 @@ where
     config.alpn_protocols = vec![alpn_id(page_config.protocol)];
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let listener = host.listen(PORT).expect("the HTTPS port is free");
+
     loop {
-        let packets = PacketizedStream::new(
-            listener.accept().await,
-            page_config.max_packet_bytes,
-            page_config.on_packet_sent.clone(),
-        );
-        let (acceptor, task_host, page_config, ready) =
-            (acceptor.clone(), host.clone(), page_config.clone(), ready.clone());
+        let stream = listener.accept().await;
+        let packets = PacketizedStream::new(stream, page_config.max_packet_bytes, page_config.on_packet_sent.clone());
+
+        let acceptor = acceptor.clone();
+        let task_host = host.clone();
+        let page_config = page_config.clone();
+        let ready = ready.clone();
         host.spawn(async move {
             // A client disconnect is not a server error.
             if let Ok(stream) = acceptor.accept(packets).await {
@@ -93,18 +94,18 @@ async fn serve_connection<F>(
 ) where
     F: Future<Output = ()> + 'static,
 {
-    let (protocol, task_host) = (page_config.protocol, host.clone());
+    let protocol = page_config.protocol;
+    let task_host = host.clone();
     let service = service_fn(move |request: Request<Incoming>| {
-        let (ready, chunk, remaining) = (
-            prepare_resource(&task_host, &request, &ready),
-            page_config.chunk(),
-            page_config.packets_per_resource,
-        );
+        let ready = prepare_resource(&task_host, &request, &ready);
+        let chunk = page_config.chunk();
+        let remaining = page_config.packets_per_resource;
         async move {
             ready.await;
             Ok::<_, Infallible>(Response::new(ChunkedBody { chunk, remaining }))
         }
     });
+
     // The `Date` header would expose the real time.
     if protocol == HttpVersion::Http2 {
         let mut builder = hyper::server::conn::http2::Builder::new(HostExecutor(host));
@@ -126,25 +127,19 @@ async fn connect(
     server: &str,
     page_config: &PageConfig,
 ) -> io::Result<TokioIo<client::TlsStream<PacketizedStream>>> {
-    let mut config = tls::client_config(false);
+    let mut config = tls::client_config();
     config.alpn_protocols = vec![alpn_id(page_config.protocol)];
+
     let stream: Stream = host.connect(server, PORT).await?;
     let packets = PacketizedStream::new(stream, page_config.max_packet_bytes, Arc::new(|_| ()));
-    Ok(TokioIo::new(
-        TlsConnector::from(Arc::new(config))
-            .connect(tls::server_name(), packets)
-            .await?,
-    ))
+    let connector = TlsConnector::from(Arc::new(config));
+    let encrypted = connector.connect(tls::server_name(), packets).await?;
+    Ok(TokioIo::new(encrypted))
 }
 
 async fn read_body_length(response: Response<Incoming>) -> io::Result<usize> {
-    Ok(response
-        .into_body()
-        .collect()
-        .await
-        .map_err(io::Error::other)?
-        .to_bytes()
-        .len())
+    let body = response.into_body().collect().await.map_err(io::Error::other)?;
+    Ok(body.to_bytes().len())
 }
 
 /// An HTTP/1.1 client connection.
@@ -175,7 +170,8 @@ impl Http1Connection {
             .header("host", tls::SERVER_NAME)
             .body(Empty::new())
             .map_err(io::Error::other)?;
-        read_body_length(self.0.send_request(request).await.map_err(io::Error::other)?).await
+        let response = self.0.send_request(request).await.map_err(io::Error::other)?;
+        read_body_length(response).await
     }
 }
 
@@ -194,6 +190,7 @@ impl Http2Connection {
         builder
             .initial_stream_window_size(WINDOW)
             .initial_connection_window_size(WINDOW);
+
         let (requests, connection) = builder.handshake(stream).await.map_err(io::Error::other)?;
         host.spawn(async move {
             // Connection errors are reported through the requests.
@@ -210,6 +207,7 @@ impl Http2Connection {
         self.0.ready().await.map_err(io::Error::other)?;
         let uri = format!("https://{}{path}", tls::SERVER_NAME);
         let request = Request::get(uri).body(Empty::new()).map_err(io::Error::other)?;
-        read_body_length(self.0.send_request(request).await.map_err(io::Error::other)?).await
+        let response = self.0.send_request(request).await.map_err(io::Error::other)?;
+        read_body_length(response).await
     }
 }

@@ -56,9 +56,11 @@ impl AsyncWrite for PacketizedStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let max_packet_bytes = self.max_packet_bytes;
         ready!(self.poll_send(context, max_packet_bytes))?;
+
         let room = max_packet_bytes - self.buffer.len();
         let taken = &bytes[..bytes.len().min(room)];
         self.buffer.extend_from_slice(taken);
+
         // If the window is full, the packet stays buffered and blocks the next write.
         if let Poll::Ready(sent) = self.poll_send(context, max_packet_bytes) {
             sent?;
@@ -81,68 +83,83 @@ impl AsyncWrite for PacketizedStream {
 mod tests {
     use super::super::super::simulation_helpers::{SharedValue, SimulationBuilder};
     use super::*;
+    use Step::{Flush, Write};
+    use schism::host::Host;
     use std::sync::Arc;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-    /// Performs `writes`, each of which is a length and a flag that requests a flush. Returns the packet lengths and
-    /// the number of bytes received.
-    fn packetize(writes: &'static [(usize, bool)]) -> (Vec<usize>, usize) {
-        let log = SharedValue::new((Vec::new(), 0));
-        let (sender, receiver) = (log.clone(), log.clone());
-        let sim = SimulationBuilder::new(1, 1, 5.0, 2).with_host("from", move |host| {
-            let log = sender.clone();
-            async move {
-                let stream = host.connect("to", 1).await.unwrap();
-                let sent =
-                    Arc::new(move |length| log.with(|(lengths, _): &mut (Vec<usize>, usize)| lengths.push(length)));
-                let mut packets = PacketizedStream::new(stream, 1000, sent);
-                for (length, is_flushed) in writes {
-                    packets.write_all(&vec![7; *length]).await.unwrap();
-                    if *is_flushed {
-                        packets.flush().await.unwrap();
-                    }
-                }
-                packets.shutdown().await.unwrap();
-                std::future::pending().await
+    enum Step {
+        /// A write of this many bytes.
+        Write(usize),
+        Flush,
+    }
+
+    #[derive(Clone, Default)]
+    struct Transfer {
+        packet_lengths: Vec<usize>,
+        received_bytes: usize,
+    }
+
+    async fn send(host: Host, steps: &[Step], log: SharedValue<Transfer>) {
+        let stream = host.connect("to", 1).await.unwrap();
+        let sent = Arc::new(move |length| log.with(|log| log.packet_lengths.push(length)));
+        let mut packets = PacketizedStream::new(stream, 1000, sent);
+
+        for step in steps {
+            match step {
+                Write(length) => packets.write_all(&vec![7; *length]).await.unwrap(),
+                Flush => packets.flush().await.unwrap(),
             }
-        });
-        let sim = sim.with_host("to", move |host| {
-            let log = receiver.clone();
-            async move {
-                let mut all = Vec::new();
-                host.listen(1)
-                    .unwrap()
-                    .accept()
-                    .await
-                    .read_to_end(&mut all)
-                    .await
-                    .unwrap();
-                log.with(|(_, arrived)| *arrived = all.len());
-                std::future::pending().await
-            }
-        });
+        }
+
+        packets.shutdown().await.unwrap();
+        std::future::pending().await
+    }
+
+    async fn receive(host: Host, log: SharedValue<Transfer>) {
+        let listener = host.listen(1).unwrap();
+        let mut stream = listener.accept().await;
+
+        let mut all = Vec::new();
+        stream.read_to_end(&mut all).await.unwrap();
+        log.with(|log| log.received_bytes = all.len());
+        std::future::pending().await
+    }
+
+    /// Performs `steps` on a stream with packets of 1,000 bytes, and shuts it down.
+    fn packetize(steps: &'static [Step]) -> Transfer {
+        let log = SharedValue::new(Transfer::default());
+        let sender_log = log.clone();
+        let receiver_log = log.clone();
+
+        let sim = SimulationBuilder::new(1, 1, 5.0, 2)
+            .with_host("from", move |host| send(host, steps, sender_log.clone()))
+            .with_host("to", move |host| receive(host, receiver_log.clone()));
         sim.run().unwrap();
         log.take()
     }
 
     #[test]
     fn partial_packets_are_sent_on_flush() {
-        assert_eq!(packetize(&[(10, false), (20, false), (5, true)]), (vec![35], 35));
-        assert_eq!(
-            packetize(&[(2500, false), (10, true), (10, true)]),
-            (vec![1000, 1000, 510, 10], 2520)
-        );
-        assert_eq!(
-            packetize(&[(999, false), (1, false), (1, false)]),
-            (vec![1000, 1], 1001),
-            "shutdown must flush"
-        );
+        let transfer = packetize(&[Write(10), Write(20), Write(5), Flush]);
+        assert_eq!(transfer.packet_lengths, [35]);
+        assert_eq!(transfer.received_bytes, 35);
+
+        let transfer = packetize(&[Write(2500), Write(10), Flush, Write(10), Flush]);
+        assert_eq!(transfer.packet_lengths, [1000, 1000, 510, 10]);
+        assert_eq!(transfer.received_bytes, 2520);
+
+        let transfer = packetize(&[Write(999), Write(1), Write(1)]);
+        assert_eq!(transfer.packet_lengths, [1000, 1], "shutdown must flush");
+        assert_eq!(transfer.received_bytes, 1001);
     }
 
     #[test]
     fn large_write_arrives_completely() {
-        let (lengths, arrived) = packetize(&[(200_000, true)]);
-        assert_eq!((lengths.iter().sum::<usize>(), arrived), (200_000, 200_000));
-        assert!(lengths.iter().all(|length| *length <= 1000));
+        let transfer = packetize(&[Write(200_000), Flush]);
+
+        assert_eq!(transfer.packet_lengths.iter().sum::<usize>(), 200_000);
+        assert_eq!(transfer.received_bytes, 200_000);
+        assert!(transfer.packet_lengths.iter().all(|length| *length <= 1000));
     }
 }

@@ -70,6 +70,10 @@ fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
+fn socket_address((host, port): (HostId, u16)) -> SocketAddr {
+    SocketAddr::from((host_address(host), port))
+}
+
 impl QuicEndpoint {
     /// Binds an endpoint to a port of a host, or to any free port if `port` is `None`.
     ///
@@ -94,6 +98,7 @@ impl QuicEndpoint {
             state: RefCell::new(state),
             changed: Notify::new(),
         });
+
         host.spawn(drive(shared.clone()));
         Ok(QuicEndpoint(shared))
     }
@@ -110,11 +115,12 @@ impl QuicEndpoint {
     ) -> io::Result<QuicConnection> {
         let connection_state = {
             let mut state = self.0.state.borrow_mut();
-            let to = SocketAddr::from((host_address(to.0), to.1));
+            let to = socket_address(to);
             let connected = state.proto.connect(now(), config, to, name).map_err(io::Error::other)?;
             state.add(connected)
         };
         self.0.changed.notify_one();
+
         let connection = QuicConnection {
             shared: self.0.clone(),
             state: connection_state,
@@ -163,6 +169,7 @@ async fn drive(shared: Rc<SharedEndpoint>) {
                 None => pending().await,
             }
         };
+
         tokio::select! {
             // Poll in a fixed order to keep runs deterministic.
             biased;
@@ -175,13 +182,13 @@ async fn drive(shared: Rc<SharedEndpoint>) {
 
 impl SharedEndpoint {
     /// Passes an incoming datagram to the endpoint.
-    fn handle_datagram(&self, Datagram { from, bytes, .. }: &Datagram) {
-        let (mut state, mut buffer) = (self.state.borrow_mut(), Vec::new());
-        let from = SocketAddr::from((host_address(from.0), from.1));
-        match state
-            .proto
-            .handle(now(), from, None, None, BytesMut::from(&bytes[..]), &mut buffer)
-        {
+    fn handle_datagram(&self, datagram: &Datagram) {
+        let mut state = self.state.borrow_mut();
+        let mut buffer = Vec::new();
+        let from = socket_address(datagram.from);
+        let bytes = BytesMut::from(&datagram.bytes[..]);
+
+        match state.proto.handle(now(), from, None, None, bytes, &mut buffer) {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
                 if let Some(connection_state) = state.connections.get(&handle.0) {
                     connection_state.borrow_mut().proto.handle_event(event);
@@ -192,12 +199,15 @@ impl SharedEndpoint {
                     Ok(accepted) => {
                         let connection_state = state.add(accepted);
                         state.incoming.push_back(connection_state);
-                        state.accepting.take().into_iter().for_each(Waker::wake);
+                        if let Some(waker) = state.accepting.take() {
+                            waker.wake();
+                        }
                     }
-                    Err(refused) => refused
-                        .response
-                        .iter()
-                        .for_each(|response| self.send(response, &buffer)),
+                    Err(refused) => {
+                        if let Some(response) = &refused.response {
+                            self.send(response, &buffer);
+                        }
+                    }
                 }
             }
             Some(DatagramEvent::Response(response)) => self.send(&response, &buffer),
@@ -216,21 +226,24 @@ impl SharedEndpoint {
 
     /// Processes the pending work of every connection, and returns the next timer deadline.
     fn poll_connections(&self) -> Option<Instant> {
-        let state = &mut *self.state.borrow_mut();
+        let EndpointState { proto, connections, .. } = &mut *self.state.borrow_mut();
+
         let mut next_deadline: Option<Instant> = None;
-        let EndpointState { proto, connections, .. } = state;
-        connections.retain(|handle, connection_state| {
+        for (handle, connection_state) in connections.iter() {
             let connection_state = &mut *connection_state.borrow_mut();
             if connection_state.proto.poll_timeout().is_some_and(|at| at <= now()) {
                 connection_state.proto.handle_timeout(now());
             }
             self.flush_connection(ConnectionHandle(*handle), proto, connection_state);
-            next_deadline = next_deadline
-                .into_iter()
-                .chain(connection_state.proto.poll_timeout())
-                .min();
-            !connection_state.proto.is_drained()
-        });
+
+            if let Some(deadline) = connection_state.proto.poll_timeout()
+                && next_deadline.is_none_or(|earliest| deadline < earliest)
+            {
+                next_deadline = Some(deadline);
+            }
+        }
+
+        connections.retain(|_, connection_state| !connection_state.borrow().proto.is_drained());
         next_deadline
     }
 
@@ -246,16 +259,19 @@ impl SharedEndpoint {
         let mut made_progress = true;
         while made_progress {
             made_progress = false;
+
             while let Some(transmit) = connection_state.proto.poll_transmit(now(), 1, &mut packet) {
                 self.send(&transmit, &packet);
                 packet.clear();
             }
+
             while let Some(event) = connection_state.proto.poll_endpoint_events() {
                 if let Some(reply) = endpoint.handle_event(handle, event) {
                     connection_state.proto.handle_event(reply);
                     made_progress = true;
                 }
             }
+
             while let Some(event) = connection_state.proto.poll() {
                 connection_state.dispatch(event);
             }
@@ -285,20 +301,19 @@ impl ConnectionState {
     }
 
     fn wake(&mut self, interest: Interest) {
-        self.waiting
-            .remove(&interest)
-            .into_iter()
-            .flatten()
-            .for_each(Waker::wake);
+        let wakers = self.waiting.remove(&interest).unwrap_or_default();
+        for waker in wakers {
+            waker.wake();
+        }
     }
 
     /// Marks the connection as lost and wakes all waiting tasks.
     fn mark_lost(&mut self, reason: ConnectionError) {
         self.lost.get_or_insert(reason);
-        std::mem::take(&mut self.waiting)
-            .into_values()
-            .flatten()
-            .for_each(Waker::wake);
+        let waiting = std::mem::take(&mut self.waiting);
+        for waker in waiting.into_values().flatten() {
+            waker.wake();
+        }
     }
 }
 
@@ -338,6 +353,7 @@ impl QuicConnection {
         if let Some(lost) = &connection_state.lost {
             return Poll::Ready(Err(lost.clone()));
         }
+
         let waiting = connection_state.waiting.entry(interest).or_default();
         if !waiting.iter().any(|waker| waker.will_wake(context.waker())) {
             waiting.push(context.waker().clone());

@@ -69,6 +69,37 @@ fn to_h3_stream_error(error: ConnectionError) -> StreamErrorIncoming {
     }
 }
 
+fn to_h3_write_error(error: WriteError) -> StreamErrorIncoming {
+    match error {
+        WriteError::Stopped(code) => StreamErrorIncoming::StreamTerminated {
+            error_code: code.into(),
+        },
+        other => StreamErrorIncoming::Unknown(Box::new(other)),
+    }
+}
+
+/// Reads the next chunk of a stream. Returns `None` if the read would block, and `Ok(None)` at the end of the stream.
+fn try_read(proto: &mut quinn_proto::Connection, id: StreamId) -> Option<Result<Option<Bytes>, StreamErrorIncoming>> {
+    let mut stream = proto.recv_stream(id);
+    let mut chunks = match stream.read(true) {
+        Ok(chunks) => chunks,
+        Err(ReadableError::ClosedStream) => return Some(Ok(None)),
+        Err(ReadableError::IllegalOrderedRead) => unreachable!("every read is ordered"),
+    };
+
+    let next = chunks.next(usize::MAX);
+    // `QuicConnection::poll` already wakes the driver, which sends any flow-control update.
+    let _ = chunks.finalize();
+
+    match next {
+        Err(ReadError::Blocked) => None,
+        Err(ReadError::Reset(code)) => Some(Err(StreamErrorIncoming::StreamTerminated {
+            error_code: code.into(),
+        })),
+        Ok(chunk) => Some(Ok(chunk.map(|chunk| chunk.bytes))),
+    }
+}
+
 impl QuicConnection {
     fn poll_accept(&self, context: &Context<'_>, dir: Dir) -> Poll<Result<StreamId, ConnectionErrorIncoming>> {
         self.poll(context, Interest::Accept(dir), |proto| proto.streams().accept(dir))
@@ -120,24 +151,20 @@ impl<B: Buf> quic::Connection<B> for QuicConnection {
 
 impl<B: Buf> quic::SendStream<B> for SendHalf<B> {
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), StreamErrorIncoming>> {
-        while let Some(rest) = self.pending.as_mut().filter(|rest| rest.has_remaining()) {
+        while let Some(rest) = &mut self.pending
+            && rest.has_remaining()
+        {
             let poll_result = self.connection.poll(context, Interest::Write(self.id), |proto| {
                 match proto.send_stream(self.id).write(rest.chunk()) {
                     Err(WriteError::Blocked) => None,
                     written => Some(written),
                 }
             });
-            rest.advance(
-                ready!(poll_result)
-                    .map_err(to_h3_stream_error)?
-                    .map_err(|error| match error {
-                        WriteError::Stopped(code) => StreamErrorIncoming::StreamTerminated {
-                            error_code: code.into(),
-                        },
-                        other => StreamErrorIncoming::Unknown(Box::new(other)),
-                    })?,
-            );
+            let write_result = ready!(poll_result).map_err(to_h3_stream_error)?;
+            let written = write_result.map_err(to_h3_write_error)?;
+            rest.advance(written);
         }
+
         self.pending = None;
         Poll::Ready(Ok(()))
     }
@@ -182,25 +209,11 @@ impl quic::RecvStream for RecvHalf {
         if self.has_ended {
             return Poll::Ready(Ok(None));
         }
+
         let id = self.id;
-        let read = self.connection.poll(context, Interest::Read(id), |proto| {
-            let mut stream = proto.recv_stream(id);
-            let mut chunks = match stream.read(true) {
-                Ok(chunks) => chunks,
-                Err(ReadableError::ClosedStream) => return Some(Ok(None)),
-                Err(ReadableError::IllegalOrderedRead) => unreachable!("every read is ordered"),
-            };
-            let next = chunks.next(usize::MAX);
-            // `poll` already wakes the driver, which sends any flow-control update.
-            let _ = chunks.finalize();
-            match next {
-                Err(ReadError::Blocked) => None,
-                Err(ReadError::Reset(code)) => Some(Err(StreamErrorIncoming::StreamTerminated {
-                    error_code: code.into(),
-                })),
-                Ok(chunk) => Some(Ok(chunk.map(|chunk| chunk.bytes))),
-            }
-        });
+        let read = self
+            .connection
+            .poll(context, Interest::Read(id), |proto| try_read(proto, id));
         let read = ready!(read).map_err(to_h3_stream_error)?;
         self.has_ended = !matches!(read, Ok(Some(_)));
         Poll::Ready(read)

@@ -12,7 +12,7 @@ use quinn_proto::transport_parameters::TransportParameters;
 use quinn_proto::{ConnectError, ConnectionId, Side, TransportError, TransportErrorCode};
 use rustls::pki_types::ServerName;
 use rustls::quic::{
-    ClientConnection, Connection, DirectionalKeys, HeaderProtectionKey, KeyChange, Keys as TlsKeys, PacketKey, Secrets,
+    ClientConnection, Connection, HeaderProtectionKey, KeyChange, Keys as TlsKeys, PacketKey, Secrets,
     ServerConnection, Suite, Version,
 };
 use std::any::Any;
@@ -48,10 +48,12 @@ impl crypto::ClientConfig for QuicClientCrypto {
         if version != VERSION {
             return Err(ConnectError::UnsupportedVersion);
         }
+
         let invalid = |_| ConnectError::InvalidServerName(name.into());
         let server = ServerName::try_from(name.to_string()).map_err(invalid)?;
         let inner = ClientConnection::new(self.0.clone(), Version::V1, server, encode_parameters(parameters));
         let inner = inner.expect("the configuration enables TLS 1.3").into();
+
         Ok(Box::new(TlsSession {
             inner,
             is_handshake_data_reported: false,
@@ -104,16 +106,14 @@ fn initial_keys(suite: Suite, client: &ConnectionId, side: Side) -> Keys {
 
 fn keys(keys: TlsKeys) -> Keys {
     let TlsKeys { local, remote } = keys;
-    let split = |keys: DirectionalKeys| (HeaderProtection(keys.header), PacketProtection(keys.packet));
-    let ((local_header, local_packet), (remote_header, remote_packet)) = (split(local), split(remote));
     Keys {
         header: KeyPair {
-            local: Box::new(local_header),
-            remote: Box::new(remote_header),
+            local: Box::new(HeaderProtection(local.header)),
+            remote: Box::new(HeaderProtection(remote.header)),
         },
         packet: KeyPair {
-            local: Box::new(local_packet),
-            remote: Box::new(remote_packet),
+            local: Box::new(PacketProtection(local.packet)),
+            remote: Box::new(PacketProtection(remote.packet)),
         },
     }
 }
@@ -176,8 +176,14 @@ impl Session for TlsSession {
                 reason: format!("TLS: {error}"),
             },
         })?;
+
+        // quinn expects `true` exactly once, when the application protocol has been chosen.
         let is_chosen = self.inner.alpn_protocol().is_some() || !self.is_handshaking();
-        Ok(is_chosen && !std::mem::replace(&mut self.is_handshake_data_reported, true))
+        if !is_chosen || self.is_handshake_data_reported {
+            return Ok(false);
+        }
+        self.is_handshake_data_reported = true;
+        Ok(true)
     }
 
     fn transport_parameters(&self) -> Result<Option<TransportParameters>, TransportError> {
@@ -227,27 +233,38 @@ impl Session for TlsSession {
 /// after the packet number's offset.
 struct HeaderProtection(Box<dyn HeaderProtectionKey>);
 
+/// The parts of a packet that header protection uses.
+struct HeaderParts<'a> {
+    first_byte: &'a mut u8,
+    packet_number: &'a mut [u8],
+    sample: &'a [u8],
+}
+
 impl HeaderProtection {
-    fn apply(&self, pn_offset: usize, packet: &mut [u8], is_masked: bool) {
+    fn split<'a>(&self, pn_offset: usize, packet: &'a mut [u8]) -> HeaderParts<'a> {
         let (header, sample) = packet.split_at_mut(pn_offset + 4);
         let (first, rest) = header.split_at_mut(1);
-        let number = &mut rest[pn_offset - 1..pn_offset + 3];
-        let sample = &sample[..self.0.sample_len()];
-        let done = match is_masked {
-            true => self.0.decrypt_in_place(sample, &mut first[0], number),
-            false => self.0.encrypt_in_place(sample, &mut first[0], number),
-        };
-        done.expect("the sample has the length that the key requires");
+        HeaderParts {
+            first_byte: &mut first[0],
+            packet_number: &mut rest[pn_offset - 1..pn_offset + 3],
+            sample: &sample[..self.0.sample_len()],
+        }
     }
 }
 
 impl HeaderKey for HeaderProtection {
     fn decrypt(&self, pn_offset: usize, packet: &mut [u8]) {
-        self.apply(pn_offset, packet, true);
+        let parts = self.split(pn_offset, packet);
+        self.0
+            .decrypt_in_place(parts.sample, parts.first_byte, parts.packet_number)
+            .expect("the sample has the length that the key requires");
     }
 
     fn encrypt(&self, pn_offset: usize, packet: &mut [u8]) {
-        self.apply(pn_offset, packet, false);
+        let parts = self.split(pn_offset, packet);
+        self.0
+            .encrypt_in_place(parts.sample, parts.first_byte, parts.packet_number)
+            .expect("the sample has the length that the key requires");
     }
 
     fn sample_size(&self) -> usize {

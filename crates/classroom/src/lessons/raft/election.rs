@@ -41,7 +41,11 @@ impl RaftElection {
 impl LessonModel for RaftElection {
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in [SIMULTANEOUS, STAGGERED] {
-            let (votes, leader, term) = if self.is_split(variant) { (2, 0, 3) } else { (3, 2, 2) };
+            let is_split = self.is_split(variant);
+            let votes = if is_split { 2 } else { 3 };
+            let leader = if is_split { 0 } else { 2 };
+            let term = if is_split { 3 } else { 2 };
+
             claims.add_exact(
                 VOTES,
                 variant,
@@ -61,16 +65,20 @@ impl LessonModel for RaftElection {
     fn raft_script(&self, variant: &str) -> Option<RaftScript> {
         let mut script = RaftScript::new(&[("west", 3), ("east", 2)]);
         script.client_timeout_ms = 10 * REMOTE_MS;
+
         script.time_out(START_MS, 1);
         script.write(400, 1);
         script.write(600, 1);
         script.crash(2000, END_MS, 1);
+
         script.time_out(TIMEOUT_MS, 2);
         script.time_out(TIMEOUT_MS + self.gap_ms(variant), 5);
         if self.is_split(variant) {
             script.time_out(4000, 4);
         }
-        (script.question_ms, script.end_ms) = (TIMEOUT_MS + LOCAL_MS / 5, END_MS);
+
+        script.question_ms = TIMEOUT_MS + LOCAL_MS / 5;
+        script.end_ms = END_MS;
         Some(script)
     }
 

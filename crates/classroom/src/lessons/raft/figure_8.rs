@@ -51,7 +51,9 @@ impl RaftFigure8 {
 impl LessonModel for RaftFigure8 {
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in [COUNTING, CORRECT, CURRENT_TERM] {
-            let (is_committed, is_counting) = (self.is_term_4_committed(variant), variant == COUNTING);
+            let is_committed = self.is_term_4_committed(variant);
+            let is_counting = variant == COUNTING;
+
             let (commit_index, rationale) = match (is_committed, is_counting) {
                 (true, _) => (
                     3,
@@ -61,6 +63,7 @@ impl LessonModel for RaftFigure8 {
                 (false, false) => (1, "entry 2 is on a majority, but it is not from the current term"),
             };
             claims.add_exact(COMMIT_INDEX, variant, commit_index, rationale);
+
             claims.add_exact(
                 N5_ELECTED,
                 variant,
@@ -76,29 +79,36 @@ impl LessonModel for RaftFigure8 {
         }
     }
 
+    /// Reproduces panels (a) to (e) of figure 8 in the Raft paper.
     fn raft_script(&self, variant: &str) -> Option<RaftScript> {
         let mut script = RaftScript::new(&[("cluster", NODES)]);
         if variant == COUNTING {
             script.system = RAFT_PAPER_FIGURE_8;
         }
+
         // The election of term 1 fails, so that the terms of the disputed entries are those of the paper.
         script.partition(0, 300, [1]);
         script.time_out(START_MS, 1);
         script.time_out(500, 1);
+
         // (a) The write reaches only n2.
         script.partition(1800, 2500, [1, 2]);
         script.write(1900, 1);
         script.client_timeout_ms = CRASH_MS - 2000;
+
         // (b) n5 wins term 3, and its entry reaches no other node.
         script.time_out(2500, 5);
         script.partition(2500 + ELECTED_MS, 2800, [5]);
         script.crash(2800, 3200, 5);
+
         // (c) n1 wins term 4. n3 rejects the first AppendEntries, and accepts the write one round trip later.
         script.time_out(TERM_4_MS, 1);
         let reply_in_flight_ms = TERM_4_MS + ELECTED_MS + 3 * LOCAL_MS;
-        let (copies, entry_3_in_flight_ms) = (self.copies(variant), reply_in_flight_ms + LOCAL_MS);
+        let copies = self.copies(variant);
+        let entry_3_in_flight_ms = reply_in_flight_ms + LOCAL_MS;
         script.partition(TERM_4_MS + ELECTED_MS, entry_3_in_flight_ms, 1..=copies.max(3));
         script.partition(entry_3_in_flight_ms, CRASH_MS, 1..=copies);
+
         // (d) or (e)
         script.crash(CRASH_MS, 6200, 1);
         script.time_out(4800, 5);
@@ -106,7 +116,9 @@ impl LessonModel for RaftFigure8 {
             script.time_out(5500, 2);
         }
         script.read(7200, 5);
-        (script.question_ms, script.end_ms) = (reply_in_flight_ms, 8200);
+
+        script.question_ms = reply_in_flight_ms;
+        script.end_ms = 8200;
         Some(script)
     }
 

@@ -55,8 +55,12 @@ impl LessonModel for RaftIntro {
         }
         script.time_out(10_000, 2);
         script.write(11_000, 2);
-        (script.question_ms, script.end_ms) = (CRASH_MS + LOCAL_MS, END_MS);
-        let (candidate_ms, leader_ms) = (ELECTION_MIN_MS + LOCAL_MS / 2, ELECTION_MIN_MS + ELECTED_MS);
+
+        script.question_ms = CRASH_MS + LOCAL_MS;
+        script.end_ms = END_MS;
+
+        let candidate_ms = ELECTION_MIN_MS + LOCAL_MS / 2;
+        let leader_ms = ELECTION_MIN_MS + ELECTED_MS;
         let stored_ms = WRITE_MS + 3 * LOCAL_MS + LOCAL_MS / 2;
         script.paragraph_ms = vec![
             0,
@@ -72,12 +76,12 @@ impl LessonModel for RaftIntro {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
+            let n2 = &states_at(&run.trace, END_MS)[1];
+            // The no-op and the write are both from term 1.
+            let has_write = n2.log.starts_with(&[1, 1]);
             vec![
                 Measurement::new(IS_ELECTED, indicator(leader_of(&run.trace, 2).is_some())),
-                Measurement::new(
-                    HAS_WRITE,
-                    indicator(states_at(&run.trace, END_MS)[1].log.starts_with(&[1, 1])),
-                ),
+                Measurement::new(HAS_WRITE, indicator(has_write)),
             ]
         })
     }

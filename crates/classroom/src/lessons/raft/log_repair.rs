@@ -29,19 +29,93 @@ const FIGURE_7: [&[u64]; NODES as usize] = [
     &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
 ];
 
-/// A period of a term: the nodes that are connected to the leader, and the number of writes that the leader receives.
-type Period = (&'static [u16], u64);
+/// A part of a term in which the network does not change.
+struct Phase {
+    /// The nodes that are connected to the leader.
+    connected: &'static [u16],
+    /// The number of writes that the leader receives.
+    writes: u64,
+}
 
-/// The leader and the periods of terms 1 to 7. A leader appends a no-op in its first period, and crashes after its last.
-const TERMS: [(u16, &[Period]); 7] = [
-    (1, &[(&[1, 2, 3, 4, 5, 6, 7], 2)]),
-    (7, &[(&[7], 2)]),
-    (7, &[(&[7], 4)]),
-    (6, &[(&[1, 2, 3, 4, 5, 6], 0), (&[1, 2, 4, 5, 6], 1), (&[6], 2)]),
-    (1, &[(&[1, 2, 4, 5], 1)]),
-    (4, &[(&[1, 2, 4, 5], 1), (&[1, 4, 5], 1), (&[4], 1)]),
-    (5, &[(&[5], 1)]),
+/// A term. Its leader appends a no-op in the first phase, and crashes after the last.
+struct Term {
+    leader: u16,
+    phases: &'static [Phase],
+}
+
+/// Terms 1 to 7.
+const TERMS: [Term; 7] = [
+    Term {
+        leader: 1,
+        phases: &[Phase {
+            connected: &[1, 2, 3, 4, 5, 6, 7],
+            writes: 2,
+        }],
+    },
+    Term {
+        leader: 7,
+        phases: &[Phase {
+            connected: &[7],
+            writes: 2,
+        }],
+    },
+    Term {
+        leader: 7,
+        phases: &[Phase {
+            connected: &[7],
+            writes: 4,
+        }],
+    },
+    Term {
+        leader: 6,
+        phases: &[
+            Phase {
+                connected: &[1, 2, 3, 4, 5, 6],
+                writes: 0,
+            },
+            Phase {
+                connected: &[1, 2, 4, 5, 6],
+                writes: 1,
+            },
+            Phase {
+                connected: &[6],
+                writes: 2,
+            },
+        ],
+    },
+    Term {
+        leader: 1,
+        phases: &[Phase {
+            connected: &[1, 2, 4, 5],
+            writes: 1,
+        }],
+    },
+    Term {
+        leader: 4,
+        phases: &[
+            Phase {
+                connected: &[1, 2, 4, 5],
+                writes: 1,
+            },
+            Phase {
+                connected: &[1, 4, 5],
+                writes: 1,
+            },
+            Phase {
+                connected: &[4],
+                writes: 1,
+            },
+        ],
+    },
+    Term {
+        leader: 5,
+        phases: &[Phase {
+            connected: &[5],
+            writes: 1,
+        }],
+    },
 ];
+
 /// The time between two writes, and for which a crashed leader is down.
 const STEP_MS: u64 = 100;
 
@@ -53,46 +127,55 @@ pub(crate) struct RaftLogRepair {
 }
 
 impl RaftLogRepair {
+    /// Plays terms 1 to 7, and then lets the candidate start the election of term 8.
     fn script(&self) -> RaftScript {
         let mut script = RaftScript::new(&[("cluster", NODES)]);
         let mut now_ms = 0;
-        for (leader, periods) in TERMS {
+
+        for Term { leader, phases } in TERMS {
             script.time_out(now_ms.max(START_MS), leader);
             now_ms += ELECTED_MS;
-            for &(connected, writes) in periods {
-                (0..writes).for_each(|write| script.write(now_ms + write * STEP_MS, leader));
-                // The clients give up within the period, so they do not retry at the next leader.
+
+            for &Phase { connected, writes } in phases {
+                for write in 0..writes {
+                    script.write(now_ms + write * STEP_MS, leader);
+                }
+                // The clients give up within the phase, so they do not retry at the next leader.
                 let until_ms = now_ms + writes * STEP_MS + script.client_timeout_ms;
                 script.partition(now_ms, until_ms, connected.iter().copied());
                 now_ms = until_ms;
             }
+
             script.crash(now_ms, now_ms + STEP_MS, leader);
             now_ms += 2 * STEP_MS;
         }
+
         script.time_out(now_ms, self.candidate);
-        (1..=NODES).for_each(|node| script.read(now_ms + 1500, node));
-        (script.question_ms, script.end_ms) = (now_ms + 10, now_ms + 2500);
+        for node in 1..=NODES {
+            script.read(now_ms + 1500, node);
+        }
+
+        script.question_ms = now_ms + 10;
+        script.end_ms = now_ms + 2500;
         script
     }
 }
 
 /// Returns the number of entries of `log` from the first one that `other` does not have.
 fn divergent_entries(log: &[u64], other: &[u64]) -> u64 {
-    (log.len()
-        - log
-            .iter()
-            .zip(other)
-            .take_while(|(ours, theirs)| ours == theirs)
-            .count()) as u64
+    let common_prefix = log.iter().zip(other).take_while(|(ours, theirs)| ours == theirs);
+    (log.len() - common_prefix.count()) as u64
 }
 
 impl LessonModel for RaftLogRepair {
     fn add_predictions(&self, claims: &mut Predictions) {
+        // Logs are compared by their last term, and then by their length (Raft paper, section 5.4.1).
         let candidate = FIGURE_7[usize::from(self.candidate) - 1];
         let votes = FIGURE_7
             .iter()
             .filter(|log| (log.last(), log.len()) <= (candidate.last(), candidate.len()))
             .count();
+
         claims.add_exact(
             IS_FIGURE_7,
             VARIANT,
@@ -105,6 +188,7 @@ impl LessonModel for RaftLogRepair {
             votes as u64,
             "a node refuses a candidate whose log is less up to date than its own",
         );
+
         let is_elected = votes >= majority(NODES).into();
         for (claim, node) in DELETED {
             let deleted = if is_elected {
@@ -128,14 +212,18 @@ impl LessonModel for RaftLogRepair {
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let script = self.script();
         run_script(self, setup, |run| {
-            let [before, after] = [script.question_ms, script.end_ms].map(|at_ms| states_at(&run.trace, at_ms));
+            let before = states_at(&run.trace, script.question_ms);
+            let after = states_at(&run.trace, script.end_ms);
+
             let is_figure_7 = before.iter().map(|state| &state.log[..]).eq(FIGURE_7);
             let mut measured = vec![
                 Measurement::new(IS_FIGURE_7, indicator(is_figure_7)),
                 Measurement::new(VOTES, count_votes(&run.trace, 8, self.candidate)),
             ];
-            let deleted = |node: usize| divergent_entries(&before[node - 1].log, &after[node - 1].log) as f64;
-            measured.extend(DELETED.map(|(claim, node)| Measurement::new(claim, deleted(node))));
+            for (claim, node) in DELETED {
+                let deleted = divergent_entries(&before[node - 1].log, &after[node - 1].log);
+                measured.push(Measurement::new(claim, deleted as f64));
+            }
             measured
         })
     }

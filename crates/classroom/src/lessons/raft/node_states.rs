@@ -21,11 +21,16 @@ pub(super) struct NodeState {
 pub(super) fn states_at(trace: &Trace, at_ms: u64) -> Vec<NodeState> {
     let mut states = vec![NodeState::default(); trace.nodes];
     for event in trace.events.iter().take_while(|event| event.t_ns <= at_ms * 1_000_000) {
+        // Skip the events of the world, which is host 0, and of the clients.
         let Some(state) = states.get_mut(event.host.index().wrapping_sub(1)) else {
             continue;
         };
+
         match event.kind {
-            EventKind::Role { role, term, .. } => (state.role, state.term) = (Some(role), term),
+            EventKind::Role { role, term, .. } => {
+                state.role = Some(role);
+                state.term = term;
+            }
             EventKind::Crash => state.role = None,
             EventKind::Vote { candidate, .. } => state.voted_for = (candidate != HostId::WORLD).then_some(candidate),
             EventKind::Append { at, .. } => state.log.push(at.term),

@@ -58,6 +58,7 @@ impl LessonModel for RaftReplication {
             } else {
                 INDEX - 1
             };
+
             claims.add_exact(
                 LEADER_COMMIT,
                 variant,
@@ -82,12 +83,15 @@ impl LessonModel for RaftReplication {
     fn raft_script(&self, variant: &str) -> Option<RaftScript> {
         let mut script = RaftScript::new(&[("cluster", NODES)]);
         script.client_timeout_ms = 4000;
+
         script.time_out(START_MS, 1);
         script.write(400, 1);
         script.partition(1500, HEALED_MS, 1..=self.leader_side(variant));
         script.write(WRITE_MS, 1);
+
         // The write has reached the leader, but no follower.
-        (script.question_ms, script.end_ms) = (WRITE_MS + LOCAL_MS + LOCAL_MS / 2, END_MS);
+        script.question_ms = WRITE_MS + LOCAL_MS + LOCAL_MS / 2;
+        script.end_ms = END_MS;
         Some(script)
     }
 

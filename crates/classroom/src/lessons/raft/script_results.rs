@@ -35,10 +35,13 @@ fn state_table(trace: &Trace, at_ms: u64) -> EvidenceTable {
         at_ms as f64 / 1000.0
     );
     let mut table = EvidenceTable::new(title, &["node", "role", "term", "vote", "commit"]);
+
     let length = states.iter().map(|state| state.log.len()).max().unwrap_or(0);
-    table
-        .header
-        .extend((1..=length).map(|index| if index == 1 { "log 1".into() } else { index.to_string() }));
+    for index in 1..=length {
+        let column = if index == 1 { "log 1".into() } else { index.to_string() };
+        table.header.push(column);
+    }
+
     for (node, state) in trace.node_ids().zip(states) {
         let role = match state.role {
             Some(Role::Leader) => "leader",
@@ -47,6 +50,7 @@ fn state_table(trace: &Trace, at_ms: u64) -> EvidenceTable {
             None => "crashed",
         };
         let vote = state.voted_for.map_or("-".into(), |candidate| candidate.to_string());
+
         let cells = [
             node.to_string(),
             role.into(),

@@ -4,8 +4,8 @@
 //! The built-in providers of rustls are unsuitable: they use the operating system's entropy, and they need a C
 //! compiler, which is not available for the WebAssembly build.
 
+use super::TAG_LEN;
 use super::quic_packet_protection::{PacketCipher, QuicAes128Gcm};
-use super::{TAG_LEN, cipher};
 use ed25519_dalek::{Signer as _, VerifyingKey};
 use hmac::{Hmac, KeyInit, Mac};
 use rustls::crypto::cipher::{
@@ -134,11 +134,11 @@ struct HmacKey(Hmac<Sha256>);
 impl rustls_hmac::Key for HmacKey {
     fn sign_concat(&self, first: &[u8], middle: &[&[u8]], last: &[u8]) -> rustls_hmac::Tag {
         let mut mac = self.0.clone();
-        [first]
-            .iter()
-            .chain(middle)
-            .chain(&[last])
-            .for_each(|part| mac.update(part));
+        mac.update(first);
+        for part in middle {
+            mac.update(part);
+        }
+        mac.update(last);
         rustls_hmac::Tag::new(&mac.finalize().into_bytes())
     }
 
@@ -195,10 +195,12 @@ impl SignatureVerificationAlgorithm for Ed25519 {
         if FIRST_VALID.get().is_some_and(|valid| *valid == inputs) {
             return Ok(());
         }
+
         let key = VerifyingKey::from_bytes(key.try_into().map_err(|_| InvalidSignature)?);
         let signature = ed25519_dalek::Signature::from_slice(signature).map_err(|_| InvalidSignature)?;
         key.and_then(|key| key.verify_strict(message, &signature))
             .map_err(|_| InvalidSignature)?;
+
         FIRST_VALID.get_or_init(|| inputs.map(Vec::from));
         Ok(())
     }
@@ -242,11 +244,11 @@ struct Aes;
 
 impl Tls13AeadAlgorithm for Aes {
     fn encrypter(&self, key: AeadKey, iv: Iv) -> Box<dyn MessageEncrypter> {
-        Box::new(RecordCipher(PacketCipher(cipher(&key), iv)))
+        Box::new(RecordCipher(PacketCipher::new(&key, iv)))
     }
 
     fn decrypter(&self, key: AeadKey, iv: Iv) -> Box<dyn MessageDecrypter> {
-        Box::new(RecordCipher(PacketCipher(cipher(&key), iv)))
+        Box::new(RecordCipher(PacketCipher::new(&key, iv)))
     }
 
     fn key_len(&self) -> usize {
@@ -267,10 +269,12 @@ impl MessageEncrypter for RecordCipher {
         let mut payload = PrefixedPayload::with_capacity(length);
         payload.extend_from_chunks(&message.payload);
         payload.extend_from_slice(&message.typ.to_array());
+
         let tag = self
             .0
             .encrypt_in_place(number, &make_tls13_aad(length), payload.as_mut())?;
         payload.extend_from_slice(tag.as_ref());
+
         Ok(OutboundOpaqueMessage::new(
             ContentType::ApplicationData,
             ProtocolVersion::TLSv1_2,

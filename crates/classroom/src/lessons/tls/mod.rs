@@ -14,7 +14,6 @@ use aes_gcm::{Aes128Gcm, KeyInit};
 use crypto_provider::{PrivateKey, provider};
 use rcgen::{CertificateParams, KeyIdMethod, PublicKeyData, SerialNumber, SignatureAlgorithm};
 use rustls::client::Resumption;
-use rustls::crypto::cipher::AeadKey;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{NoServerSessionStorage, ProducesTickets};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -40,11 +39,6 @@ const TICKET_LIFETIME_S: u32 = 604_800;
 const NONCE_LEN: usize = 12;
 /// The length of an AES-GCM authentication tag in bytes.
 const TAG_LEN: usize = 16;
-
-/// Creates a cipher from a key that rustls derived.
-fn cipher(key: &AeadKey) -> Aes128Gcm {
-    Aes128Gcm::new_from_slice(key.as_ref()).expect("rustls derives keys of the requested length")
-}
 
 /// A time provider that reads the simulated clock.
 #[derive(Debug)]
@@ -87,9 +81,11 @@ static CERTIFICATE_AND_KEY: LazyLock<(CertificateDer<'static>, PrivateKey)> = La
         public: key.verifying_key().to_bytes(),
         key: key.clone(),
     };
+
     let mut params = CertificateParams::new([SERVER_NAME.to_string()]).expect("the server name is a valid DNS name");
     params.serial_number = Some(SerialNumber::from(1));
     params.key_identifier_method = KeyIdMethod::PreSpecified(vec![1]);
+
     let certificate = params.self_signed(&issuer).expect("Ed25519 signing cannot fail");
     (certificate.der().clone(), PrivateKey(key))
 });
@@ -126,7 +122,9 @@ impl ProducesTickets for TicketKey {
 
     fn encrypt(&self, plain: &[u8]) -> Option<Vec<u8>> {
         let mut nonce = [0; NONCE_LEN];
-        nonce[..8].copy_from_slice(&self.issued.fetch_add(1, Ordering::Relaxed).to_le_bytes());
+        let serial = self.issued.fetch_add(1, Ordering::Relaxed);
+        nonce[..8].copy_from_slice(&serial.to_le_bytes());
+
         let sealed = self.cipher().encrypt(&nonce.into(), plain).ok()?;
         Some([nonce.as_slice(), &sealed].concat())
     }
@@ -141,6 +139,7 @@ impl ProducesTickets for TicketKey {
 pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
     let (certificate, key) = &*CERTIFICATE_AND_KEY;
     let certified = CertifiedKey::new(vec![certificate.clone()], Arc::new(key.clone()));
+
     let builder = ServerConfig::builder_with_details(Arc::new(provider()), Arc::new(SimulatedClock));
     let versions = builder
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -148,6 +147,7 @@ pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
     let mut config = versions
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
+
     config.session_storage = Arc::new(NoServerSessionStorage {});
     match tickets {
         Some(tickets) => {
@@ -159,22 +159,27 @@ pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
     config
 }
 
-/// Returns a client configuration that trusts the certificate and, if `enable_resumption` is set, caches one session.
-pub(crate) fn client_config(enable_resumption: bool) -> ClientConfig {
+/// Returns a client configuration that trusts the certificate and does not resume sessions.
+pub(crate) fn client_config() -> ClientConfig {
+    let (certificate, _) = &*CERTIFICATE_AND_KEY;
     let mut roots = RootCertStore::empty();
     roots
-        .add(CERTIFICATE_AND_KEY.0.clone())
+        .add(certificate.clone())
         .expect("the certificate is a valid trust anchor");
+
     let builder = ClientConfig::builder_with_details(Arc::new(provider()), Arc::new(SimulatedClock));
     let versions = builder
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("the provider supports TLS 1.3");
     let mut config = versions.with_root_certificates(roots).with_no_client_auth();
-    config.resumption = if enable_resumption {
-        Resumption::in_memory_sessions(1)
-    } else {
-        Resumption::disabled()
-    };
+    config.resumption = Resumption::disabled();
+    config
+}
+
+/// Like [`client_config`], but caches one session for resumption.
+pub(crate) fn resuming_client_config() -> ClientConfig {
+    let mut config = client_config();
+    config.resumption = Resumption::in_memory_sessions(1);
     config
 }
 
@@ -185,15 +190,15 @@ pub(crate) fn server_name() -> ServerName<'static> {
 
 /// Performs the server side of a handshake.
 ///
-/// After the `ClientHello` arrives, calls `work` and awaits the result before responding. The argument of `work` is
-/// `true` if the session is resumed. `work` models the CPU cost, because the real cryptography takes no simulated time.
+/// After the `ClientHello` arrives, calls `work` with the kind of handshake and awaits the result before responding.
+/// `work` models the CPU cost, because the real cryptography takes no simulated time.
 ///
 /// # Errors
 /// Returns an error if the connection closes first or the client violates the protocol.
 pub(crate) async fn accept<S, F>(
     stream: &mut S,
     config: Arc<ServerConfig>,
-    work: impl FnOnce(bool) -> F,
+    work: impl FnOnce(HandshakeKind) -> F,
 ) -> io::Result<ServerConnection>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -202,18 +207,25 @@ where
     let mut connection = ServerConnection::new(config).map_err(io::Error::other)?;
     let mut work = Some(work);
     let mut buffer = [0; 4096];
+
     while connection.is_handshaking() {
         let length = stream.read(&mut buffer).await?;
         if length == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+
         let mut rest = &buffer[..length];
         while !rest.is_empty() {
             connection.read_tls(&mut rest)?;
             connection.process_new_packets().map_err(io::Error::other)?;
         }
-        if let Some(work) = work.take_if(|_| connection.wants_write()) {
-            work(connection.handshake_kind() == Some(HandshakeKind::Resumed)).await;
+
+        // The work is done once, before the first response.
+        if connection.wants_write()
+            && let Some(work) = work.take()
+        {
+            let kind = connection.handshake_kind().unwrap_or(HandshakeKind::Full);
+            work(kind).await;
         }
         send(stream, &mut connection, &[]).await?;
     }
@@ -247,37 +259,47 @@ pub(crate) struct HandshakeTraffic {
     hello: Vec<u8>,
 }
 
+/// The content type of a handshake record (RFC 8446, section 5.1).
+const HANDSHAKE_RECORD: u8 = 22;
+/// The message type of a `ServerHello` (RFC 8446, section 4).
+const SERVER_HELLO: u8 = 2;
 /// The `pre_shared_key` extension, with which a server accepts resumption (RFC 8446, section 4.2.11).
 const PRE_SHARED_KEY: u16 = 41;
 /// An upper bound on the length of a `ServerHello`, in bytes.
 const MAX_HELLO_LEN: usize = 512;
 
 impl HandshakeTraffic {
+    fn read_u16(&self, offset: usize) -> Option<u16> {
+        let bytes = self.hello.get(offset..)?.first_chunk()?;
+        Some(u16::from_be_bytes(*bytes))
+    }
+
     /// Returns whether the server resumed a session, or `None` if the `ServerHello` is incomplete.
     pub(crate) fn is_resumed(&self) -> Option<bool> {
-        let read_u16 = |offset: usize| {
-            Some(usize::from(u16::from_be_bytes([
-                *self.hello.get(offset)?,
-                *self.hello.get(offset + 1)?,
-            ])))
-        };
         // Layout: record header (5 bytes), message header (4), version (2), random (32), length-prefixed session ID.
-        let (record, message) = (self.hello.first()?, self.hello.get(5)?);
-        if (*record, *message) != (22, 2) {
+        let record_type = *self.hello.first()?;
+        let message_type = *self.hello.get(5)?;
+        if record_type != HANDSHAKE_RECORD || message_type != SERVER_HELLO {
             return None;
         }
-        let id = usize::from(*self.hello.get(43)?);
+        let session_id_len = usize::from(*self.hello.get(43)?);
+
         // Skip the cipher suite (2 bytes) and the compression method (1).
-        let mut offset = 44 + id + 3;
-        let end = offset + 2 + read_u16(offset)?;
+        let mut offset = 44 + session_id_len + 3;
+        let extensions_len = usize::from(self.read_u16(offset)?);
         offset += 2;
+
+        // Each extension starts with its type (2 bytes) and its length (2).
+        let end = offset + extensions_len;
         while offset < end {
-            if read_u16(offset)? == usize::from(PRE_SHARED_KEY) {
+            if self.read_u16(offset)? == PRE_SHARED_KEY {
                 return Some(true);
             }
-            offset += 4 + read_u16(offset + 2)?;
+            offset += 4 + usize::from(self.read_u16(offset + 2)?);
         }
-        (self.hello.len() >= end).then_some(false)
+
+        let is_complete = self.hello.len() >= end;
+        is_complete.then_some(false)
     }
 }
 
@@ -303,6 +325,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for TappedStream<S> {
         let this = self.get_mut();
         let before = buffer.filled().len();
         let polled = Pin::new(&mut this.stream).poll_read(context, buffer);
+
         let received = &buffer.filled()[before..];
         this.traffic.bytes_received += received.len() as u64;
         let room = MAX_HELLO_LEN - this.traffic.hello.len();
@@ -336,61 +359,80 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TappedStream<S> {
 mod tests {
     use super::super::simulation_helpers::{SharedValue, SimulationBuilder};
     use super::*;
+    use schism::host::Host;
+    use schism::host::stream::Stream;
     use schism::trace::digest::Digest;
     use std::cell::Cell;
     use tokio_rustls::TlsConnector;
 
-    /// A connection's traffic, its handshake kind according to rustls, and the data that the client received.
-    type Handshake = (HandshakeTraffic, Option<HandshakeKind>, Vec<u8>);
+    #[derive(Debug, Clone)]
+    struct Handshake {
+        traffic: HandshakeTraffic,
+        /// The kind according to rustls.
+        kind: Option<HandshakeKind>,
+        /// The data that the client received.
+        response: Vec<u8>,
+    }
+
+    async fn welcome(mut stream: Stream, config: Arc<ServerConfig>) {
+        let reported = Cell::new(None);
+        let work = |kind| {
+            reported.set(Some(kind));
+            std::future::ready(())
+        };
+
+        let mut connection = accept(&mut stream, config, work).await.unwrap();
+        assert_eq!(
+            reported.get(),
+            connection.handshake_kind(),
+            "`work` must receive the kind of handshake"
+        );
+
+        send(&mut stream, &mut connection, b"welcome").await.unwrap();
+    }
+
+    async fn server(host: Host, key: Option<u128>) {
+        let config = Arc::new(server_config(key.map(TicketKey::new)));
+        let listener = host.listen(443).unwrap();
+        loop {
+            let stream = listener.accept().await;
+            host.spawn(welcome(stream, config.clone()));
+        }
+    }
+
+    async fn client(host: Host, connections: usize, log: SharedValue<Vec<Handshake>>) {
+        let connector = TlsConnector::from(Arc::new(resuming_client_config()));
+        for number in 0..connections {
+            let stream = host.connect(&format!("server-{}", number % 2), 443).await.unwrap();
+            let mut stream = connector
+                .connect(server_name(), TappedStream::new(stream))
+                .await
+                .unwrap();
+            let mut response = vec![0; 7];
+            stream.read_exact(&mut response).await.unwrap();
+
+            let (tapped, connection) = stream.into_inner();
+            let handshake = Handshake {
+                traffic: tapped.traffic,
+                kind: connection.handshake_kind(),
+                response,
+            };
+            log.with(|log| log.push(handshake));
+        }
+        std::future::pending().await
+    }
 
     /// Connects one client repeatedly, alternating between two servers with the given ticket keys.
     fn run_handshakes(seed: u64, keys: [Option<u128>; 2], connections: usize) -> (Digest, Vec<Handshake>) {
         let log = SharedValue::new(Vec::new());
+        let client_log = log.clone();
+
         let mut sim = SimulationBuilder::new(seed, 1, 5.0, 5);
         for (number, key) in keys.into_iter().enumerate() {
-            sim = sim.with_host(&format!("server-{number}"), move |host| async move {
-                let config = Arc::new(server_config(key.map(TicketKey::new)));
-                let listener = host.listen(443).unwrap();
-                loop {
-                    let (mut stream, config) = (listener.accept().await, config.clone());
-                    host.spawn(async move {
-                        let reported = Cell::new(None);
-                        let work = |resumed| {
-                            reported.set(Some(resumed));
-                            std::future::ready(())
-                        };
-                        let mut connection = accept(&mut stream, config, work).await.unwrap();
-                        let resumed = connection.handshake_kind() == Some(HandshakeKind::Resumed);
-                        assert_eq!(
-                            reported.get(),
-                            Some(resumed),
-                            "`work` must receive whether the session is resumed"
-                        );
-                        send(&mut stream, &mut connection, b"welcome").await.unwrap();
-                    });
-                }
-            });
+            sim = sim.with_host(&format!("server-{number}"), move |host| server(host, key));
         }
-        let shared_log = log.clone();
-        let sim = sim.with_host("client", move |host| {
-            let shared_log = shared_log.clone();
-            async move {
-                let connector = TlsConnector::from(Arc::new(client_config(true)));
-                for number in 0..connections {
-                    let stream = host.connect(&format!("server-{}", number % 2), 443).await.unwrap();
-                    let mut stream = connector
-                        .connect(server_name(), TappedStream::new(stream))
-                        .await
-                        .unwrap();
-                    let mut response = vec![0; 7];
-                    stream.read_exact(&mut response).await.unwrap();
-                    let (tapped, connection) = stream.into_inner();
-                    shared_log
-                        .with(|shared_log| shared_log.push((tapped.traffic, connection.handshake_kind(), response)));
-                }
-                std::future::pending().await
-            }
-        });
+        sim = sim.with_host("client", move |host| client(host, connections, client_log.clone()));
+
         let output = sim.run().unwrap();
         (output.trace_digest, log.take())
     }
@@ -404,9 +446,19 @@ mod tests {
             ([None, None], [false; 4]),
         ] {
             let (_, handshakes) = run_handshakes(3, keys, 4);
-            let traffic: Vec<_> = handshakes.iter().map(|(traffic, ..)| traffic.is_resumed()).collect();
-            assert_eq!(traffic, resumed.map(Some), "{keys:?}");
-            for (traffic, kind, response) in &handshakes {
+
+            let observed: Vec<_> = handshakes
+                .iter()
+                .map(|handshake| handshake.traffic.is_resumed())
+                .collect();
+            assert_eq!(observed, resumed.map(Some), "{keys:?}");
+
+            for Handshake {
+                traffic,
+                kind,
+                response,
+            } in &handshakes
+            {
                 assert_eq!(
                     *kind == Some(HandshakeKind::Resumed),
                     traffic.is_resumed() == Some(true),
@@ -414,10 +466,11 @@ mod tests {
                 );
                 assert_eq!(response, b"welcome");
             }
+
             // A resumed handshake omits the certificate and the signature.
             if keys == [Some(1), Some(1)] {
                 assert!(
-                    handshakes[1].0.bytes_received + 300 < handshakes[0].0.bytes_received,
+                    handshakes[1].traffic.bytes_received + 300 < handshakes[0].traffic.bytes_received,
                     "{handshakes:?}"
                 );
             }
@@ -428,18 +481,18 @@ mod tests {
     fn handshake_is_deterministic() {
         let keys = [Some(1), Some(1)];
         let (first, _) = run_handshakes(3, keys, 4);
-        assert_eq!(first, run_handshakes(3, keys, 4).0);
-        assert_ne!(
-            first,
-            run_handshakes(4, keys, 4).0,
-            "random bytes must depend on the seed"
-        );
+        let (same_seed, _) = run_handshakes(3, keys, 4);
+        let (other_seed, _) = run_handshakes(4, keys, 4);
+
+        assert_eq!(first, same_seed);
+        assert_ne!(first, other_seed, "random bytes must depend on the seed");
     }
 
     #[test]
     fn truncated_server_hello_is_inconclusive() {
         let (_, handshakes) = run_handshakes(3, [Some(1), Some(1)], 1);
-        let complete = handshakes[0].0.clone();
+        let complete = handshakes[0].traffic.clone();
+
         for length in [0, 4, 43, 60, 90] {
             let truncated = HandshakeTraffic {
                 hello: complete.hello[..length].to_vec(),

@@ -1,6 +1,6 @@
 //! QUIC packet and header protection for the rustls provider (RFC 9001, section 5).
 
-use super::{TAG_LEN, cipher};
+use super::TAG_LEN;
 use aes_gcm::Aes128Gcm;
 use aes_gcm::aead::AeadInOut;
 use aes_gcm::aes::Aes128;
@@ -17,7 +17,7 @@ pub(crate) struct QuicAes128Gcm;
 
 impl Algorithm for QuicAes128Gcm {
     fn packet_key(&self, key: AeadKey, iv: Iv) -> Box<dyn PacketKey> {
-        Box::new(PacketCipher(cipher(&key), iv))
+        Box::new(PacketCipher::new(&key, iv))
     }
 
     fn header_protection_key(&self, key: AeadKey) -> Box<dyn HeaderProtectionKey> {
@@ -31,24 +31,35 @@ impl Algorithm for QuicAes128Gcm {
     }
 }
 
-pub(super) struct PacketCipher(pub Aes128Gcm, pub Iv);
+pub(super) struct PacketCipher {
+    cipher: Aes128Gcm,
+    iv: Iv,
+}
+
+impl PacketCipher {
+    pub(super) fn new(key: &AeadKey, iv: Iv) -> PacketCipher {
+        let cipher = Aes128Gcm::new_from_slice(key.as_ref()).expect("rustls derives keys of the requested length");
+        PacketCipher { cipher, iv }
+    }
+}
 
 impl PacketKey for PacketCipher {
     fn encrypt_in_place(&self, number: u64, header: &[u8], payload: &mut [u8]) -> Result<Tag, Error> {
-        let nonce = Nonce::new(&self.1, number).0.into();
+        let nonce = Nonce::new(&self.iv, number).0.into();
         let tag = self
-            .0
+            .cipher
             .encrypt_inout_detached(&nonce, header, payload.into())
             .map_err(|_| Error::EncryptError)?;
         Ok(Tag::from(tag.as_slice()))
     }
 
     fn decrypt_in_place<'a>(&self, number: u64, header: &[u8], payload: &'a mut [u8]) -> Result<&'a [u8], Error> {
-        let nonce = Nonce::new(&self.1, number).0.into();
+        let nonce = Nonce::new(&self.iv, number).0.into();
         let length = payload.len().checked_sub(TAG_LEN).ok_or(Error::DecryptError)?;
         let (plain, tag) = payload.split_at_mut(length);
         let tag = (&*tag).try_into().map_err(|_| Error::DecryptError)?;
-        self.0
+
+        self.cipher
             .decrypt_inout_detached(&nonce, header, plain.into(), tag)
             .map_err(|_| Error::DecryptError)?;
         Ok(plain)
@@ -69,33 +80,44 @@ impl PacketKey for PacketCipher {
 
 struct HeaderCipher(Aes128);
 
+enum Direction {
+    Encrypt,
+    Decrypt,
+}
+
 impl HeaderCipher {
     /// Masks or unmasks a header (RFC 9001, section 5.4.1).
-    fn mask(&self, sample: &[u8], first: &mut u8, number: &mut [u8], is_masked: bool) -> Result<(), Error> {
+    fn mask(&self, sample: &[u8], first: &mut u8, number: &mut [u8], direction: Direction) -> Result<(), Error> {
         let mut mask: [u8; SAMPLE_LEN] = sample
             .try_into()
             .map_err(|_| Error::General(format!("invalid sample length {}", sample.len())))?;
         self.0.encrypt_block((&mut mask).into());
-        let hidden = mask[0] & if *first & 0x80 == 0x80 { 0x0f } else { 0x1f };
-        let plain = if is_masked { *first ^ hidden } else { *first };
-        let length = usize::from(plain & 0x03) + 1;
-        *first ^= hidden;
-        number
-            .iter_mut()
-            .zip(&mask[1..])
-            .take(length)
-            .for_each(|(byte, mask)| *byte ^= mask);
+
+        let is_long_header = *first & 0x80 != 0;
+        let protected_bits = if is_long_header { 0x0f } else { 0x1f };
+        let original_first = *first;
+        *first ^= mask[0] & protected_bits;
+
+        // The length of the packet number is among the protected bits.
+        let plain_first = match direction {
+            Direction::Encrypt => original_first,
+            Direction::Decrypt => *first,
+        };
+        let length = usize::from(plain_first & 0x03) + 1;
+        for (byte, mask) in number.iter_mut().zip(&mask[1..]).take(length) {
+            *byte ^= mask;
+        }
         Ok(())
     }
 }
 
 impl HeaderProtectionKey for HeaderCipher {
     fn encrypt_in_place(&self, sample: &[u8], first: &mut u8, number: &mut [u8]) -> Result<(), Error> {
-        self.mask(sample, first, number, false)
+        self.mask(sample, first, number, Direction::Encrypt)
     }
 
     fn decrypt_in_place(&self, sample: &[u8], first: &mut u8, number: &mut [u8]) -> Result<(), Error> {
-        self.mask(sample, first, number, true)
+        self.mask(sample, first, number, Direction::Decrypt)
     }
 
     fn sample_len(&self) -> usize {
@@ -128,10 +150,13 @@ mod tests {
             "5a1200130100002e00330024001d00209d3c940d89690b84d08a60993c144eca684d1081287c834d5311bcf32b",
             "b9da1a002b00020304"
         ));
+
         let mut payload = plain.clone();
         let server = keys(Side::Server);
         let tag = server.local.packet.encrypt_in_place(1, &header, &mut payload).unwrap();
         payload.extend_from_slice(tag.as_ref());
+
+        // The packet number is the header's last two bytes, and the sample starts four bytes after its start.
         let mut sent = header.clone();
         let (first, rest) = sent.split_at_mut(1);
         server
@@ -158,6 +183,7 @@ mod tests {
                 .unwrap(),
             plain
         );
+
         payload[0] ^= 1;
         assert!(client.remote.packet.decrypt_in_place(1, &header, &mut payload).is_err());
     }
