@@ -46,21 +46,30 @@ pub(crate) struct GameSession {
     pub phones: Router,
 }
 
-/// Creates a game with a random join code. Each sale lasts `length_ms` milliseconds. Phones connect to the socket
-/// address `join_url`, where they also find the playground unless it is hosted at `site_url`.
-pub(crate) fn create_session(join_url: SocketAddr, length_ms: u64, site_url: Option<&str>) -> GameSession {
-    let code: String = (0..JOIN_CODE_LEN)
-        .map(|_| char::from(JOIN_CODE_ALPHABET[random_range(0..JOIN_CODE_ALPHABET.len())]))
-        .collect();
-    let join_url = format!("http://{join_url}/{code}");
+fn random_join_code() -> String {
+    let mut code = String::new();
+    for _ in 0..JOIN_CODE_LEN {
+        let index = random_range(0..JOIN_CODE_ALPHABET.len());
+        code.push(char::from(JOIN_CODE_ALPHABET[index]));
+    }
+    code
+}
+
+/// Creates a game with a random join code. Each sale lasts `length_ms` milliseconds. Phones connect to `address`,
+/// where they also find the playground unless it is hosted at `site_url`.
+pub(crate) fn create_session(address: SocketAddr, length_ms: u64, site_url: Option<&str>) -> GameSession {
+    let code = random_join_code();
+    let join_url = format!("http://{address}/{code}");
     let shared = shared_state::SharedGame::new(length_ms);
-    let phones = phone_api::router(shared.clone(), &code);
-    let (site_url, phones) = match site_url {
-        Some(site_url) => (site_url.to_owned(), phones),
-        None => (
-            format!("{join_url}/playground/"),
-            phones.merge(student_router(&format!("/{code}/playground"))),
-        ),
+
+    let mut phones = phone_api::router(shared.clone(), &code);
+    if site_url.is_none() {
+        phones = phones.merge(student_router(&format!("/{code}/playground")));
+    }
+
+    let site_url = match site_url {
+        Some(site_url) => site_url.to_owned(),
+        None => format!("{join_url}/playground/"),
     };
     let teacher = teacher_api::router(shared, &join_url, &site_url);
     GameSession {

@@ -4,11 +4,11 @@
 //! cookie scoped to these routes, so a phone cannot act as another player. Requests are limited in size and rate (see
 //! [`players`](super::players)).
 
-use super::players::AuthError;
-use super::purchase_ledger::{PurchaseOutcome, receipt_holders};
+use super::players::{AuthError, EAST, JoinError};
+use super::purchase_ledger::{PurchaseOutcome, seats_with_receipt};
 use super::sale_round::Round;
 use super::shared_state::{GameState, RoundPhase, SharedGame, to_json};
-use crate::playground::http_server::{ConnectionLimits, json_error_response, read_json_body, text_response};
+use crate::playground::http_server::{BodyError, ConnectionLimits, json_error_response, read_json_body, text_response};
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderValue, StatusCode, header};
@@ -32,8 +32,8 @@ const MAX_REQUEST_BYTES: usize = 256;
 /// The delay before a 404, which slows down guessing of the join code.
 const WRONG_CODE_DELAY: Duration = Duration::from_millis(500);
 const COOKIE_NAME: &str = "player";
-const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
-    base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
+    img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The state displayed on a phone.
 #[derive(Serialize)]
@@ -87,6 +87,7 @@ pub(crate) fn router(shared: Arc<SharedGame>, code: &str) -> Router {
     let page = move || async move { text_response("text/html", html) };
     let static_file = |media_type, text: &'static str| get(move || async move { text_response(media_type, text) });
     let route_path = |path: &str| format!("/{code}{path}");
+
     Router::new()
         .route(&route_path(""), get(page.clone()))
         .route(&route_path("/"), get(page))
@@ -103,10 +104,17 @@ pub(crate) fn router(shared: Arc<SharedGame>, code: &str) -> Router {
         .route(&route_path("/buy"), post(buy))
         .fallback(delayed_not_found)
         .layer(middleware::from_fn(add_security_headers))
-        .with_state((shared, format!("/{code}")))
+        .with_state(PhoneState {
+            shared,
+            cookie_path: format!("/{code}"),
+        })
 }
 
-type RouterState = State<(Arc<SharedGame>, String)>;
+#[derive(Clone)]
+struct PhoneState {
+    shared: Arc<SharedGame>,
+    cookie_path: String,
+}
 
 async fn add_security_headers(request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
@@ -133,12 +141,32 @@ fn token(request: &Request) -> Option<&str> {
         .find_map(|cookie| cookie.strip_prefix(COOKIE_NAME)?.strip_prefix('='))
 }
 
-/// A rejected request: the status code and a message for the user.
-struct Rejection(StatusCode, String);
+/// The reason why a request is rejected, as shown to the user.
+#[derive(Debug, thiserror::Error)]
+enum Rejection {
+    #[error("Too many requests. Please wait a moment.")]
+    RateLimited,
+    #[error("Join first.")]
+    NotJoined,
+    #[error(transparent)]
+    Join(#[from] JoinError),
+    #[error(transparent)]
+    Body(#[from] BodyError),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+}
 
 impl IntoResponse for Rejection {
     fn into_response(self) -> Response {
-        json_error_response(self.0, &self.1)
+        let status = match &self {
+            Rejection::RateLimited => StatusCode::TOO_MANY_REQUESTS,
+            Rejection::NotJoined => StatusCode::FORBIDDEN,
+            // A rejected name is a normal response, which the page shows next to the input field.
+            Rejection::Join(_) => StatusCode::OK,
+            Rejection::Body(error) => error.status(),
+            Rejection::Json(_) => StatusCode::BAD_REQUEST,
+        };
+        json_error_response(status, &self.to_string())
     }
 }
 
@@ -148,59 +176,56 @@ fn authenticate(shared: &SharedGame, request: &Request) -> Result<Option<u32>, R
     match shared.with(|game| game.players.authorize(token, Instant::now())) {
         Ok(player) => Ok(Some(player)),
         Err(AuthError::UnknownToken) => Ok(None),
-        Err(AuthError::RateLimited) => Err(Rejection(
-            StatusCode::TOO_MANY_REQUESTS,
-            "Too many requests. Please wait a moment.".into(),
-        )),
+        Err(AuthError::RateLimited) => Err(Rejection::RateLimited),
     }
 }
 
-async fn poll_updates(State((shared, _)): RouterState, request: Request) -> Result<Response, Rejection> {
-    let player = authenticate(&shared, &request)?;
+async fn poll_updates(State(state): State<PhoneState>, request: Request) -> Result<Response, Rejection> {
+    let player = authenticate(&state.shared, &request)?;
+
     let known_version = request.uri().query().unwrap_or_default();
     let render = |game: &GameState| to_json(&player.and_then(|player| phone_view(game, player)));
-    Ok(text_response(
-        "application/json",
-        shared.long_poll(known_version, render).await,
-    ))
+    let update = state.shared.long_poll(known_version, render).await;
+    Ok(text_response("application/json", update))
 }
 
-async fn join(State((shared, path)): RouterState, request: Request) -> Result<Response, Rejection> {
+async fn join(State(state): State<PhoneState>, request: Request) -> Result<Response, Rejection> {
+    let PhoneState { shared, cookie_path } = state;
     let client_ip = request
         .extensions()
         .get::<IpAddr>()
         .copied()
         .unwrap_or([0, 0, 0, 0].into());
-    if authenticate(&shared, &request)?.is_some() {
+
+    let known_player = authenticate(&shared, &request)?;
+    if known_player.is_some() {
         return Ok(text_response("application/json", "{}"));
     }
+
     let JoinRequest { name } = read_json(request).await?;
-    let joined = shared.update(|game| game.players.join(&name, client_ip, Instant::now()));
-    // A rejected name is a normal response, which the page shows next to the input field.
-    let token = joined.map_err(|reason| Rejection(StatusCode::OK, reason))?;
-    let cookie = format!("{COOKIE_NAME}={token}; Path={path}; Max-Age=86400; HttpOnly; SameSite=Strict");
+    let token = shared.update(|game| game.players.join(&name, client_ip, Instant::now()))?;
+
+    let cookie = format!("{COOKIE_NAME}={token}; Path={cookie_path}; Max-Age=86400; HttpOnly; SameSite=Strict");
     Ok(([(header::SET_COOKIE, cookie)], text_response("application/json", "{}")).into_response())
 }
 
-async fn buy(State((shared, _)): RouterState, request: Request) -> Result<Response, Rejection> {
-    let player = authenticate(&shared, &request)?.ok_or(Rejection(StatusCode::FORBIDDEN, "Join first.".into()))?;
+async fn buy(State(state): State<PhoneState>, request: Request) -> Result<Response, Rejection> {
+    let player = authenticate(&state.shared, &request)?.ok_or(Rejection::NotJoined)?;
     let BuyRequest { seat } = read_json(request).await?;
-    shared.update(|game| game.round.as_mut().map(|round| round.buy_named_seat(player, &seat)));
+    state.shared.update_round(|round| round.buy_named_seat(player, &seat));
     Ok(text_response("application/json", "{}"))
 }
 
 async fn read_json<T: for<'a> Deserialize<'a>>(request: Request) -> Result<T, Rejection> {
-    let text = read_json_body(request, MAX_REQUEST_BYTES, None)
-        .await
-        .map_err(|(status, reason)| Rejection(status, reason))?;
-    serde_json::from_str(&text).map_err(|error| Rejection(StatusCode::BAD_REQUEST, error.to_string()))
+    let text = read_json_body(request, MAX_REQUEST_BYTES, None).await?;
+    Ok(serde_json::from_str(&text)?)
 }
 
 fn phone_view(game: &GameState, id: u32) -> Option<PhoneView<'_>> {
     let player = game.players.iter().find(|player| player.id == id)?;
     let mut view = PhoneView {
         name: &player.name,
-        side: if player.side == 0 { "east" } else { "west" },
+        side: if player.side == EAST { "east" } else { "west" },
         phase: game.phase,
         plays: false,
         seat: None,
@@ -208,30 +233,22 @@ fn phone_view(game: &GameState, id: u32) -> Option<PhoneView<'_>> {
         receipts: Vec::new(),
         raft: None,
     };
-    if let Some((round, client)) = game
-        .round
-        .as_ref()
-        .and_then(|round| Some((round, round.client_index(id)?)))
-    {
-        view.plays = true;
-        let pending = round
-            .outcomes
-            .iter()
-            .find(|((_, other), outcome)| *other == client && **outcome == PurchaseOutcome::Pending);
-        let seat = pending.map(|((seat, _), _)| *seat).or_else(|| round.seat_on_sale());
-        view.seat = seat.map(|seat| round.seat_name(seat));
-        view.outcome = seat
-            .and_then(|seat| round.outcomes.get(&(seat, client)))
-            .map(|outcome| outcome_view(round, *outcome));
-        view.receipts = receipts(round, client);
-        let has_receipt =
-            |seat: &u32| receipt_holders(&round.ledgers[1].outcomes, *seat).any(|holder| holder == client);
-        let seats = || {
-            (0..round.scenario.workload.keys)
-                .filter(has_receipt)
-                .map(|seat| round.seat_name(seat))
-        };
-        view.raft = (round.ledgers.len() > 1).then(|| seats().collect());
+
+    let Some(round) = &game.round else { return Some(view) };
+    let Some(client) = round.client_index(id) else {
+        return Some(view);
+    };
+    view.plays = true;
+    view.receipts = receipts(round, client);
+
+    if let Some(seat) = round.pending_seat(client).or_else(|| round.seat_on_sale()) {
+        view.seat = Some(round.seat_name(seat));
+        view.outcome = round.outcome(seat, client).map(|outcome| outcome_view(round, outcome));
+    }
+
+    if let [_dual_primary, raft, ..] = &round.ledgers[..] {
+        let seats = seats_with_receipt(&raft.outcomes, client);
+        view.raft = Some(seats.map(|seat| round.seat_name(seat)).collect());
     }
     Some(view)
 }
@@ -241,7 +258,7 @@ fn outcome_view(round: &Round, outcome: PurchaseOutcome) -> OutcomeView<'_> {
         PurchaseOutcome::Pending => OutcomeView::Asking,
         PurchaseOutcome::Confirmed => OutcomeView::Yours,
         PurchaseOutcome::AlreadySold(to) => OutcomeView::Sold {
-            to: to.map(|to| round.customers[to as usize].name.as_str()),
+            to: to.map(|to| round.customer_name(to)),
         },
         PurchaseOutcome::Unknown => OutcomeView::Unknown,
     }
@@ -249,16 +266,19 @@ fn outcome_view(round: &Round, outcome: PurchaseOutcome) -> OutcomeView<'_> {
 
 /// Returns the receipts of `client` and, once the final owners are known, whether each is valid.
 fn receipts(round: &Round, client: u32) -> Vec<Receipt<'_>> {
-    let seats = (0..round.scenario.workload.keys)
-        .filter(|seat| round.outcomes.get(&(*seat, client)) == Some(&PurchaseOutcome::Confirmed));
-    let receipt = |seat: u32| {
-        let owner = round.ledgers.first().map(|ledger| ledger.owners[seat as usize]);
-        let list = owner.map(|owner| owner.map(|owner| round.customers[owner as usize].name.as_str()));
-        Receipt {
+    let mut receipts = Vec::new();
+    for seat in seats_with_receipt(&round.outcomes, client) {
+        let mut receipt = Receipt {
             seat: round.seat_name(seat),
-            list,
-            is_good: owner.is_none_or(|owner| owner == Some(client)),
+            list: None,
+            is_good: true,
+        };
+        if let Some(ledger) = round.ledgers.first() {
+            let owner = ledger.owners[seat as usize];
+            receipt.list = Some(owner.map(|owner| round.customer_name(owner)));
+            receipt.is_good = owner == Some(client);
         }
-    };
-    seats.map(receipt).collect()
+        receipts.push(receipt);
+    }
+    receipts
 }

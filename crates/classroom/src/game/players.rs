@@ -17,8 +17,17 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const REQUEST_BURST: f64 = 20.0;
 const REQUESTS_PER_SECOND: f64 = 10.0;
 
+/// The indexes of the two sites.
+pub(crate) const EAST: usize = 0;
+pub(crate) const WEST: usize = 1;
+
 /// The key, name and side of each player at the teacher's keyboard. The west is on the left, as on the screen.
-const KEYBOARD_PLAYERS: [(char, &str, usize); 4] = [('a', "Ana", 1), ('s', "Sam", 1), ('k', "Kim", 0), ('l', "Leo", 0)];
+const KEYBOARD_PLAYERS: [(char, &str, usize); 4] = [
+    ('a', "Ana", WEST),
+    ('s', "Sam", WEST),
+    ('k', "Kim", EAST),
+    ('l', "Leo", EAST),
+];
 /// The names of the bots that fill up a small class.
 const BOT_NAMES: [&str; 20] = [
     "Ada",
@@ -78,6 +87,33 @@ pub(crate) struct PhoneSession {
     request_allowance: f64,
 }
 
+impl PhoneSession {
+    /// Refills the token bucket, and takes one request from it.
+    fn charge_request(&mut self, now: Instant) -> Result<(), AuthError> {
+        let refill = (now - self.last_seen).as_secs_f64() * REQUESTS_PER_SECOND;
+        let allowance = (self.request_allowance + refill).min(REQUEST_BURST);
+        self.last_seen = now;
+
+        if allowance < 1.0 {
+            self.request_allowance = 0.0;
+            return Err(AuthError::RateLimited);
+        }
+        self.request_allowance = allowance - 1.0;
+        Ok(())
+    }
+}
+
+/// The reason why a phone cannot join.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum JoinError {
+    #[error("Enter a name of 1 to {MAX_NAME_CHARS} characters.")]
+    InvalidName,
+    #[error("Too many players have joined from your address.")]
+    AddressFull,
+    #[error("The class is full.")]
+    ClassFull,
+}
+
 /// The reason why a phone's request is rejected.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum AuthError {
@@ -94,6 +130,10 @@ pub(crate) struct Players {
     last_id: u32,
 }
 
+fn is_valid_name(name: &str) -> bool {
+    name.chars().count() <= MAX_NAME_CHARS && !name.contains(needs_escaping) && name.contains(char::is_alphabetic)
+}
+
 impl Players {
     /// Returns the players in the order in which they joined.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Player> {
@@ -103,24 +143,26 @@ impl Players {
     /// Adds a phone to the side with fewer players and returns its token.
     ///
     /// # Errors
-    /// Returns a message for the user if the name is invalid, or if the class or the address has reached its limit.
-    pub(crate) fn join(&mut self, name: &str, address: IpAddr, now: Instant) -> Result<String, String> {
+    /// Returns an error if the name is invalid, or if the class or the address has reached its limit.
+    pub(crate) fn join(&mut self, name: &str, address: IpAddr, now: Instant) -> Result<String, JoinError> {
         let name: String = name.split_whitespace().collect::<Vec<_>>().join(" ");
-        if name.chars().count() > MAX_NAME_CHARS || name.contains(needs_escaping) || !name.contains(char::is_alphabetic)
-        {
-            return Err(format!("Enter a name of 1 to {MAX_NAME_CHARS} characters."));
+        if !is_valid_name(&name) {
+            return Err(JoinError::InvalidName);
         }
+
         // Exempt the teacher's machine, which may test the game with many windows.
         let is_local = address.is_loopback();
         let phones = self.players.iter().filter_map(Player::phone);
         if !is_local && phones.filter(|phone| phone.address == address).count() >= MAX_PLAYERS_PER_ADDRESS {
-            return Err("Too many players have joined from your address.".into());
+            return Err(JoinError::AddressFull);
         }
+
         if self.players.len() >= MAX_PLAYERS {
             let is_idle = |player: &Player| player.phone().is_some_and(|phone| now - phone.last_seen > IDLE_TIMEOUT);
-            let idle = self.players.iter().position(is_idle).ok_or("The class is full.")?;
+            let idle = self.players.iter().position(is_idle).ok_or(JoinError::ClassFull)?;
             self.players.remove(idle);
         }
+
         let token = format!("{:016x}{:016x}", random::<u64>(), random::<u64>());
         let phone = PhoneSession {
             token: token.clone(),
@@ -128,14 +170,28 @@ impl Players {
             last_seen: now,
             request_allowance: REQUEST_BURST,
         };
-        let count_on = |side| self.players.iter().filter(|player| player.side == side).count();
-        let side = match count_on(0).cmp(&count_on(1)) {
-            std::cmp::Ordering::Less => 0,
-            std::cmp::Ordering::Equal => usize::from(random::<bool>()),
-            std::cmp::Ordering::Greater => 1,
-        };
+        let side = self.smaller_side();
         self.add(&name, side, PlayerInput::Phone(phone));
         Ok(token)
+    }
+
+    fn count_on(&self, side: usize) -> usize {
+        self.players.iter().filter(|player| player.side == side).count()
+    }
+
+    /// Returns the side with fewer players, or a random one if they have the same number.
+    fn smaller_side(&self) -> usize {
+        match self.count_on(EAST).cmp(&self.count_on(WEST)) {
+            std::cmp::Ordering::Less => EAST,
+            std::cmp::Ordering::Greater => WEST,
+            std::cmp::Ordering::Equal => {
+                if random::<bool>() {
+                    WEST
+                } else {
+                    EAST
+                }
+            }
+        }
     }
 
     /// Authenticates a request, charges it to the phone's rate limit, and returns the player ID.
@@ -147,13 +203,7 @@ impl Players {
             if let PlayerInput::Phone(phone) = &mut player.input
                 && phone.token == token
             {
-                let refill = (now - phone.last_seen).as_secs_f64() * REQUESTS_PER_SECOND;
-                phone.request_allowance = (phone.request_allowance + refill).min(REQUEST_BURST) - 1.0;
-                phone.last_seen = now;
-                if phone.request_allowance < 0.0 {
-                    phone.request_allowance = 0.0;
-                    return Err(AuthError::RateLimited);
-                }
+                phone.charge_request(now)?;
                 return Ok(player.id);
             }
         }
@@ -178,8 +228,12 @@ impl Players {
         self.players.retain(|player| !matches!(player.input, PlayerInput::Bot));
         if self.players.len() == before {
             for name in BOT_NAMES.iter().skip(before) {
-                let west = self.players.iter().filter(|player| player.side == 1).count();
-                self.add(name, usize::from(west * 2 < self.players.len()), PlayerInput::Bot);
+                let side = if self.count_on(WEST) < self.count_on(EAST) {
+                    WEST
+                } else {
+                    EAST
+                };
+                self.add(name, side, PlayerInput::Bot);
             }
         }
     }
@@ -189,10 +243,12 @@ impl Players {
         self.players.retain(|player| player.id != id);
     }
 
+    /// Adds a player unless the class is full. A name that is taken gets a number.
     fn add(&mut self, name: &str, side: usize, input: PlayerInput) {
         if self.players.len() >= MAX_PLAYERS {
             return;
         }
+
         let is_free = |name: &str| {
             !self
                 .players
@@ -204,6 +260,7 @@ impl Players {
         let name = names
             .find(|name| is_free(name))
             .expect("the sequence of numbered names is infinite");
+
         self.last_id += 1;
         self.players.push(Player {
             id: self.last_id,
@@ -238,20 +295,23 @@ mod tests {
         for last in 0..10 {
             players.join("  ana ", address(last), now).unwrap();
         }
-        assert_eq!(players.iter().filter(|player| player.side == 0).count(), 5);
+
+        assert_eq!(players.count_on(EAST), 5);
         let names: std::collections::BTreeSet<&str> = players.iter().map(|player| player.name.as_str()).collect();
         assert_eq!(names.len(), 10);
-        assert!(names.contains("ana") && names.contains("ana 10"));
+        assert!(names.contains("ana"));
+        assert!(names.contains("ana 10"));
     }
 
     #[test]
     fn names_are_validated() {
         let join = |name: &str| Players::default().join(name, address(1), Instant::now()).is_ok();
-        assert!(
-            join("Zoë") && join("<b>Ana</b>") && join("张伟"),
-            "any printable name is accepted"
-        );
-        assert!(!join("") && !join("  ") && !join("123") && !join("\u{202e}Ana") && !join("An\u{1b}a"));
+        for name in ["Zoë", "<b>Ana</b>", "张伟"] {
+            assert!(join(name), "any printable name is accepted: {name}");
+        }
+        for name in ["", "  ", "123", "\u{202e}Ana", "An\u{1b}a"] {
+            assert!(!join(name), "{name:?}");
+        }
         assert!(!join("Anastasia Romanowa"), "too long");
     }
 
@@ -259,17 +319,25 @@ mod tests {
     fn one_address_cannot_fill_the_class() {
         let mut players = Players::default();
         let now = Instant::now();
-        let joined = (0..100)
-            .filter(|_| players.join("Eve", address(1), now).is_ok())
-            .count();
+
+        let mut joined = 0;
+        for _ in 0..100 {
+            let result = players.join("Eve", address(1), now);
+            if result.is_ok() {
+                joined += 1;
+            }
+        }
         assert!(
             (30..=MAX_PLAYERS / 2).contains(&joined),
             "one address can hold a class but at most half of all slots"
         );
-        let others =
-            (0..MAX_PLAYERS - joined).filter(|last| players.join("Bob", address(2 + *last as u8), now).is_ok());
-        assert_eq!(others.count(), MAX_PLAYERS - joined);
-        assert_eq!(players.join("Ana", address(200), now), Err("The class is full.".into()));
+
+        for last in 0..MAX_PLAYERS - joined {
+            players.join("Bob", address(2 + last as u8), now).unwrap();
+        }
+        let error = players.join("Ana", address(200), now).unwrap_err();
+        assert_eq!(error.to_string(), "The class is full.");
+
         // Idle phones are evicted.
         let later = now + IDLE_TIMEOUT + Duration::from_secs(1);
         assert!(players.join("Ana", address(200), later).is_ok());
@@ -280,10 +348,16 @@ mod tests {
     fn requests_are_rate_limited_per_phone() {
         let mut players = Players::default();
         let now = Instant::now();
-        let [eve, bob] = ["Eve", "Bob"].map(|name| players.join(name, address(1), now).unwrap());
-        let accepted = (0..100).filter(|_| players.authorize(&eve, now).is_ok()).count();
-        assert_eq!(accepted, REQUEST_BURST as usize);
-        assert_eq!(players.authorize(&eve, now), Err(AuthError::RateLimited));
+        let eve = players.join("Eve", address(1), now).unwrap();
+        let bob = players.join("Bob", address(1), now).unwrap();
+
+        for _ in 0..REQUEST_BURST as usize {
+            assert_eq!(players.authorize(&eve, now), Ok(1));
+        }
+        for _ in 0..100 {
+            assert_eq!(players.authorize(&eve, now), Err(AuthError::RateLimited));
+        }
+
         assert_eq!(players.authorize(&bob, now), Ok(2), "other phones are unaffected");
         assert_eq!(players.authorize(&eve, now + Duration::from_secs(1)), Ok(1));
         assert_eq!(players.authorize("0123", now), Err(AuthError::UnknownToken));

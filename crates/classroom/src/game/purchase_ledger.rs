@@ -18,8 +18,24 @@ pub(crate) enum PurchaseOutcome {
     Unknown,
 }
 
-/// Purchase outcomes, keyed by seat and client index.
-pub(crate) type PurchaseOutcomes = BTreeMap<(u32, u32), PurchaseOutcome>;
+/// A client's request for a seat. Both are indexes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SeatRequest {
+    pub seat: u32,
+    pub client: u32,
+}
+
+impl SeatRequest {
+    pub(crate) fn from_operation(operation: &Operation) -> SeatRequest {
+        SeatRequest {
+            seat: operation.key().0,
+            client: operation.client,
+        }
+    }
+}
+
+/// Purchase outcomes, ordered by seat.
+pub(crate) type PurchaseOutcomes = BTreeMap<SeatRequest, PurchaseOutcome>;
 
 /// The results of a finished sale.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,34 +74,44 @@ impl PurchaseLedger {
                 .find(|op| u64::from(op.id) == purchase)
                 .map(|op| op.client)
         };
-        let unsent = script
-            .iter()
-            .map(|op| ((op.op.key().0, op.client), PurchaseOutcome::Unknown));
-        let mut ledger = PurchaseLedger {
-            outcomes: unsent.collect(),
-            owners: vec![None; run.plan.load.keys as usize],
-        };
+
+        let mut outcomes = PurchaseOutcomes::new();
+        for scripted in script {
+            let request = SeatRequest {
+                seat: scripted.op.key().0,
+                client: scripted.client,
+            };
+            outcomes.insert(request, PurchaseOutcome::Unknown);
+        }
+
+        let mut owners = vec![None; run.plan.load.keys as usize];
         for operation in &run.history.operations {
-            let seat = operation.key().0;
+            let request = SeatRequest::from_operation(operation);
             match (operation.op, operation.outcome()) {
                 (Op::Cas { .. }, _) => {
-                    ledger.outcomes.insert(
-                        (seat, operation.client),
-                        PurchaseOutcome::from_operation(operation, buyer),
-                    );
+                    outcomes.insert(request, PurchaseOutcome::from_operation(operation, buyer));
                 }
                 // After the sale, every seat is read through every server. The last read of a seat determines its
                 // owner.
                 (Op::Get { .. }, Some(Response::Value(value))) => {
-                    if let Some(owner) = ledger.owners.get_mut(seat as usize) {
+                    if let Some(owner) = owners.get_mut(request.seat as usize) {
                         *owner = value.and_then(buyer);
                     }
                 }
                 _ => {}
             }
         }
-        ledger
+
+        PurchaseLedger { outcomes, owners }
     }
+}
+
+/// Returns the seats for which `client` holds a receipt.
+pub(crate) fn seats_with_receipt(outcomes: &PurchaseOutcomes, client: u32) -> impl Iterator<Item = u32> + '_ {
+    outcomes
+        .iter()
+        .filter(move |(request, outcome)| request.client == client && **outcome == PurchaseOutcome::Confirmed)
+        .map(|(request, _)| request.seat)
 }
 
 /// Returns the clients that hold a receipt for `seat`.
@@ -99,10 +125,10 @@ pub(crate) fn clients_with_outcome(
     seat: u32,
     predicate: fn(PurchaseOutcome) -> bool,
 ) -> impl Iterator<Item = u32> + '_ {
-    let for_seat = outcomes.range((seat, 0)..=(seat, u32::MAX));
+    let for_seat = outcomes.range(SeatRequest { seat, client: 0 }..=SeatRequest { seat, client: u32::MAX });
     for_seat
         .filter(move |(_, outcome)| predicate(**outcome))
-        .map(|((_, client), _)| *client)
+        .map(|(request, _)| request.client)
 }
 
 #[cfg(test)]
@@ -122,7 +148,10 @@ mod tests {
                 .filter(|(seat, owner)| receipt_holders(&ledger.outcomes, *seat).any(|holder| Some(holder) != **owner))
                 .count()
         };
-        let [dual_primary, raft] = [DUAL_PRIMARY, RAFT].map(ledger);
+
+        let dual_primary = ledger(DUAL_PRIMARY);
+        let raft = ledger(RAFT);
+
         assert!(count_lost(&dual_primary) > 0);
         assert_eq!(count_lost(&raft), 0);
         for ledger in [dual_primary, raft] {

@@ -1,12 +1,13 @@
 //! Runs a round in real time, and replays it under Raft.
 
 use super::purchase_ledger::PurchaseLedger;
-use super::sale_round::{BreakableComponent, Round};
+use super::sale_round::{BreakableComponent, Round, StartError};
 use super::shared_state::{GameState, RoundPhase, SharedGame};
 use schism::fault::kinds::{Crash, Partition};
 use schism::history::Operation;
 use schism::kv::Key;
 use schism::run::{CompletedRun, RunError, RunHooks, RunOptions, execute, execute_with_hooks, generate};
+use schism::scenario::Scenario;
 use schism_core::clients::InteractiveCustomers;
 use schism_core::fault::schedule::{FaultKind, Target};
 use schism_core::host::sim_state::SimState;
@@ -24,55 +25,60 @@ const POLL_INTERVAL_MS: u64 = 20;
 /// Starts a round under dual-primary.
 ///
 /// # Errors
-/// Returns a message for the teacher if the round cannot start.
-pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), String> {
-    let scenario = shared.update(|game| {
-        if game.phase != RoundPhase::Joining {
-            return Err("A round is already in progress.".to_owned());
-        }
-        let number = game.rounds_started + 1;
-        let round = Round::new(&game.players, number, game.length_ms)?;
-        let scenario = round.scenario.clone();
-        (game.round, game.rounds_started, game.phase) = (Some(round), number, RoundPhase::Selling);
-        Ok((scenario, number))
-    })?;
+/// Returns an error if a round is in progress or a site has no players.
+pub(crate) fn start_round(shared: &Arc<SharedGame>) -> Result<(), StartError> {
+    let (scenario, seed) = shared.update(open_sale)?;
+
     let shared = Arc::clone(shared);
     std::thread::spawn(move || {
-        let (scenario, number) = scenario;
-        let live_input = Rc::new(LiveInput {
-            shared: Arc::clone(&shared),
-            started: Instant::now(),
-            active_faults: RefCell::default(),
-        });
-        let hooks = RunHooks {
-            customers: Some(live_input),
-            ..RunHooks::default()
-        };
-        let play = || {
-            execute_with_hooks(
-                &generate(scenario, DUAL_PRIMARY, number)?,
-                DUAL_PRIMARY,
-                &RunOptions::default(),
-                hooks,
-            )
-        };
-        run_to_completion(&shared, play, RoundPhase::Closed);
+        run_to_completion(&shared, || play_live(&shared, scenario, seed), RoundPhase::Closed);
     });
     Ok(())
+}
+
+/// Creates the next round, and returns its scenario and seed.
+fn open_sale(game: &mut GameState) -> Result<(Scenario, u64), StartError> {
+    if game.phase != RoundPhase::Joining {
+        return Err(StartError::InProgress);
+    }
+
+    let number = game.rounds_started + 1;
+    let round = Round::new(&game.players, number, game.length_ms)?;
+    let scenario = round.scenario.clone();
+
+    game.round = Some(round);
+    game.rounds_started = number;
+    game.phase = RoundPhase::Selling;
+    Ok((scenario, number))
+}
+
+fn play_live(shared: &Arc<SharedGame>, scenario: Scenario, seed: u64) -> Result<CompletedRun, RunError> {
+    let live_input = Rc::new(LiveInput {
+        shared: Arc::clone(shared),
+        started: Instant::now(),
+        active_faults: RefCell::default(),
+    });
+    let hooks = RunHooks {
+        customers: Some(live_input),
+        ..RunHooks::default()
+    };
+
+    let spec = generate(scenario, DUAL_PRIMARY, seed)?;
+    execute_with_hooks(&spec, DUAL_PRIMARY, &RunOptions::default(), hooks)
 }
 
 /// Replays the round under Raft with the same purchases, timing and faults.
 pub(crate) fn replay_under_raft(shared: &Arc<SharedGame>) {
     let recording = shared.update(|game| {
-        let recording = game
-            .runs
-            .first()
-            .filter(|_| game.phase == RoundPhase::Closed)
-            .map(CompletedRun::to_recording)?;
+        if game.phase != RoundPhase::Closed {
+            return None;
+        }
+        let recording = game.runs.first()?.to_recording();
         game.phase = RoundPhase::Replaying;
         Some(recording)
     });
     let Some(recording) = recording else { return };
+
     let shared = Arc::clone(shared);
     std::thread::spawn(move || {
         run_to_completion(
@@ -86,7 +92,9 @@ pub(crate) fn replay_under_raft(shared: &Arc<SharedGame>) {
 /// Discards a finished round so that a new one can start.
 pub(crate) fn discard_round(game: &mut GameState) {
     if matches!(game.phase, RoundPhase::Closed | RoundPhase::Compared) {
-        (game.round, game.runs, game.phase) = (None, Arc::default(), RoundPhase::Joining);
+        game.round = None;
+        game.runs = Arc::default();
+        game.phase = RoundPhase::Joining;
     }
 }
 
@@ -97,23 +105,19 @@ fn run_to_completion(
     next_phase: RoundPhase,
 ) {
     let result = catch_unwind(AssertUnwindSafe(play));
+
     shared.update(|game| {
-        let GameState {
-            round: Some(round),
-            runs,
-            ..
-        } = game
-        else {
-            return;
-        };
+        let Some(round) = &mut game.round else { return };
         let Ok(Ok(mut run)) = result else {
             game.phase = RoundPhase::Closed;
-            return discard_round(game);
+            discard_round(game);
+            return;
         };
+
         run.spec.settings.names.clone_from(&round.scenario.settings.names);
         round.close();
         round.ledgers.push(PurchaseLedger::from_run(&run));
-        Arc::make_mut(runs).push(run);
+        Arc::make_mut(&mut game.runs).push(run);
         game.phase = next_phase;
     });
 }
@@ -128,29 +132,35 @@ struct LiveInput {
 
 impl InteractiveCustomers for LiveInput {
     fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)> {
+        // Keep the simulation in step with real time while the sale is open.
         let is_closed = |game: &mut GameState| game.round.as_ref().is_none_or(|round| round.is_closed);
         if !self.shared.with(is_closed) {
             std::thread::sleep((self.started + now).saturating_duration_since(Instant::now()));
         }
+
         let now_ms = now.as_millis() as u64;
         let mut has_changed = false;
         let orders = self.shared.with(|game| {
             let Some(round) = &mut game.round else {
                 return Vec::new();
             };
+
             let displayed_state = |round: &Round| (round.seat_on_sale(), round.remaining_s());
             let before = displayed_state(round);
             let orders = round.step(now_ms);
             has_changed = before != displayed_state(round) || !orders.is_empty();
+
             if round.is_closed && game.phase == RoundPhase::Selling {
                 game.phase = RoundPhase::Closing;
             }
+
             self.sync_faults(round, sim_state);
             if now_ms.is_multiple_of(POLL_INTERVAL_MS) && !round.is_closed {
                 has_changed |= poll_servers(round, sim_state);
             }
             orders
         });
+
         if has_changed {
             self.shared.notify();
         }
@@ -158,8 +168,7 @@ impl InteractiveCustomers for LiveInput {
     }
 
     fn on_purchase_completed(&self, operation: &Operation) {
-        self.shared
-            .update(|game| game.round.as_mut().map(|round| round.record_outcome(operation)));
+        self.shared.update_round(|round| round.record_outcome(operation));
     }
 }
 
@@ -167,19 +176,25 @@ impl LiveInput {
     /// Starts and ends faults to match the teacher's selection.
     fn sync_faults(&self, round: &Round, sim_state: &SimState) {
         let mut active_faults = self.active_faults.borrow_mut();
-        active_faults.retain(|component, fault| {
-            let is_broken = round.broken.contains(component);
-            if !is_broken {
-                sim_state.end_fault(*fault);
+        let repaired: Vec<_> = active_faults
+            .keys()
+            .filter(|component| !round.broken.contains(component))
+            .cloned()
+            .collect();
+        for component in repaired {
+            if let Some(fault) = active_faults.remove(&component) {
+                sim_state.end_fault(fault);
             }
-            is_broken
-        });
+        }
+
         for component in &round.broken {
-            active_faults.entry(component.clone()).or_insert_with(|| {
-                sim_state
-                    .inject_fault(fault_for(component, round))
-                    .expect("the fault is valid for this cluster")
-            });
+            if active_faults.contains_key(component) {
+                continue;
+            }
+            let fault = sim_state
+                .inject_fault(fault_for(component, round))
+                .expect("the fault is valid for this cluster");
+            active_faults.insert(component.clone(), fault);
         }
     }
 }
@@ -213,9 +228,11 @@ fn poll_servers(round: &mut Round, sim_state: &SimState) -> bool {
             continue;
         };
         let is_up = !sim_state.is_down(host);
-        let status = (is_up, is_up && sim_state.recorder().is_leader(host));
-        has_changed |= status != (server.is_up, server.leads);
-        (server.is_up, server.leads) = status;
+        let leads = is_up && sim_state.recorder().is_leader(host);
+
+        has_changed |= is_up != server.is_up || leads != server.leads;
+        server.is_up = is_up;
+        server.leads = leads;
     }
     has_changed
 }

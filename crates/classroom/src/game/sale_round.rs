@@ -1,7 +1,7 @@
 //! The state of a round: one sale, its customers, and the teacher's faults.
 
-use super::players::{Player, PlayerInput, Players};
-use super::purchase_ledger::{PurchaseLedger, PurchaseOutcome, PurchaseOutcomes};
+use super::players::{EAST, Player, PlayerInput, Players, WEST};
+use super::purchase_ledger::{PurchaseLedger, PurchaseOutcome, PurchaseOutcomes, SeatRequest};
 use schism::history::Operation;
 use schism::kv::Key;
 use schism::rng;
@@ -10,13 +10,23 @@ use serde::Serialize;
 use std::collections::BTreeSet;
 
 /// The minimum and maximum time for which a seat is on sale, in milliseconds.
-const SEAT_SALE_RANGE_MS: (u64, u64) = (1000, 4000);
+const MIN_SEAT_SALE_MS: u64 = 1000;
+const MAX_SEAT_SALE_MS: u64 = 4000;
 /// The target number of seats per round.
 const TARGET_SEATS: u64 = 15;
 const SEATS_PER_ROW: u64 = 6;
 const FIRST_ROW: u64 = 14;
 /// The maximum number of times per round that the teacher can toggle a fault.
 const MAX_TOGGLES: u32 = 100;
+
+/// The reason why a round cannot start, as shown to the teacher.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StartError {
+    #[error("A round is already in progress.")]
+    InProgress,
+    #[error("There are no players in the {site} yet. Wait for players to join, or add bots.")]
+    NoPlayers { site: String },
+}
 
 /// A component that the teacher can break.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,51 +89,62 @@ pub(crate) struct Round {
     toggles: u32,
     /// The client of each purchase, in purchase order.
     buyers: Vec<u32>,
-    /// The client and seat of each purchase not yet passed to the run.
-    pending_orders: Vec<(u32, u32)>,
+    /// The purchases that have not been passed to the run yet.
+    pending_orders: Vec<SeatRequest>,
+}
+
+/// Returns a name such as `14C`.
+fn format_seat(seat: u64) -> String {
+    let row = FIRST_ROW + seat / SEATS_PER_ROW;
+    let letter = char::from(b'A' + (seat % SEATS_PER_ROW) as u8);
+    format!("{row}{letter}")
+}
+
+/// Returns the scenario of a sale without faults. `customers` must be ordered by side.
+fn sale_scenario(customers: &[Player], number: u64, length_ms: u64) -> Result<Scenario, StartError> {
+    let mut scenario = find_built_in("seat-14c")
+        .expect("the scenario is embedded")
+        .prefer_fast();
+
+    for (side, site) in scenario.settings.sites.iter_mut().enumerate() {
+        site.clients = customers.iter().filter(|player| player.side == side).count() as u16;
+        if site.clients == 0 {
+            return Err(StartError::NoPlayers {
+                site: site.name.clone(),
+            });
+        }
+    }
+    scenario.settings.names.clients = customers.iter().map(|player| player.name.clone()).collect();
+
+    let start_ms = scenario.workload.start_ms;
+    let seat_ms = (length_ms / TARGET_SEATS).clamp(MIN_SEAT_SALE_MS, MAX_SEAT_SALE_MS);
+    let seats = ((length_ms - start_ms) / seat_ms).max(1);
+    scenario.settings.timing.duration_ms = start_ms + seats * seat_ms;
+    scenario.workload.keys = seats as u32;
+    scenario.settings.names.keys = (0..seats).map(format_seat).collect();
+
+    // The scenario's latencies are exaggerated for animation. A phone should get its response within 100 ms.
+    scenario.settings.latency.local_ms = 3;
+    scenario.settings.latency.wan_ms = 15;
+
+    scenario.settings.name = format!("class-{number}");
+    scenario.settings.title = format!("A class buys {seats} seats");
+    scenario.settings.description.clear();
+    scenario.faults.clear();
+    scenario.settings.expect.clear();
+    Ok(scenario)
 }
 
 impl Round {
     /// Creates a sale of `length_ms` for `players`.
     ///
     /// # Errors
-    /// Returns a message for the teacher if a site has no players.
-    pub(crate) fn new(players: &Players, number: u64, length_ms: u64) -> Result<Round, String> {
-        let mut scenario = find_built_in("seat-14c")
-            .expect("the scenario is embedded")
-            .prefer_fast();
+    /// Returns an error if a site has no players.
+    pub(crate) fn new(players: &Players, number: u64, length_ms: u64) -> Result<Round, StartError> {
         let mut customers: Vec<Player> = players.iter().cloned().collect();
         customers.sort_by_key(|player| player.side);
-        for (side, site) in scenario.settings.sites.iter_mut().enumerate() {
-            site.clients = customers.iter().filter(|player| player.side == side).count() as u16;
-            if site.clients == 0 {
-                return Err(format!(
-                    "There are no players in the {} yet. Wait for players to join, or add bots.",
-                    site.name
-                ));
-            }
-        }
-        let start_ms = scenario.workload.start_ms;
-        let seat_ms = (length_ms / TARGET_SEATS).clamp(SEAT_SALE_RANGE_MS.0, SEAT_SALE_RANGE_MS.1);
-        let seats = ((length_ms - start_ms) / seat_ms).max(1);
-        // The scenario's latencies are exaggerated for animation. A phone should get its response within 100 ms.
-        (scenario.settings.latency.local_ms, scenario.settings.latency.wan_ms) = (3, 15);
-        scenario.settings.name = format!("class-{number}");
-        scenario.settings.title = format!("A class buys {seats} seats");
-        scenario.settings.description.clear();
-        scenario.faults.clear();
-        scenario.settings.expect.clear();
-        scenario.settings.timing.duration_ms = start_ms + seats * seat_ms;
-        scenario.workload.keys = seats as u32;
-        scenario.settings.names.clients = customers.iter().map(|player| player.name.clone()).collect();
-        let seat_name = |seat| {
-            format!(
-                "{}{}",
-                FIRST_ROW + seat / SEATS_PER_ROW,
-                char::from(b'A' + (seat % SEATS_PER_ROW) as u8)
-            )
-        };
-        scenario.settings.names.keys = (0..seats).map(seat_name).collect();
+        let scenario = sale_scenario(&customers, number, length_ms)?;
+
         let topology = scenario.settings.topology();
         let server = |node| ServerStatus {
             name: topology.host_name(node).to_owned(),
@@ -131,6 +152,7 @@ impl Round {
             is_up: true,
             leads: false,
         };
+
         Ok(Round {
             servers: topology.node_ids().map(server).collect(),
             scenario,
@@ -150,10 +172,10 @@ impl Round {
 
     /// Returns the index of the seat that is on sale, if any.
     pub(crate) fn seat_on_sale(&self) -> Option<u32> {
-        let elapsed_ms = self
-            .now_ms
-            .checked_sub(self.scenario.workload.start_ms)
-            .filter(|_| !self.is_closed)?;
+        if self.is_closed {
+            return None;
+        }
+        let elapsed_ms = self.now_ms.checked_sub(self.scenario.workload.start_ms)?;
         Some((elapsed_ms / self.seat_ms()) as u32)
     }
 
@@ -169,6 +191,23 @@ impl Round {
     /// Returns the name of a seat.
     pub(crate) fn seat_name(&self, seat: u32) -> &str {
         &self.scenario.settings.names.keys[seat as usize]
+    }
+
+    pub(crate) fn customer_name(&self, client: u32) -> &str {
+        &self.customers[client as usize].name
+    }
+
+    /// Returns the outcome of a client's request for a seat, if there was one.
+    pub(crate) fn outcome(&self, seat: u32, client: u32) -> Option<PurchaseOutcome> {
+        self.outcomes.get(&SeatRequest { seat, client }).copied()
+    }
+
+    /// Returns the seat for which `client` is waiting for a response.
+    pub(crate) fn pending_seat(&self, client: u32) -> Option<u32> {
+        self.outcomes
+            .iter()
+            .find(|(request, outcome)| request.client == client && **outcome == PurchaseOutcome::Pending)
+            .map(|(request, _)| request.seat)
     }
 
     /// Returns the client index of a player.
@@ -191,17 +230,17 @@ impl Round {
 
     /// Requests the seat on sale for `player`. A player can have one pending request, and can request each seat once.
     pub(crate) fn buy_current_seat(&mut self, player: u32) {
-        let Some((on_sale, client)) = self.seat_on_sale().zip(self.client_index(player)) else {
+        let Some(seat) = self.seat_on_sale() else { return };
+        let Some(client) = self.client_index(player) else {
             return;
         };
-        let has_pending = self
-            .outcomes
-            .iter()
-            .any(|((_, other), outcome)| *other == client && *outcome == PurchaseOutcome::Pending);
-        if !has_pending && !self.outcomes.contains_key(&(on_sale, client)) {
-            self.outcomes.insert((on_sale, client), PurchaseOutcome::Pending);
-            self.pending_orders.push((client, on_sale));
+        if self.pending_seat(client).is_some() || self.outcome(seat, client).is_some() {
+            return;
         }
+
+        let request = SeatRequest { seat, client };
+        self.outcomes.insert(request, PurchaseOutcome::Pending);
+        self.pending_orders.push(request);
     }
 
     /// Breaks `component`, or repairs it if it is broken.
@@ -210,31 +249,42 @@ impl Round {
             BreakableComponent::Cable => true,
             BreakableComponent::Server(name) => self.servers.iter().any(|server| server.name == *name),
         };
-        if exists && !self.is_closed && self.toggles < MAX_TOGGLES {
-            self.toggles += 1;
-            if !self.broken.remove(&component) {
-                self.broken.insert(component);
-            }
-            self.max_severity = self.max_severity.max(self.current_severity());
+        if !exists || self.is_closed || self.toggles >= MAX_TOGGLES {
+            return;
         }
+
+        self.toggles += 1;
+        let was_broken = self.broken.remove(&component);
+        if !was_broken {
+            self.broken.insert(component);
+        }
+        self.max_severity = self.max_severity.max(self.current_severity());
+    }
+
+    fn running_servers(&self, side: usize) -> usize {
+        self.servers
+            .iter()
+            .filter(|server| server.side == side)
+            .filter(|server| !self.broken.contains(&BreakableComponent::Server(server.name.clone())))
+            .count()
     }
 
     fn current_severity(&self) -> FaultSeverity {
+        if self.broken.is_empty() {
+            return FaultSeverity::None;
+        }
+
         let is_partitioned = self.broken.contains(&BreakableComponent::Cable);
-        let alive = self
-            .servers
-            .iter()
-            .filter(|server| !self.broken.contains(&BreakableComponent::Server(server.name.clone())));
-        let [east, west] = alive.fold([0, 0], |mut sides, server| {
-            sides[server.side] += 1;
-            sides
-        });
+        let east = self.running_servers(EAST);
+        let west = self.running_servers(WEST);
         let largest_group = if is_partitioned { east.max(west) } else { east + west };
-        match self.broken.is_empty() {
-            true => FaultSeverity::None,
-            false if largest_group * 2 <= self.servers.len() => FaultSeverity::NoMajority,
-            false if is_partitioned => FaultSeverity::Partitioned,
-            false => FaultSeverity::Crashed,
+
+        if largest_group * 2 <= self.servers.len() {
+            FaultSeverity::NoMajority
+        } else if is_partitioned {
+            FaultSeverity::Partitioned
+        } else {
+            FaultSeverity::Crashed
         }
     }
 
@@ -253,17 +303,18 @@ impl Round {
         if self.is_closed {
             return Vec::new();
         }
+
         self.place_bot_orders();
         let orders = std::mem::take(&mut self.pending_orders);
-        self.buyers.extend(orders.iter().map(|(client, _)| client));
-        orders.into_iter().map(|(client, seat)| (client, Key(seat))).collect()
+        self.buyers.extend(orders.iter().map(|order| order.client));
+        orders.iter().map(|order| (order.client, Key(order.seat))).collect()
     }
 
     /// Records the outcome of a completed purchase.
     pub(crate) fn record_outcome(&mut self, operation: &Operation) {
         let buyer = |purchase: u64| self.buyers.get((purchase as usize).checked_sub(1)?).copied();
         let outcome = PurchaseOutcome::from_operation(operation, buyer);
-        self.outcomes.insert((operation.key().0, operation.client), outcome);
+        self.outcomes.insert(SeatRequest::from_operation(operation), outcome);
     }
 
     /// Replaces the name of a removed player with a placeholder.
@@ -283,21 +334,22 @@ impl Round {
     /// Places the bots' orders. Each bot requests a seat with probability 2/3, after a random delay.
     fn place_bot_orders(&mut self) {
         let Some(seat) = self.seat_on_sale() else { return };
-        let (elapsed_ms, seat_ms) = (self.now_ms - self.scenario.workload.start_ms, self.seat_ms());
-        let sample = |client: u64| rng::hash(self.number, &[u64::from(seat), client]);
-        let is_due =
-            |client: u64| elapsed_ms % seat_ms == seat_ms / 10 + rng::scale_below(sample(client), seat_ms * 6 / 10);
-        let bots = self
-            .customers
-            .iter()
-            .zip(0..)
-            .filter(|(player, _)| matches!(player.input, PlayerInput::Bot));
-        let buying = bots
-            .filter(|(_, client)| is_due(*client) && sample(*client) % 3 > 0)
-            .map(|(player, _)| player.id);
-        buying
-            .collect::<Vec<u32>>()
-            .into_iter()
-            .for_each(|player| self.buy_current_seat(player));
+        let seat_ms = self.seat_ms();
+        let on_sale_for_ms = (self.now_ms - self.scenario.workload.start_ms) % seat_ms;
+
+        for client in 0..self.customers.len() {
+            let player = &self.customers[client];
+            if !matches!(player.input, PlayerInput::Bot) {
+                continue;
+            }
+
+            // The delay is between 10 % and 70 % of the time for which the seat is on sale.
+            let sample = rng::hash(self.number, &[u64::from(seat), client as u64]);
+            let delay_ms = seat_ms / 10 + rng::scale_below(sample, seat_ms * 6 / 10);
+            let wants_seat = !sample.is_multiple_of(3);
+            if wants_seat && on_sale_for_ms == delay_ms {
+                self.buy_current_seat(player.id);
+            }
+        }
     }
 }

@@ -84,6 +84,15 @@ impl SharedGame {
         result
     }
 
+    /// Calls `f` with the latest round, if there is one, and notifies the pages.
+    pub(crate) fn update_round(&self, f: impl FnOnce(&mut Round)) {
+        self.update(|game| {
+            if let Some(round) = &mut game.round {
+                f(round);
+            }
+        });
+    }
+
     /// Wakes all pending long polls.
     pub(crate) fn notify(&self) {
         self.changes.send_replace(());
@@ -94,12 +103,17 @@ impl SharedGame {
     pub(crate) async fn long_poll(&self, known_version: &str, view: impl Fn(&GameState) -> String) -> String {
         let mut changes = self.changes.subscribe();
         let deadline = Instant::now() + LONG_POLL_TIMEOUT;
+
         loop {
             let view = self.with(|game| view(game));
             let version = format!("{:x}", rng::hash_bytes(0, view.as_bytes()));
-            if version != known_version || !matches!(timeout_at(deadline, changes.changed()).await, Ok(Ok(()))) {
-                return format!("{{\"name\":\"{version}\",\"view\":{view}}}");
+            if version == known_version {
+                let notification = timeout_at(deadline, changes.changed()).await;
+                if matches!(notification, Ok(Ok(()))) {
+                    continue;
+                }
             }
+            return format!("{{\"name\":\"{version}\",\"view\":{view}}}");
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The teacher's page and API. Both are served by the playground server, which accepts only local connections.
 
-use super::players::PlayerInput;
+use super::players::{Player, PlayerInput};
 use super::purchase_ledger::{PurchaseLedger, PurchaseOutcome, clients_with_outcome, receipt_holders};
 use super::round_runner;
-use super::sale_round::{BreakableComponent, FaultSeverity, Round, ServerStatus};
+use super::sale_round::{BreakableComponent, FaultSeverity, Round, ServerStatus, StartError};
 use super::shared_state::{GameState, RoundPhase, SharedGame, to_json};
 use crate::playground::http_server::{json_error_response, read_json_body, text_response, with_site_url};
 use axum::Router;
@@ -150,47 +150,44 @@ async fn poll_updates(State(shared): State<Arc<SharedGame>>, request: Request) -
     if !known_version.is_empty() {
         sleep(UPDATE_BATCH_DELAY).await;
     }
-    text_response(
-        "application/json",
-        shared
-            .long_poll(known_version, |game| to_json(&teacher_view(game)))
-            .await,
-    )
+
+    let update = shared
+        .long_poll(known_version, |game| to_json(&teacher_view(game)))
+        .await;
+    text_response("application/json", update)
 }
 
 async fn handle_action(State(shared): State<Arc<SharedGame>>, request: Request) -> Response {
     let text = match read_json_body(request, MAX_REQUEST_BYTES, None).await {
         Ok(text) => text,
-        Err((status, reason)) => return json_error_response(status, &reason),
+        Err(error) => return json_error_response(error.status(), &error.to_string()),
     };
     let action = match serde_json::from_str(&text) {
         Ok(action) => action,
         Err(error) => return json_error_response(StatusCode::BAD_REQUEST, &format!("{error}")),
     };
+
     match apply_action(&shared, action) {
         Ok(()) => text_response("application/json", "{}"),
         // The page displays this error to the teacher, so respond with 200.
-        Err(reason) => json_error_response(StatusCode::OK, &reason),
+        Err(error) => json_error_response(StatusCode::OK, &error.to_string()),
     }
 }
 
-fn apply_action(shared: &Arc<SharedGame>, action: TeacherAction) -> Result<(), String> {
-    let round = |action: &dyn Fn(&mut Round)| {
-        shared.update(|game| game.round.as_mut().map(action));
-    };
+fn apply_action(shared: &Arc<SharedGame>, action: TeacherAction) -> Result<(), StartError> {
     match action {
         TeacherAction::Begin => return round_runner::start_round(shared),
         TeacherAction::Raft => round_runner::replay_under_raft(shared),
         TeacherAction::Clear => shared.update(round_runner::discard_round),
-        TeacherAction::End => round(&Round::close),
-        TeacherAction::Cable => round(&|round| round.toggle(BreakableComponent::Cable)),
-        TeacherAction::Server { name } => round(&|round| round.toggle(BreakableComponent::Server(name.clone()))),
-        TeacherAction::Buy { player } => round(&|round| round.buy_current_seat(player)),
+        TeacherAction::End => shared.update_round(Round::close),
+        TeacherAction::Cable => shared.update_round(|round| round.toggle(BreakableComponent::Cable)),
+        TeacherAction::Server { name } => shared.update_round(|round| round.toggle(BreakableComponent::Server(name))),
+        TeacherAction::Buy { player } => shared.update_round(|round| round.buy_current_seat(player)),
         TeacherAction::Keyboard => shared.update(|game| game.players.toggle_keyboard()),
         TeacherAction::Bots => shared.update(|game| game.players.toggle_bots()),
         TeacherAction::Remove { player } => {
             shared.update(|game| game.players.remove(player));
-            round(&|round| round.anonymize(player));
+            shared.update_round(|round| round.anonymize(player));
         }
     }
     Ok(())
@@ -202,6 +199,7 @@ async fn serve_recording(State(shared): State<Arc<SharedGame>>) -> Response {
     let Some(run) = runs.first() else {
         return json_error_response(StatusCode::NOT_FOUND, "no round has been played");
     };
+
     let disposition = format!("attachment; filename=\"{}.toml\"", run.spec.settings.name);
     (
         [(header::CONTENT_DISPOSITION, disposition)],
@@ -222,60 +220,70 @@ async fn serve_html_report(State(shared): State<Arc<SharedGame>>) -> Response {
             &format!("{} replay {name}.toml", command_name()),
         ))
     });
+
     match html.await {
         Ok(Some(html)) => text_response("text/html", html),
         _ => json_error_response(StatusCode::NOT_FOUND, "no round has been played"),
     }
 }
 
-fn teacher_view(game: &GameState) -> TeacherView<'_> {
-    let round = game.round.as_ref();
-    let on_sale = round.and_then(|round| Some((round, round.seat_on_sale()?)));
-    let players = game.players.iter().map(|player| {
-        let outcome = on_sale.and_then(|(round, seat)| round.outcomes.get(&(seat, round.client_index(player.id)?)));
-        PlayerView {
-            id: player.id,
-            name: &player.name,
-            side: player.side,
-            key: if let PlayerInput::Key(key) = player.input {
-                Some(key)
-            } else {
-                None
-            },
-            is_bot: matches!(player.input, PlayerInput::Bot),
-            outcome: outcome.map(|outcome| match outcome {
-                PurchaseOutcome::Pending => "asking",
-                PurchaseOutcome::Confirmed => "yours",
-                PurchaseOutcome::AlreadySold(_) => "sold",
-                PurchaseOutcome::Unknown => "unknown",
-            }),
-        }
-    });
-    TeacherView {
-        phase: game.phase,
-        number: game.rounds_started,
-        length_s: game.length_ms / 1000,
-        left_s: round.map_or(0, Round::remaining_s),
-        seat: on_sale.map(|(round, seat)| round.seat_name(seat)),
-        holders: on_sale
-            .map(|(round, seat)| customer_names(round, receipt_holders(&round.outcomes, seat)))
-            .unwrap_or_default(),
-        is_partitioned: round.is_some_and(|round| round.broken.contains(&BreakableComponent::Cable)),
-        servers: round.map_or(&[], |round| &round.servers),
-        players: players.collect(),
-        twice: round.map(double_bookings).unwrap_or_default(),
-        sheet: round
-            .filter(|round| !round.ledgers.is_empty())
-            .map(result_rows)
-            .unwrap_or_default(),
-        max_severity: round.map_or(FaultSeverity::None, |round| round.max_severity),
+fn player_view<'a>(player: &'a Player, round: Option<&Round>) -> PlayerView<'a> {
+    let outcome = round.and_then(|round| round.outcome(round.seat_on_sale()?, round.client_index(player.id)?));
+    PlayerView {
+        id: player.id,
+        name: &player.name,
+        side: player.side,
+        key: if let PlayerInput::Key(key) = player.input {
+            Some(key)
+        } else {
+            None
+        },
+        is_bot: matches!(player.input, PlayerInput::Bot),
+        outcome: outcome.map(|outcome| match outcome {
+            PurchaseOutcome::Pending => "asking",
+            PurchaseOutcome::Confirmed => "yours",
+            PurchaseOutcome::AlreadySold(_) => "sold",
+            PurchaseOutcome::Unknown => "unknown",
+        }),
     }
 }
 
+fn teacher_view(game: &GameState) -> TeacherView<'_> {
+    let round = game.round.as_ref();
+    let mut view = TeacherView {
+        phase: game.phase,
+        number: game.rounds_started,
+        length_s: game.length_ms / 1000,
+        left_s: 0,
+        seat: None,
+        holders: Vec::new(),
+        is_partitioned: false,
+        servers: &[],
+        players: game.players.iter().map(|player| player_view(player, round)).collect(),
+        twice: Vec::new(),
+        sheet: Vec::new(),
+        max_severity: FaultSeverity::None,
+    };
+    let Some(round) = round else { return view };
+
+    view.left_s = round.remaining_s();
+    view.is_partitioned = round.broken.contains(&BreakableComponent::Cable);
+    view.servers = &round.servers;
+    view.twice = double_bookings(round);
+    view.max_severity = round.max_severity;
+
+    if let Some(seat) = round.seat_on_sale() {
+        view.seat = Some(round.seat_name(seat));
+        view.holders = customer_names(round, receipt_holders(&round.outcomes, seat));
+    }
+    if !round.ledgers.is_empty() {
+        view.sheet = result_rows(round);
+    }
+    view
+}
+
 fn customer_names(round: &Round, clients: impl Iterator<Item = u32>) -> Vec<&str> {
-    clients
-        .map(|client| round.customers[client as usize].name.as_str())
-        .collect()
+    clients.map(|client| round.customer_name(client)).collect()
 }
 
 fn seats(round: &Round) -> impl Iterator<Item = u32> {
@@ -291,7 +299,7 @@ fn double_bookings(round: &Round) -> Vec<DoubleBooking<'_>> {
 }
 
 fn result_rows(round: &Round) -> Vec<ResultRow<'_>> {
-    let was_requested = |seat: &u32| round.outcomes.range((*seat, 0)..=(*seat, u32::MAX)).next().is_some();
+    let was_requested = |seat: &u32| clients_with_outcome(&round.outcomes, *seat, |_| true).next().is_some();
     seats(round)
         .filter(was_requested)
         .map(|seat| ResultRow {
@@ -311,7 +319,7 @@ fn seat_result<'a>(round: &'a Round, ledger: &PurchaseLedger, seat: u32) -> Seat
     };
     SeatResult {
         receipts: names_with(|outcome| outcome == PurchaseOutcome::Confirmed),
-        list: ledger.owners[seat as usize].map(|client| round.customers[client as usize].name.as_str()),
+        list: ledger.owners[seat as usize].map(|client| round.customer_name(client)),
         waited: names_with(|outcome| outcome == PurchaseOutcome::Unknown),
     }
 }

@@ -10,13 +10,7 @@ use std::sync::Arc;
 use tower::ServiceExt;
 
 const CODE: &str = "abcde";
-
-struct TestRequest<'a> {
-    path: &'a str,
-    cookie: &'a str,
-    /// The JSON body. If it is empty, a GET request is sent.
-    body: &'a str,
-}
+const NO_COOKIE: &str = "";
 
 struct TestResponse {
     status: u16,
@@ -24,28 +18,36 @@ struct TestResponse {
     cookie: String,
 }
 
-fn send(router: &Router, TestRequest { path, cookie, body }: TestRequest<'_>) -> TestResponse {
-    let request = Request::builder().uri(path).header(header::COOKIE, cookie);
-    let request = match body.is_empty() {
-        true => request.body(Body::empty()),
-        false => request
-            .method("POST")
-            .header(header::CONTENT_TYPE, "application/json")
-            .header(header::CONTENT_LENGTH, body.len())
-            .body(Body::from(body.to_owned())),
-    };
+fn get(router: &Router, path: &str, cookie: &str) -> TestResponse {
+    let request = Request::get(path).header(header::COOKIE, cookie).body(Body::empty());
+    send(router, request.unwrap())
+}
+
+fn post(router: &Router, path: &str, cookie: &str, body: &str) -> TestResponse {
+    let request = Request::post(path)
+        .header(header::COOKIE, cookie)
+        .header(header::CONTENT_TYPE, "application/json")
+        .header(header::CONTENT_LENGTH, body.len())
+        .body(Body::from(body.to_owned()));
+    send(router, request.unwrap())
+}
+
+fn send(router: &Router, request: Request<Body>) -> TestResponse {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()
         .unwrap();
+
     runtime.block_on(async {
-        let response = router.clone().oneshot(request.unwrap()).await.unwrap();
+        let response = router.clone().oneshot(request).await.unwrap();
         let cookie = response
             .headers()
             .get(header::SET_COOKIE)
             .map_or("", |cookie| cookie.to_str().unwrap());
-        let (status, cookie) = (response.status().as_u16(), cookie.split(';').next().unwrap().to_owned());
+        let status = response.status().as_u16();
+        let cookie = cookie.split(';').next().unwrap().to_owned();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+
         TestResponse {
             status,
             body: String::from_utf8(body.into()).unwrap(),
@@ -61,39 +63,23 @@ fn new_class() -> (Arc<SharedGame>, Router) {
 
 fn join(router: &Router, name: &str) -> String {
     let body = format!("{{\"name\":\"{name}\"}}");
-    send(
-        router,
-        TestRequest {
-            path: "/abcde/join",
-            cookie: "",
-            body: &body,
-        },
-    )
-    .cookie
+    post(router, "/abcde/join", NO_COOKIE, &body).cookie
 }
 
 #[test]
 fn phones_can_reach_only_game_routes_under_join_code() {
     let (shared, phones) = new_class();
     let teacher = teacher_api::router(shared, "http://192.168.0.1:7879/abcde", "");
-    let get = |router: &Router, path: &str| {
-        send(
-            router,
-            TestRequest {
-                path,
-                cookie: "",
-                body: "",
-            },
-        )
-    };
+
     for path in ["/class", "/class/news", "/class/round.toml", "/class/runs"] {
         assert_ne!(
-            get(&teacher, path).body,
+            get(&teacher, path, NO_COOKIE).body,
             "",
             "{path}: the teacher's router must serve it"
         );
-        assert_eq!(get(&phones, path).status, 404, "{path}");
+        assert_eq!(get(&phones, path, NO_COOKIE).status, 404, "{path}");
     }
+
     for path in [
         "/",
         "/ask",
@@ -103,61 +89,50 @@ fn phones_can_reach_only_game_routes_under_join_code() {
         "/abcde/class",
         "/abcde/../class",
     ] {
-        let response = get(&phones, path);
-        assert_eq!((response.status, response.body.as_str()), (404, ""), "{path}");
+        let response = get(&phones, path, NO_COOKIE);
+        assert_eq!(response.status, 404, "{path}");
+        assert_eq!(response.body.as_str(), "", "{path}");
     }
-    assert!(get(&phones, "/abcde").body.contains("Your first name"));
+
+    assert!(get(&phones, "/abcde", NO_COOKIE).body.contains("Your first name"));
 }
 
 #[test]
 fn phone_cannot_act_for_another_player() {
     let (shared, phones) = new_class();
-    let [ana, ben] = ["Ana", "Ben"].map(|name| join(&phones, name));
+    let ana = join(&phones, "Ana");
+    let ben = join(&phones, "Ben");
     assert_ne!(ana, ben);
+
     shared.with(|game| {
         let mut round = Round::new(&game.players, 1, 6000).unwrap();
         round.step(1500);
         game.round = Some(round);
     });
-    let buy = |cookie: &str, body: &str| {
-        send(
-            &phones,
-            TestRequest {
-                path: "/abcde/buy",
-                cookie,
-                body,
-            },
-        )
-        .status
-    };
+    let buy = |cookie: &str, body: &str| post(&phones, "/abcde/buy", cookie, body).status;
     let buyers = || {
         shared.with(|game| {
             let round = game.round.as_ref().unwrap();
-            let name = |(_, client): &(u32, u32)| round.customers[*client as usize].name.clone();
-            round.outcomes.keys().map(name).collect::<Vec<_>>()
+            let names = round.outcomes.keys().map(|request| round.customer_name(request.client));
+            names.map(String::from).collect::<Vec<_>>()
         })
     };
+
     assert_eq!(buy("", r#"{"seat":"14A"}"#), 403);
     assert_eq!(buy("player=00000000000000000000000000000000", r#"{"seat":"14A"}"#), 403);
     assert_eq!(buy(&ben, r#"{"seat":"14A","player":1}"#), 400);
     assert_eq!(buy(&ben, r#"{"seat":"14B"}"#), 200, "not on sale yet");
     assert_eq!(buyers(), Vec::<String>::new());
+
     assert_eq!(buy(&ben, r#"{"seat":"14A"}"#), 200);
     assert_eq!(buyers(), ["Ben"]);
+
     // A returning phone keeps its identity. A removed one loses it.
-    let poll = |cookie: &str| {
-        send(
-            &phones,
-            TestRequest {
-                path: "/abcde/news",
-                cookie,
-                body: "",
-            },
-        )
-        .body
-    };
-    assert!(poll(&ben).contains(r#""name":"Ben""#) && poll(&ben).contains(r#""how":"asking""#));
+    let poll = |cookie: &str| get(&phones, "/abcde/news", cookie).body;
+    assert!(poll(&ben).contains(r#""name":"Ben""#));
+    assert!(poll(&ben).contains(r#""how":"asking""#));
     assert_eq!(join(&phones, "Eve").len(), ana.len());
+
     let id = shared.with(|game| game.players.iter().find(|player| player.name == "Ben").unwrap().id);
     shared.with(|game| game.players.remove(id));
     assert!(poll(&ben).ends_with(r#""view":null}"#));
@@ -171,62 +146,42 @@ fn round_tracks_highest_fault_severity() {
     let severity = |components: &[&str]| {
         let mut round = shared.with(|game| Round::new(&game.players, 1, 6000).unwrap());
         for component in components {
-            round.toggle(if component.is_empty() {
-                BreakableComponent::Cable
-            } else {
-                BreakableComponent::Server((*component).to_owned())
-            });
+            match *component {
+                "cable" => round.toggle(BreakableComponent::Cable),
+                server => round.toggle(BreakableComponent::Server(server.to_owned())),
+            }
         }
         round.max_severity
     };
+
     assert_eq!(severity(&[]), FaultSeverity::None);
     assert_eq!(severity(&["n1", "n2"]), FaultSeverity::Crashed);
-    assert_eq!(severity(&["", "", "n1"]), FaultSeverity::Partitioned);
+    assert_eq!(severity(&["cable", "cable", "n1"]), FaultSeverity::Partitioned);
     assert_eq!(severity(&["n1", "n2", "n3", "n3"]), FaultSeverity::NoMajority);
-    assert_eq!(severity(&["", "n1"]), FaultSeverity::NoMajority, "two on each side");
+    assert_eq!(
+        severity(&["cable", "n1"]),
+        FaultSeverity::NoMajority,
+        "two on each side"
+    );
 }
 
 #[test]
 fn oversized_and_excessive_requests_are_rejected() {
     let (_, phones) = new_class();
     let ana = join(&phones, "Ana");
+
     let long = format!("{{\"name\":\"{}\"}}", "a".repeat(300));
-    assert_eq!(
-        send(
-            &phones,
-            TestRequest {
-                path: "/abcde/join",
-                cookie: "",
-                body: &long
-            }
-        )
-        .status,
-        413
-    );
-    let statuses = (0..50).map(|_| {
-        send(
-            &phones,
-            TestRequest {
-                path: "/abcde/news",
-                cookie: &ana,
-                body: "",
-            },
-        )
-        .status
-    });
-    let rejected = statuses.filter(|status| *status == 429).count();
+    assert_eq!(post(&phones, "/abcde/join", NO_COOKIE, &long).status, 413);
+
+    let mut rejected = 0;
+    for _ in 0..50 {
+        let response = get(&phones, "/abcde/news", &ana);
+        if response.status == 429 {
+            rejected += 1;
+        }
+    }
     assert!(rejected > 20, "{rejected}");
+
     let ben = join(&phones, "Ben");
-    assert_eq!(
-        send(
-            &phones,
-            TestRequest {
-                path: "/abcde/news",
-                cookie: &ben,
-                body: ""
-            }
-        )
-        .status,
-        200
-    );
+    assert_eq!(get(&phones, "/abcde/news", &ben).status, 200);
 }

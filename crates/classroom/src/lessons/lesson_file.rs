@@ -3,7 +3,7 @@
 
 use super::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson, lesson_names};
 use super::lesson_text::LessonText;
-use super::model_trait::{LessonModel, ValidationError};
+use super::model_trait::LessonModel;
 use super::predictions::{DecidingClaim, claim_names, is_predicted};
 use schism::scenario::name_suggestions::allowed_names_help;
 use schism::scenario::size_limits::{MAX_TOML_VALUES, estimate_value_count};

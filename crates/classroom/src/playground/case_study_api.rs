@@ -3,14 +3,13 @@
 //! The engine is stateless. Each request lists all previous steps, and the engine repeats them. Runs are deterministic,
 //! so the repeated steps give the same results.
 
+use super::error::EngineError;
 use super::lesson_api::{DEFAULT_SEED, build_response};
 use super::run_config::JsonSeed;
-use crate::lessons::case_study::{case_names, find_case};
+use crate::lessons::case_study::find_case;
 use crate::report::case_study_view::{CaseStudySteps, CaseStudyView};
-use schism::scenario::name_suggestions::allowed_names_help;
 use schism_core::report::request_span_encoding::RequestSpanTable;
 use serde_json::json;
-use std::error::Error;
 
 /// Returns the state of a case study after `steps`, as JSON.
 ///
@@ -20,12 +19,14 @@ pub(super) fn case_study_state(
     name: &str,
     seed: Option<&JsonSeed>,
     steps: &CaseStudySteps,
-) -> Result<String, Box<dyn Error>> {
+) -> Result<String, EngineError> {
     let seed = seed.map_or(Ok(DEFAULT_SEED), JsonSeed::to_u64)?;
-    let case = find_case(name)
-        .ok_or_else(|| format!("unknown case `{name}`; {}", allowed_names_help(name, case_names())))?
-        .shuffled(seed);
+    let Some(case) = find_case(name) else {
+        return Err(EngineError::UnknownCase { name: name.into() });
+    };
+    let case = case.shuffled(seed);
     let (cause, fix) = steps.validate(&case)?;
+
     let mut view = CaseStudyView::new(&case, seed)?;
     view.reveal_findings(&steps.requested_evidence)?;
     if let Some(cause) = cause {
@@ -34,50 +35,49 @@ pub(super) fn case_study_state(
     if let Some(fix) = fix {
         view.choose_fix(fix)?;
     }
+
     let until_us = (view.run.simulated_s * 1e6) as u64;
     let requests = view
         .shows_traces
         .then(|| json!({"spans": RequestSpanTable::from_requests(&view.run.timelines), "until_us": until_us}));
-    Ok(build_response(
-        "case",
-        seed,
-        view,
-        json!({"requests": requests, "command": steps.to_command(name, seed)}),
-    ))
+    let extra_fields = json!({"requests": requests, "command": steps.to_command(name, seed)});
+    Ok(build_response("case", seed, view, extra_fields))
 }
 
 #[cfg(test)]
 mod tests {
     use crate::lessons::case_study::{all_cases, find_case};
     use crate::lessons::question::find_choice_letter;
-    use crate::playground::tests::send;
+    use crate::playground::tests::{error_message, send};
     use serde_json::{Value, json};
 
     #[test]
     fn unrequested_information_is_not_revealed() {
         for case in all_cases() {
             let response = send(&json!({"request": "case", "case": case.name}));
-            assert_eq!(
-                (&response["kind"], &response["used"]),
-                (&json!("case"), &json!(0)),
-                "{response}"
-            );
+            assert_eq!(response["kind"], "case", "{response}");
+            assert_eq!(response["used"], 0, "{response}");
+
+            let mut secrets = vec![&case.lesson];
+            for cause in &case.causes {
+                secrets.push(&cause.explanation);
+            }
+            for fix in &case.fix.choices {
+                secrets.push(&fix.explanation);
+                secrets.push(&fix.text);
+            }
+            for inquiry in &case.inquiries {
+                if inquiry.finding.claim.is_none() {
+                    secrets.push(&inquiry.finding.text);
+                }
+            }
+
             let text = response.to_string();
-            let reasons = case.causes.iter().map(|cause| &cause.explanation);
-            let fixes = case
-                .fix
-                .choices
-                .iter()
-                .flat_map(|choice| [&choice.explanation, &choice.text]);
-            let findings = case.inquiries.iter().filter(|inquiry| inquiry.finding.claim.is_none());
-            let secrets = reasons
-                .chain(fixes)
-                .chain(findings.map(|inquiry| &inquiry.finding.text))
-                .chain([&case.lesson]);
             for secret in secrets {
                 let secret = json!(secret.trim()).to_string();
                 assert!(!text.contains(secret.trim_matches('"')), "{}: {secret}", case.name);
             }
+
             for field in ["requests", "cause", "fix", "outcome"] {
                 assert_eq!(response[field], Value::Null, "{}: {field}", case.name);
             }
@@ -93,26 +93,21 @@ mod tests {
             response["requests"]["spans"]["rows"].as_array().unwrap().len() > 1000,
             "the response includes request traces"
         );
-        assert!(response["inquiries"][5]["finds"].is_string() && response["inquiries"][0]["finds"].is_null());
+        assert!(response["inquiries"][5]["finds"].is_string());
+        assert!(response["inquiries"][0]["finds"].is_null());
+
         let case = find_case("service-is-slow").unwrap().shuffled(7);
-        let (wrong, right) = (
-            find_choice_letter(&case.causes, |cause| !cause.correct),
-            find_choice_letter(&case.causes, |cause| cause.correct),
-        );
-        let fix = find_choice_letter(&case.fix.choices, |choice| choice.correct);
+        let wrong = find_choice_letter(&case.causes, |cause| !cause.correct);
+        let right = find_choice_letter(&case.causes, |cause| cause.correct);
         request["cause"] = json!(wrong);
         let response = send(&request);
-        assert_eq!(
-            (&response["cause"]["is_correct"], &response["cause"]["solution"]),
-            (&json!(false), &json!(right))
-        );
-        assert_eq!(
-            (
-                response["fix"]["choices"].as_array().unwrap().len(),
-                &response["outcome"]
-            ),
-            (4, &Value::Null)
-        );
+        assert_eq!(response["cause"]["is_correct"], false);
+        assert_eq!(response["cause"]["solution"], right);
+        assert_eq!(response["fix"]["choices"].as_array().unwrap().len(), 4);
+        assert_eq!(response["outcome"], Value::Null);
+
+        let fix = find_choice_letter(&case.fix.choices, |choice| choice.correct);
+
         request["fix"] = json!(fix);
         let response = send(&request);
         assert_eq!(response["outcome"]["verdict"]["is_correct"], true, "{response}");
@@ -129,7 +124,7 @@ mod tests {
 
     #[test]
     fn invalid_case_requests_return_error_messages() {
-        for (fields, expected) in [
+        for (mut request, expected) in [
             (json!({"case": "dns-is-slo"}), "did you mean `dns-is-slow`?"),
             (
                 json!({"case": "dns-is-slow", "requested_evidence": [9]}),
@@ -143,16 +138,9 @@ mod tests {
             (json!({"case": "dns-is-slow", "cause": "a"}), "request evidence before"),
             (json!({"case": "dns-is-slow", "fix": "a"}), "choose a cause"),
         ] {
-            let mut request = json!({"request": "case"});
-            request
-                .as_object_mut()
-                .unwrap()
-                .extend(fields.as_object().unwrap().clone());
-            let response = send(&request);
-            assert!(
-                response["kind"] == "refused" && response["message"].as_str().unwrap().contains(expected),
-                "{response}"
-            );
+            request["request"] = json!("case");
+            let message = error_message(request);
+            assert!(message.contains(expected), "{message}");
         }
     }
 }

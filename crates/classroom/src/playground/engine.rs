@@ -6,6 +6,7 @@ use std::io::{Read, Write, stdin, stdout};
 fn main() -> std::io::Result<()> {
     let mut request = String::new();
     stdin().read_to_string(&mut request)?;
+
     let mut out = stdout().lock();
     out.write_all(schism_classroom::playground::handle_request(&request).as_bytes())?;
     out.flush()

@@ -16,7 +16,7 @@ use super::{EngineRequest, error_response, handle_cancellable, parse_request};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::extract::{Request, State};
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
@@ -32,7 +32,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
@@ -150,7 +150,8 @@ struct RequestQueue {
 impl RequestQueue {
     fn new(jobs: usize) -> Arc<RequestQueue> {
         let permits = |number| Arc::new(Semaphore::new(number));
-        let (running, admitted) = (permits(jobs), permits(jobs * (1 + QUEUED_PER_JOB)));
+        let running = permits(jobs);
+        let admitted = permits(jobs * (1 + QUEUED_PER_JOB));
         Arc::new(RequestQueue {
             running,
             admitted,
@@ -159,6 +160,13 @@ impl RequestQueue {
             jobs,
         })
     }
+}
+
+async fn acquire(semaphore: &Arc<Semaphore>) -> OwnedSemaphorePermit {
+    Arc::clone(semaphore)
+        .acquire_owned()
+        .await
+        .expect("the semaphore is never closed")
 }
 
 /// Serves the playground and the routes in `extra_routes` to local clients, with up to `jobs` concurrent runs. Never
@@ -194,46 +202,54 @@ pub(crate) async fn serve_with_limits(listener: TcpListener, router: Router, lim
     let permits = Arc::new(Semaphore::new(limits.max_total));
     let mut connections = JoinSet::new();
     let mut open: BTreeMap<IpAddr, usize> = BTreeMap::new();
+
     loop {
-        let permit = Arc::clone(&permits)
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
+        let permit = acquire(&permits).await;
         let accepted = listener.accept().await;
+
+        // Each task returns the address of its peer when its connection ends.
         while let Some(ended) = connections.try_join_next() {
-            if let Some(count) = ended.ok().and_then(|peer| open.get_mut(&peer)) {
+            if let Ok(peer) = ended
+                && let Some(count) = open.get_mut(&peer)
+            {
                 *count -= 1;
             }
         }
         open.retain(|_, count| *count > 0);
-        match accepted {
-            Ok((stream, peer)) => {
-                let (peer, router, max_lifetime) = (peer.ip(), router.clone(), limits.max_lifetime);
-                let count = open.entry(peer).or_default();
-                if *count >= limits.max_per_address {
-                    continue;
-                }
-                *count += 1;
-                connections.spawn(async move {
-                    let _permit = permit;
-                    // The client observes connection errors itself.
-                    let _ = timeout(max_lifetime, serve_connection(stream, peer, router)).await;
-                    peer
-                });
-            }
+
+        let Ok((stream, peer)) = accepted else {
             // The client disconnected or file descriptors ran out. Retry after a short delay.
-            Err(_) => sleep(Duration::from_millis(100)).await,
+            sleep(Duration::from_millis(100)).await;
+            continue;
+        };
+
+        let peer = peer.ip();
+        let count = open.entry(peer).or_default();
+        if *count >= limits.max_per_address {
+            continue;
         }
+        *count += 1;
+
+        let router = router.clone();
+        let max_lifetime = limits.max_lifetime;
+        connections.spawn(async move {
+            let _permit = permit;
+            // The client observes connection errors itself.
+            let _ = timeout(max_lifetime, serve_connection(stream, peer, router)).await;
+            peer
+        });
     }
 }
 
 async fn serve_connection(stream: TcpStream, peer: IpAddr, router: Router) -> hyper::Result<()> {
     // Without this, Nagle's algorithm and delayed ACKs stall a two-part response for 40 ms.
     let _ = stream.set_nodelay(true);
+
     let router = router.map_request(move |mut request: hyper::Request<Incoming>| {
         request.extensions_mut().insert(peer);
         request
     });
+
     http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(READ_TIMEOUT)
@@ -288,26 +304,20 @@ fn router(queue: Arc<RequestQueue>, prefix: &str, site_url: &str, extra_routes: 
 /// Returns the page's content security policy, extended with `frame-ancestors`. That directive is valid only in an HTTP
 /// header, so the page cannot declare it.
 fn content_security_policy(index: &str) -> String {
-    let declared = index
+    let (_, rest) = index
         .split_once("Content-Security-Policy\" content=\"")
-        .and_then(|(_, rest)| rest.split_once('"'));
-    format!(
-        "{}; frame-ancestors 'none'",
-        declared.expect("the page declares a policy").0
-    )
+        .expect("the page declares a policy");
+    let (declared, _) = rest.split_once('"').expect("the policy's attribute is closed");
+    format!("{declared}; frame-ancestors 'none'")
 }
 
 /// Returns an uncacheable UTF-8 response with the given media type.
 pub(crate) fn text_response(media_type: &'static str, text: impl Into<Body>) -> Response {
-    let media_type = format!("{media_type}; charset=utf-8");
-    (
-        [
-            (header::CONTENT_TYPE, media_type),
-            (header::CACHE_CONTROL, "no-store".to_owned()),
-        ],
-        text.into(),
-    )
-        .into_response()
+    let headers = [
+        (header::CONTENT_TYPE, format!("{media_type}; charset=utf-8")),
+        (header::CACHE_CONTROL, "no-store".to_owned()),
+    ];
+    (headers, text.into()).into_response()
 }
 
 /// Returns a JSON error response.
@@ -341,17 +351,21 @@ fn is_loopback(host: &HeaderValue) -> bool {
 }
 
 async fn handle_post(State(queue): State<Arc<RequestQueue>>, request: Request) -> Response {
-    let engine_request = match read_engine_request(&queue, request).await {
-        Ok(engine_request) => engine_request,
-        Err((status, message)) => return json_error_response(status, &message),
+    let parsed = match read_json_body(request, MAX_REQUEST_BYTES, Some(&queue.large)).await {
+        Ok(text) => parse_request(&text),
+        Err(error) => return json_error_response(error.status(), &error.to_string()),
     };
+    let engine_request = match parsed {
+        Ok(engine_request) => engine_request,
+        // An invalid request gets a normal error response, not an HTTP error.
+        Err(error) => return json_error_response(StatusCode::OK, &error.to_string()),
+    };
+
     if !engine_request.needs_simulation() {
-        let permit = Arc::clone(&queue.cheap)
-            .acquire_owned()
-            .await
-            .expect("the semaphore is never closed");
+        let permit = acquire(&queue.cheap).await;
         return run_blocking(engine_request, permit).await;
     }
+
     let Ok(admitted) = Arc::clone(&queue.admitted).try_acquire_owned() else {
         let message = format!(
             "the server is busy with {} requests; try again shortly",
@@ -359,58 +373,80 @@ async fn handle_post(State(queue): State<Arc<RequestQueue>>, request: Request) -
         );
         return json_error_response(StatusCode::SERVICE_UNAVAILABLE, &message);
     };
-    let running = Arc::clone(&queue.running)
-        .acquire_owned()
-        .await
-        .expect("the semaphore is never closed");
+    let running = acquire(&queue.running).await;
     run_blocking(engine_request, (running, admitted)).await
 }
 
-async fn read_engine_request(queue: &RequestQueue, request: Request) -> Result<EngineRequest, (StatusCode, String)> {
-    let text = read_json_body(request, MAX_REQUEST_BYTES, Some(&queue.large)).await?;
-    // An invalid request gets a normal error response, not an HTTP error.
-    parse_request(&text).map_err(|message| (StatusCode::OK, message))
+/// The reason why the body of a request cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BodyError {
+    #[error("expected Content-Type application/json")]
+    NotJson,
+    #[error("missing or invalid Content-Length header")]
+    NoLength,
+    #[error("request of {bytes} bytes exceeds the limit of {max_bytes}")]
+    TooLarge { bytes: usize, max_bytes: usize },
+    #[error("cannot read request body: {0}")]
+    Read(axum::Error),
+    #[error("timed out reading request body")]
+    TimedOut,
+    #[error("request body is not valid UTF-8")]
+    NotUtf8,
+}
+
+impl BodyError {
+    pub(crate) fn status(&self) -> StatusCode {
+        match self {
+            BodyError::NotJson => StatusCode::UNSUPPORTED_MEDIA_TYPE,
+            BodyError::NoLength => StatusCode::LENGTH_REQUIRED,
+            BodyError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
+            BodyError::Read(_) | BodyError::NotUtf8 => StatusCode::BAD_REQUEST,
+            BodyError::TimedOut => StatusCode::REQUEST_TIMEOUT,
+        }
+    }
+}
+
+/// Returns the length of the JSON body that `headers` announce.
+fn declared_json_bytes(headers: &HeaderMap) -> Result<usize, BodyError> {
+    let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
+
+    let media_type = text(header::CONTENT_TYPE).unwrap_or_default();
+    if !media_type.starts_with("application/json") {
+        return Err(BodyError::NotJson);
+    }
+
+    let length = text(header::CONTENT_LENGTH).ok_or(BodyError::NoLength)?;
+    length.parse().map_err(|_| BodyError::NoLength)
 }
 
 /// Reads a JSON body of at most `max_bytes`. Checks the declared length before buffering any data. If the body is
 /// large, also waits for a permit from the `large` semaphore.
 ///
 /// # Errors
-/// Returns a status code and a message if the content type or length is invalid, if the body is too large or not UTF-8,
-/// or if reading fails or times out.
+/// Returns an error if the content type or length is invalid, if the body is too large or not UTF-8, or if reading
+/// fails or times out.
 pub(crate) async fn read_json_body(
     request: Request,
     max_bytes: usize,
     large: Option<&Semaphore>,
-) -> Result<String, (StatusCode, String)> {
+) -> Result<String, BodyError> {
     let (parts, body) = request.into_parts();
-    let text = |name| parts.headers.get(name).and_then(|value| value.to_str().ok());
-    if text(header::CONTENT_TYPE).is_none_or(|media| !media.starts_with("application/json")) {
-        return Err((
-            StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            "expected Content-Type application/json".into(),
-        ));
-    }
-    let Some(bytes) = text(header::CONTENT_LENGTH).and_then(|bytes| bytes.parse::<usize>().ok()) else {
-        return Err((
-            StatusCode::LENGTH_REQUIRED,
-            "missing or invalid Content-Length header".into(),
-        ));
-    };
+    let bytes = declared_json_bytes(&parts.headers)?;
     if bytes > max_bytes {
-        let message = format!("request of {bytes} bytes exceeds the limit of {max_bytes}");
-        return Err((StatusCode::PAYLOAD_TOO_LARGE, message));
+        return Err(BodyError::TooLarge { bytes, max_bytes });
     }
-    let _permit = match large.filter(|_| bytes > MAX_SMALL_REQUEST_BYTES) {
-        Some(large) => large.acquire().await.ok(),
-        None => None,
+
+    let _permit = match large {
+        Some(large) if bytes > MAX_SMALL_REQUEST_BYTES => large.acquire().await.ok(),
+        _ => None,
     };
+
     let body = match timeout(READ_TIMEOUT, to_bytes(body, max_bytes)).await {
         Ok(Ok(body)) => body,
-        Ok(Err(error)) => return Err((StatusCode::BAD_REQUEST, format!("cannot read request body: {error}"))),
-        Err(_) => return Err((StatusCode::REQUEST_TIMEOUT, "timed out reading request body".into())),
+        Ok(Err(error)) => return Err(BodyError::Read(error)),
+        Err(_) => return Err(BodyError::TimedOut),
     };
-    String::from_utf8(body.into()).map_err(|_| (StatusCode::BAD_REQUEST, "request body is not valid UTF-8".into()))
+    String::from_utf8(body.into()).map_err(|_| BodyError::NotUtf8)
 }
 
 /// A guard that clears its flag on drop. hyper drops the handler future when the client disconnects.
@@ -431,6 +467,7 @@ async fn run_blocking(request: EngineRequest, permits: impl Send + 'static) -> R
         let _permits = permits;
         handle_cancellable(&request, &|| should_continue.load(Ordering::Relaxed))
     });
+
     match timeout(RESPONSE_TIMEOUT, work).await {
         Ok(Ok(text)) => text_response("application/json", text),
         Ok(Err(_)) => json_error_response(
@@ -453,39 +490,49 @@ mod tests {
     #[test]
     fn only_loopback_hosts_are_accepted() {
         let accepts = |host: &str| is_loopback(&HeaderValue::from_str(host).unwrap());
-        assert!(accepts("127.0.0.1:8080") && accepts("localhost") && accepts("[::1]:9") && accepts("localhost:65535"));
-        assert!(
-            !accepts("127.0.0.1.example.com") && !accepts("example.com:80") && !accepts("localhost:x") && !accepts("")
-        );
+        assert!(accepts("127.0.0.1:8080"));
+        assert!(accepts("localhost"));
+        assert!(accepts("[::1]:9"));
+        assert!(accepts("localhost:65535"));
+
+        assert!(!accepts("127.0.0.1.example.com"));
+        assert!(!accepts("example.com:80"));
+        assert!(!accepts("localhost:x"));
+        assert!(!accepts(""));
     }
 
     #[test]
     fn policy_extends_page_policy_and_allows_viewer_script() {
         let index = INDEX.replacen("{{page-script}}", &html_page::csp_script_source(), 1);
         let policy = content_security_policy(&index);
-        assert!(
-            policy.starts_with("default-src 'none'; ") && policy.ends_with("frame-ancestors 'none'"),
-            "{policy}"
-        );
-        assert!(
-            policy.contains(&html_page::csp_script_source()) && !policy.contains("'unsafe-inline'"),
-            "{policy}"
-        );
+
+        assert!(policy.starts_with("default-src 'none'; "), "{policy}");
+        assert!(policy.ends_with("frame-ancestors 'none'"), "{policy}");
+        assert!(policy.contains(&html_page::csp_script_source()), "{policy}");
+        assert!(!policy.contains("'unsafe-inline'"), "{policy}");
     }
 
-    /// Runs `client` against a server that uses `queue`, with a one-minute timeout.
+    /// Runs `client` against a playground server that uses `queue`.
     fn with_server<F: Future>(queue: &Arc<RequestQueue>, client: impl FnOnce(u16) -> F) -> F::Output {
+        let router = router(Arc::clone(queue), "", "", Router::new());
+        with_router(router, &PLAYGROUND_LIMITS, client)
+    }
+
+    /// Runs `client` with the port of a server, with a one-minute timeout.
+    fn with_router<F: Future>(router: Router, limits: &ConnectionLimits, client: impl FnOnce(u16) -> F) -> F::Output {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build()
             .unwrap();
+
         runtime.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let port = listener.local_addr().unwrap().port();
+            let client = timeout(Duration::from_secs(60), client(port));
             tokio::select! {
-                never = serve_with_limits(listener, router(Arc::clone(queue), "", "", Router::new()), &PLAYGROUND_LIMITS) => match never {},
-                result = timeout(Duration::from_secs(60), client(port)) => result.expect("the server responds within a minute"),
+                never = serve_with_limits(listener, router, limits) => match never {},
+                result = client => result.expect("the server responds within a minute"),
             }
         })
     }
@@ -513,17 +560,17 @@ mod tests {
 
     /// Returns a request that takes minutes to run.
     fn long_run_request() -> Value {
-        let text = schism::scenario::built_in_sources()
+        let (_, text) = schism::scenario::built_in_sources()
             .iter()
             .find(|(name, _)| *name == "chaos")
-            .unwrap()
-            .1;
+            .unwrap();
         let long = |line: &str| match line.split(" = ").next() {
             Some("duration_ms") => "duration_ms = 120000\n".to_owned(),
             Some("operations") => "operations = 10000\n".to_owned(),
             _ => format!("{line}\n"),
         };
         let toml: String = text.lines().map(long).collect();
+
         let systems = ["raft", "dual-primary", "raft", "raft", "raft", "raft", "raft"];
         json!({"request": "run", "config": {"toml": toml, "seed": 1}, "systems": systems})
     }
@@ -539,6 +586,7 @@ mod tests {
             while queue.admitted.available_permits() > 0 {
                 sleep(Duration::from_millis(5)).await;
             }
+
             // The queue is full, so another run is rejected, but requests that need no run still succeed.
             assert_eq!(status(post_json(port, &long_run_request()).await).await, 503);
             assert_eq!(
@@ -547,6 +595,7 @@ mod tests {
             );
             let plan = json!({"request": "plan", "config": {"scenario": "chaos", "seed": 1}});
             assert_eq!(status(post_json(port, &plan).await).await, 200);
+
             drop(waiting);
             while queue.admitted.available_permits() < 1 + QUEUED_PER_JOB {
                 sleep(Duration::from_millis(5)).await;
@@ -557,33 +606,35 @@ mod tests {
 
     #[test]
     fn connections_are_limited_per_address() {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .unwrap();
-        runtime.block_on(async {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let address = listener.local_addr().unwrap();
-            let limits = ConnectionLimits { max_total: 9, max_per_address: 2, max_lifetime: Duration::from_secs(60) };
-            let router = Router::new().route("/", get(async || "here"));
-            let client = async {
-                // These connections stay idle.
-                let idle = [TcpStream::connect(address).await.unwrap(), TcpStream::connect(address).await.unwrap()];
-                let fetch = async || {
-                    let mut stream = TcpStream::connect(address).await?;
-                    stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await?;
-                    let mut response = String::new();
-                    stream.read_to_string(&mut response).await.map(|_| response)
-                };
-                assert!(fetch().await.unwrap_or_default().is_empty(), "the third connection must be closed");
-                drop(idle);
-                while !fetch().await.unwrap_or_default().ends_with("here") {}
+        let limits = ConnectionLimits {
+            max_total: 9,
+            max_per_address: 2,
+            max_lifetime: Duration::from_secs(60),
+        };
+        let router = Router::new().route("/", get(async || "here"));
+
+        with_router(router, &limits, async |port| {
+            let address = ("127.0.0.1", port);
+            let fetch = async || {
+                let mut stream = TcpStream::connect(address).await?;
+                stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await?;
+                let mut response = String::new();
+                stream.read_to_string(&mut response).await.map(|_| response)
             };
-            tokio::select! {
-                never = serve_with_limits(listener, router, &limits) => match never {},
-                result = timeout(Duration::from_secs(60), client) => result.expect("the server responds within a minute"),
-            }
+
+            // These connections stay idle.
+            let idle = [
+                TcpStream::connect(address).await.unwrap(),
+                TcpStream::connect(address).await.unwrap(),
+            ];
+            assert!(
+                fetch().await.unwrap_or_default().is_empty(),
+                "the third connection must be closed"
+            );
+
+            // Once the server has noticed that they are closed, it accepts another.
+            drop(idle);
+            while !fetch().await.unwrap_or_default().ends_with("here") {}
         });
     }
 
@@ -597,6 +648,7 @@ mod tests {
                 status(send(port, "transfer-encoding: chunked\r\n", "").await).await,
                 411
             );
+
             // Clients that stall a large body block only other large requests.
             let mut slow = Vec::new();
             for _ in 0..2 * MAX_CONCURRENT_LARGE_READS {

@@ -7,11 +7,13 @@
 //! * `fork_divergence`: finds where two runs diverge.
 //! * [`lesson_api`]: lessons before and after an answer.
 //! * `case_study_api`: case studies in progress.
+//! * `error`: the reasons why a request is refused.
 //! * `http_server` (feature `cli`): the HTTP server.
 //!
 //! `engine.rs` is the WebAssembly entry point, and `page/` contains the web page.
 
 mod case_study_api;
+mod error;
 mod fork_divergence;
 #[cfg(feature = "cli")]
 pub(crate) mod http_server;
@@ -20,6 +22,7 @@ pub mod run_config;
 
 use crate::lessons::raft_script::{classroom_system_names, classroom_systems};
 use crate::report::case_study_view::CaseStudySteps;
+use error::EngineError;
 use fork_divergence::Divergence;
 use run_config::{JsonSeed, PlaygroundRunConfig, generate_for_raft};
 use schism::fault::kinds::{FaultCatalogueEntry, FaultKind};
@@ -36,7 +39,6 @@ use schism_core::report::html::viewer_data::encode_runs;
 use schism_core::report::json_lines;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::error::Error;
 
 /// A request to the playground engine.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -146,14 +148,15 @@ impl PlannedFault {
         });
         let name = |host: HostId| topology.host_name(host).to_owned();
         let is_node = |host: HostId| topology.all_nodes().contains(host);
-        let links = effect
-            .links()
-            .into_iter()
-            .filter(|(from, to)| is_node(*from) && is_node(*to));
-        let links = links
-            .map(|(from, to)| [name(from.min(to)), name(from.max(to))])
-            .collect();
+
+        let mut links = BTreeSet::new();
+        for (from, to) in effect.links() {
+            if is_node(from) && is_node(to) {
+                links.insert([name(from.min(to)), name(from.max(to))]);
+            }
+        }
         let nodes = effect.nodes().iter().map(name).collect();
+
         // To the page, a fault without a duration lasts until the end of the run.
         let for_ms = fault.for_ms.or(fault.kind.default_duration_ms());
         PlannedFault {
@@ -194,16 +197,16 @@ struct RunResponse<'a> {
 pub fn handle_request(request: &str) -> String {
     match parse_request(request) {
         Ok(request) => handle_cancellable(&request, &|| true),
-        Err(message) => error_response(&message),
+        Err(error) => error_response(&error.to_string()),
     }
 }
 
 /// Parses a JSON request.
 ///
 /// # Errors
-/// Returns an error message if the request is malformed.
-pub(crate) fn parse_request(request: &str) -> Result<EngineRequest, String> {
-    serde_json::from_str(request).map_err(|error| format!("invalid request: {error}"))
+/// Returns an error if the request is malformed.
+pub(crate) fn parse_request(request: &str) -> Result<EngineRequest, EngineError> {
+    serde_json::from_str(request).map_err(EngineError::MalformedRequest)
 }
 
 /// Handles a parsed request. Calls `should_continue` before each simulation step. If that call returns `false`, stops
@@ -217,22 +220,21 @@ pub(crate) fn error_response(message: &str) -> String {
     json_lines::to_json_line("refused", ErrorResponse { message })
 }
 
-fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, Box<dyn Error>> {
+fn dispatch(request: &EngineRequest, should_continue: &dyn Fn() -> bool) -> Result<String, EngineError> {
     System::register(classroom_systems());
+
     match request {
         EngineRequest::Catalogue => Ok(json_lines::to_json_line("catalogue", catalogue())),
         EngineRequest::Plan { config } => {
             let seed = config.seed()?;
-            Ok(json_lines::to_json_line(
-                "plan",
-                plan(generate_for_raft(config.input()?, seed)?),
-            ))
+            let spec = generate_for_raft(config.input()?, seed)?;
+            Ok(json_lines::to_json_line("plan", plan(spec)))
         }
         EngineRequest::Run {
             config,
             systems,
             fork_of,
-        } => Ok(run_systems(config, systems, fork_of.as_deref(), should_continue)?),
+        } => run_systems(config, systems, fork_of.as_deref(), should_continue),
         EngineRequest::Lessons => Ok(lesson_api::list()),
         EngineRequest::Lesson { run } => lesson_api::questions(run, should_continue),
         EngineRequest::Case { case, seed, steps } => case_study_api::case_study_state(case, seed.as_ref(), steps),
@@ -264,6 +266,7 @@ fn plan(spec: RunSpec) -> PlanResponse {
     let named = classroom_system_names()
         .into_iter()
         .filter(|name| spec.settings.expect.contains_key(*name));
+
     PlanResponse {
         scenario: spec.settings.name.clone(),
         title: spec.settings.title.clone(),
@@ -295,18 +298,20 @@ fn run_systems(
     systems: &[String],
     fork_of: Option<&PlaygroundRunConfig>,
     should_continue: &dyn Fn() -> bool,
-) -> Result<String, String> {
+) -> Result<String, EngineError> {
     let scenario = config.input()?;
     let seed = config.seed()?;
     let systems = run_config::parse_systems(systems)?;
+
     let comparison = compare_systems(&scenario, &systems, seed, should_continue)?;
     let divergences = match fork_of {
-        Some(base) => fork_divergence::find_divergences(
-            &compare_base(base, &systems, seed, should_continue)?.runs,
-            &comparison.runs,
-        ),
+        Some(base) => {
+            let original = compare_base(base, &systems, seed, should_continue)?;
+            fork_divergence::find_divergences(&original.runs, &comparison.runs)
+        }
         None => Vec::new(),
     };
+
     let names: Vec<&str> = systems.iter().map(|system| system.name()).collect();
     let file = format!("{}.toml", scenario.settings().name);
     // An unmodified built-in scenario can be referenced by name.
@@ -320,6 +325,7 @@ fn run_systems(
         scenario.settings().simulator(),
         names.join(",")
     );
+
     let executed = &comparison.runs[0].plan;
     let viewer_data = encode_runs(&comparison.runs, Some(&comparison));
     let response = RunResponse {
@@ -347,9 +353,9 @@ fn compare_systems(
     systems: &[System],
     seed: u64,
     should_continue: &dyn Fn() -> bool,
-) -> Result<SystemComparison, String> {
+) -> Result<SystemComparison, EngineError> {
     let options = RunOptions::default().with_message_descriptions(true);
-    compare_while(input, systems, seed, &options, should_continue).map_err(|error| error.to_string())
+    Ok(compare_while(input, systems, seed, &options, should_continue)?)
 }
 
 fn compare_base(
@@ -357,9 +363,9 @@ fn compare_base(
     systems: &[System],
     seed: u64,
     should_continue: &dyn Fn() -> bool,
-) -> Result<SystemComparison, String> {
+) -> Result<SystemComparison, EngineError> {
     if base.seed()? != seed {
-        return Err("a fork must use the same seed as the original run".into());
+        return Err(EngineError::ForkWithOtherSeed);
     }
     compare_systems(&base.input()?, systems, seed, should_continue)
 }
@@ -376,6 +382,13 @@ mod tests {
         serde_json::from_str(&handle_request(&request.to_string())).expect("the response is valid JSON")
     }
 
+    /// Sends a request that must be refused, and returns the reason.
+    pub(super) fn error_message(request: Value) -> String {
+        let response = send(&request);
+        assert_eq!(response["kind"], "refused", "{response}");
+        response["message"].as_str().unwrap().to_owned()
+    }
+
     fn run(config: Value, fork_of: Option<Value>) -> Value {
         send(&json!({"request": "run", "config": config, "systems": ["raft", "dual-primary"], "fork_of": fork_of}))
     }
@@ -384,6 +397,7 @@ mod tests {
     fn catalogue_lists_every_scenario_with_its_faults() {
         let catalogue = send(&json!({"request": "catalogue"}));
         assert_eq!(catalogue["kind"], "catalogue");
+
         let scenarios = catalogue["scenarios"].as_array().unwrap();
         assert_eq!(scenarios.len(), scenario::built_in_sources().len());
         assert_eq!(scenarios[0]["faults"][0]["fault"], "partition");
@@ -402,12 +416,14 @@ mod tests {
         let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "crash", "target": "n1"}]);
         let response = run(json!({"scenario": "split-brain", "seed": "7", "faults": faults}), None);
         assert_eq!(response["kind"], "ran", "{response}");
+
         let saved = Scenario::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
         assert_eq!(saved.faults.len(), 1);
         let replayed = compare(saved, &[RAFT, DUAL_PRIMARY], 7, &RunOptions::default()).unwrap();
         for (run, outcome) in replayed.runs.iter().zip(response["outcomes"].as_array().unwrap()) {
             assert_eq!(outcome["digest"], json!(run.outcome.digest), "{}", run.outcome.system);
         }
+
         assert!(response["html"].as_str().unwrap().starts_with("<!doctype html>"));
         assert_eq!(
             response["command"],
@@ -424,18 +440,17 @@ mod tests {
         ]);
         let plan =
             send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "faults": faults}}));
+
         let field = |fault: usize, name: &str| plan["faults"][fault][name].clone();
         assert_eq!(
             field(0, "links"),
             json!([["n1", "n5"], ["n2", "n5"], ["n3", "n5"], ["n4", "n5"]])
         );
-        assert_eq!((field(0, "nodes"), field(1, "links")), (json!([]), json!([])));
+        assert_eq!(field(0, "nodes"), json!([]));
+        assert_eq!(field(1, "links"), json!([]));
         assert_eq!(field(1, "nodes"), json!(["n1", "n2"]));
-        assert_eq!(
-            (field(2, "nodes"), field(2, "links")),
-            (json!([]), json!([])),
-            "the leader is unknown before the run"
-        );
+        assert_eq!(field(2, "nodes"), json!([]), "the leader is unknown before the run");
+        assert_eq!(field(2, "links"), json!([]), "the leader is unknown before the run");
     }
 
     /// The page takes its fault menu from the catalogue and hard-codes no fault kind.
@@ -445,6 +460,7 @@ mod tests {
         let kinds = catalogue["kinds"].as_array().unwrap();
         let names: Vec<&str> = kinds.iter().map(|kind| kind["name"].as_str().unwrap()).collect();
         assert_eq!(names, FaultKind::NAMES);
+
         let latency = &kinds[names.iter().position(|name| *name == "latency").unwrap()];
         let description = "extra one-way delay of each message, in milliseconds";
         assert_eq!(
@@ -456,6 +472,7 @@ mod tests {
             latency["clicks"],
             json!([{"on": "link", "label": "add 100 ms latency", "fault": fault}])
         );
+
         let page = [
             include_str!("page/run_config.mjs"),
             include_str!("page/main.mjs"),
@@ -479,34 +496,35 @@ mod tests {
         let crash = json!({"at_ms": 9000, "for_ms": 3000, "fault": "crash", "target": "n1"});
         let base = json!({"scenario": "split-brain", "seed": 3, "faults": [isolate]});
         let fork = json!({"scenario": "split-brain", "seed": 3, "faults": [isolate, crash]});
+
         let response = run(fork, Some(base.clone()));
         for divergence in response["divergences"].as_array().unwrap() {
             assert_eq!(divergence["at_ns"], 9_000_000_000_u64, "{divergence}");
             assert!(divergence["shared_events"].as_u64().unwrap() > 1000);
         }
+
         let same = run(base.clone(), Some(base));
         assert_eq!(same["divergences"][0]["at_ns"], Value::Null);
     }
 
     #[test]
     fn invalid_requests_return_error_messages() {
-        let error_message = |request: Value| {
-            let response = send(&request);
-            assert_eq!(response["kind"], "refused", "{response}");
-            response["message"].as_str().unwrap().to_owned()
-        };
         assert!(error_message(json!({"request": "what"})).contains("catalogue"));
+
         let config = |scenario: &str| json!({"scenario": scenario, "seed": 1});
         let run_request =
             |config: Value, systems: Value| json!({"request": "run", "config": config, "systems": systems});
         assert!(error_message(run_request(config("split-brian"), json!(["raft"]))).contains("split-brain"));
         assert!(error_message(run_request(config("split-brain"), json!(["paxos"]))).contains("dual-primary"));
         assert!(error_message(run_request(config("split-brain"), json!([]))).contains("at least one system"));
+
         let mut config = config("split-brain");
         config["faults"] = json!([{"at_ms": 1, "fault": "crash", "target": "n9"}]);
         assert!(error_message(run_request(config.clone(), json!(["raft"]))).contains("n9"));
+
         config["faults"] = json!([{"at_ms": 1, "fault": "crash", "target": "n1", "ponies": 1}]);
         assert!(error_message(run_request(config, json!(["raft"]))).contains("ponies"));
+
         let text = "version = 1\nname = \"x\"\n";
         assert!(error_message(json!({"request": "plan", "config": {"toml": text, "seed": 1}})).contains("title"));
     }
@@ -517,16 +535,20 @@ mod tests {
         let faults = json!([{"at_ms": 5000, "for_ms": 4000, "fault": "crash", "target": "n1"}]);
         let config = json!({"scenario": "split-brain", "seed": 7, "faults": faults});
         let plan = send(&json!({"request": "plan", "config": config}));
-        assert_eq!(
-            (&plan["title"], &plan["description"]),
-            (&json!("split-brain with other faults"), &json!(""))
-        );
+        assert_eq!(plan["title"], "split-brain with other faults");
+        assert_eq!(plan["description"], "");
+
         let page = run(config, None)["html"].as_str().unwrap().to_owned();
         assert!(
-            !page.contains("twelve seconds") && !page.contains("as expected"),
+            !page.contains("twelve seconds"),
+            "the original description must be dropped"
+        );
+        assert!(
+            !page.contains("as expected"),
             "the original description must be dropped"
         );
         assert!(!page.contains("Not as expected"));
+
         // Editing a saved scenario again does not repeat the name suffix.
         let sites = json!([{"name": "east", "nodes": 3, "clients": 1}]);
         let first =
@@ -545,11 +567,10 @@ mod tests {
             steps.set(steps.get() + 1);
             steps.get() < 100
         };
+
         let response = handle_cancellable(&parse_request(&request.to_string()).unwrap(), &should_continue);
-        assert!(
-            response.contains("\"refused\"") && response.contains("stopped"),
-            "{response}"
-        );
+        assert!(response.contains("\"refused\""), "{response}");
+        assert!(response.contains("stopped"), "{response}");
         assert_eq!(steps.get(), 100);
     }
 
@@ -566,20 +587,29 @@ mod tests {
     /// A manual purchase does not affect earlier events.
     #[test]
     fn manual_purchase_is_added_to_the_script() {
-        let bought = |at_ms: u64, key: u32| json!({"scenario": "seat-14c", "seed": 7, "purchases": [{"at_ms": at_ms, "client": 5, "key": key}]});
+        let bought = |at_ms: u64, key: u32| {
+            let purchase = json!({"at_ms": at_ms, "client": 5, "key": key});
+            json!({"scenario": "seat-14c", "seed": 7, "purchases": [purchase]})
+        };
+
         let response = run(bought(8100, 2), Some(json!({"scenario": "seat-14c", "seed": 7})));
         assert_eq!(response["kind"], "ran", "{response}");
         for divergence in response["divergences"].as_array().unwrap() {
             assert_eq!(divergence["at_ns"], 8_100_000_000_u64, "{divergence}");
         }
+
         let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
         let script = saved.spec.script;
-        assert_eq!((script.len(), script[4].client, script[4].at_us), (13, 5, 8_100_000));
+        assert_eq!(script.len(), 13);
+        assert_eq!(script[4].client, 5);
+        assert_eq!(script[4].at_us, 8_100_000);
+
         let rejected = run(bought(8100, 6), None);
         assert!(
             rejected["message"].as_str().unwrap().contains("unknown seat 6"),
             "{rejected}"
         );
+
         let none = json!({"scenario": "split-brain", "seed": 7, "purchases": []});
         assert!(
             run(none, None)["message"]
@@ -596,12 +626,14 @@ mod tests {
             let writes: Vec<Value> = times.iter().map(|at_ms| json!({"at_ms": at_ms, "client": 0})).collect();
             json!({"scenario": "raft-basics", "seed": 1, "writes": writes})
         };
+
         let response = run(config(&[9_000, 13_000]), Some(config(&[9_000])));
         assert_eq!(
             response["divergences"][0]["at_ns"], 13_000_000_000_u64,
             "{}",
             response["message"]
         );
+
         let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
         let scenario = schism_core::scenario::load("raft-basics").unwrap();
         assert_eq!(saved.spec.script.len(), scenario.workload.operations as usize + 2);
@@ -612,48 +644,47 @@ mod tests {
         assert!(error(json!({"scenario": "seat-14c", "seed": 7, "writes": []})).contains("add purchases instead"));
     }
 
+    /// Inserts `line` after `table_header`, in place of the lines that set the same key.
+    fn with_setting(toml: &str, table_header: &str, line: &str) -> String {
+        let name = line.split('=').next().unwrap();
+        let retained: String = toml
+            .lines()
+            .filter(|retained| !retained.starts_with(name))
+            .map(|retained| format!("{retained}\n"))
+            .collect();
+
+        let (top, rest) = retained.split_once(table_header).unwrap();
+        format!("{top}{table_header}\n{line}\n{rest}")
+    }
+
     #[test]
     fn oversized_scenarios_are_rejected() {
-        let split_brain = scenario::built_in_sources()[0].1;
+        let plan_error = |config: Value| error_message(json!({"request": "plan", "config": config}));
+        let (_, split_brain) = scenario::built_in_sources()[0];
+
         let long = split_brain.replacen("duration_ms = ", "duration_ms = 9", 1);
         assert_ne!(long, split_brain);
-        let response = send(&json!({"request": "plan", "config": {"toml": long, "seed": 1}}));
-        assert!(response["message"].as_str().unwrap().contains("seconds"), "{response}");
-        let with = |line: &str, table_header: &str| {
-            let name = line.split('=').next().unwrap();
-            let retained: String = split_brain
-                .lines()
-                .filter(|retained| !retained.starts_with(name))
-                .map(|retained| format!("{retained}\n"))
-                .collect();
-            let (top, rest) = retained.split_once(table_header).unwrap();
-            send(
-                &json!({"request": "plan", "config": {"toml": format!("{top}{table_header}\n{line}\n{rest}"), "seed": 1}}),
-            )
-        };
+        let message = plan_error(json!({"toml": long, "seed": 1}));
+        assert!(message.contains("seconds"), "{message}");
+
         for (line, table, expected) in [
             ("keys = 4294967295", "[workload]", "keys"),
             ("operations = 4294967295", "[workload]", "operations"),
             ("election_max_ms = 86400000", "[timing]", "election timeout"),
             ("nemesis = { faults = 4000000000 }", "version = 1", "faults"),
         ] {
-            let response = with(line, table);
-            assert!(
-                response["message"].as_str().unwrap_or("").contains(expected),
-                "{line}: {response}"
-            );
+            let toml = with_setting(split_brain, table, line);
+            let message = plan_error(json!({"toml": toml, "seed": 1}));
+            assert!(message.contains(expected), "{line}: {message}");
         }
+
         let flapping =
             json!([{"at_ms": 0, "fault": "flapping", "groups": [["east"], ["west"]], "down_ms": 1, "up_ms": 1}]);
-        let response =
-            send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "faults": flapping}}));
-        assert!(
-            response["message"].as_str().unwrap().contains("flapping link"),
-            "{response}"
-        );
+        let message = plan_error(json!({"scenario": "split-brain", "seed": 1, "faults": flapping}));
+        assert!(message.contains("flapping link"), "{message}");
+
         let sites = json!([{"name": "east", "nodes": 12, "clients": 2}, {"name": "west", "nodes": 2, "clients": 2}]);
-        let response =
-            send(&json!({"request": "plan", "config": {"scenario": "split-brain", "seed": 1, "sites": sites}}));
-        assert!(response["message"].as_str().unwrap().contains("nodes"), "{response}");
+        let message = plan_error(json!({"scenario": "split-brain", "seed": 1, "sites": sites}));
+        assert!(message.contains("nodes"), "{message}");
     }
 }

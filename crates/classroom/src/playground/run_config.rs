@@ -1,6 +1,7 @@
 //! The scenario, seed and edits that the playground page submits for a run.
 
-use crate::lessons::raft_script::{classroom_system_names, classroom_systems};
+use super::error::EngineError;
+use crate::lessons::raft_script::classroom_systems;
 use schism::kv::{Key, Op};
 use schism::rng::seed_range::parse_seed;
 use schism::run::{System, generate};
@@ -107,10 +108,10 @@ impl JsonSeed {
     ///
     /// # Errors
     /// Returns an error if the string is not a valid seed.
-    pub(crate) fn to_u64(&self) -> Result<u64, String> {
+    pub(crate) fn to_u64(&self) -> Result<u64, EngineError> {
         match self {
             JsonSeed::Number(seed) => Ok(*seed),
-            JsonSeed::Text(text) => parse_seed(text).map_err(|error| error.to_string()),
+            JsonSeed::Text(text) => Ok(parse_seed(text)?),
         }
     }
 }
@@ -120,7 +121,7 @@ impl PlaygroundRunConfig {
     ///
     /// # Errors
     /// Returns an error if the seed is invalid.
-    pub(crate) fn seed(&self) -> Result<u64, String> {
+    pub(crate) fn seed(&self) -> Result<u64, EngineError> {
         self.seed.to_u64()
     }
 
@@ -137,23 +138,25 @@ impl PlaygroundRunConfig {
             || self.duration_ms.is_some()
     }
 
+    fn unedited_input(&self) -> Result<RunInput, EngineError> {
+        match (&self.scenario, &self.toml) {
+            // Accept only names: a path would let a browser read local files.
+            (Some(name), None) => match scenario::find_built_in(name) {
+                Some(scenario) => Ok(scenario.into()),
+                None => Err(EngineError::UnknownScenario { name: name.clone() }),
+            },
+            (None, Some(text)) => Ok(RunInput::parse(SOURCE_NAME, text, None)?),
+            _ => Err(EngineError::NotOneScenario),
+        }
+    }
+
     /// Returns the scenario with the edits applied. An edited scenario gets a title that lists the edits, and loses its
     /// description and expectations.
     ///
     /// # Errors
-    /// Returns an error message if the scenario is unknown, invalid or too large.
-    pub(crate) fn input(&self) -> Result<RunInput, String> {
-        let mut input = match (&self.scenario, &self.toml) {
-            // Accept only names: a path would let a browser read local files.
-            (Some(name), None) => scenario::find_built_in(name)
-                .ok_or_else(|| {
-                    let all: Vec<&str> = scenario::built_in_sources().iter().map(|(name, _)| *name).collect();
-                    format!("unknown scenario `{name}`; expected one of {}", all.join(", "))
-                })?
-                .into(),
-            (None, Some(text)) => RunInput::parse(SOURCE_NAME, text, None).map_err(|error| error.to_plain_text())?,
-            _ => return Err("expected exactly one of `scenario` and `toml`".into()),
-        };
+    /// Returns an error if the scenario is unknown, invalid or too large.
+    pub(crate) fn input(&self) -> Result<RunInput, EngineError> {
+        let mut input = self.unedited_input()?;
         input.settings_mut().prefer_fast();
         if !self.is_edited() {
             check_limits(&input)?;
@@ -174,7 +177,7 @@ impl PlaygroundRunConfig {
                 if let Some(faults) = &self.faults {
                     scenario.faults.clone_from(faults);
                 }
-                scenario.validate().map_err(|error| error.to_plain_text())?;
+                scenario.validate()?;
                 RunInput::Scenario(scenario)
             }
             _ => {
@@ -183,12 +186,13 @@ impl PlaygroundRunConfig {
                 Recording::without_result(spec, RAFT.name()).into()
             }
         };
+
         check_limits(&edited)?;
         Ok(edited)
     }
 
     /// Applies the edits on which the generated faults and operations depend.
-    fn edit_scenario(&self, scenario: &mut Scenario) -> Result<(), String> {
+    fn edit_scenario(&self, scenario: &mut Scenario) -> Result<(), EngineError> {
         scenario.coverage.clear();
         scenario.required_leader = None;
 
@@ -212,7 +216,7 @@ impl PlaygroundRunConfig {
         Ok(())
     }
 
-    fn edit_run(&self, spec: &mut RunSpec) -> Result<(), String> {
+    fn edit_run(&self, spec: &mut RunSpec) -> Result<(), EngineError> {
         spec.requirements = Requirements::for_listed_faults();
         spec.skipped_faults.clear();
 
@@ -231,7 +235,9 @@ impl PlaygroundRunConfig {
         if let Some(writes) = &self.writes {
             add_writes(spec, writes)?;
         }
-        spec.validate().map_err(|error| error.to_plain_text())
+
+        spec.validate()?;
+        Ok(())
     }
 
     /// Replaces the name, title, description and expectations, which describe the original scenario.
@@ -251,6 +257,7 @@ impl PlaygroundRunConfig {
             .filter(|(is_edited, _)| *is_edited)
             .map(|(_, label)| label)
             .collect();
+
         let base = settings
             .name
             .strip_suffix(EDITED_SUFFIX)
@@ -264,32 +271,31 @@ impl PlaygroundRunConfig {
 /// Returns the run that Raft has for `seed`. Plans and edits refer to that one.
 ///
 /// # Errors
-/// Returns an error message if the scenario is too large, or cannot be run.
-pub(super) fn generate_for_raft(input: RunInput, seed: u64) -> Result<RunSpec, String> {
+/// Returns an error if the scenario is too large, or cannot be run.
+pub(super) fn generate_for_raft(input: RunInput, seed: u64) -> Result<RunSpec, EngineError> {
     check_limits(&input)?;
-    generate(input, RAFT, seed).map_err(|error| error.message)
+    Ok(generate(input, RAFT, seed)?)
 }
 
 /// Adds `purchases` to a sale. Operation IDs are assigned in time order, so the run is unchanged up to the first new
 /// purchase.
-fn add_purchases(spec: &mut RunSpec, purchases: &[Purchase]) -> Result<(), String> {
+fn add_purchases(spec: &mut RunSpec, purchases: &[Purchase]) -> Result<(), EngineError> {
     let workload = spec.workload;
     if !workload.sale {
-        return Err(format!(
-            "cannot add purchases: `{}` is not a ticket sale scenario",
-            spec.settings.name
-        ));
+        let scenario = spec.settings.name.clone();
+        return Err(EngineError::PurchasesWithoutSale { scenario });
     }
     if let Some(purchase) = purchases.iter().find(|purchase| purchase.key >= workload.keys) {
-        return Err(format!(
-            "unknown seat {}; expected 0 to {}",
-            purchase.key,
-            workload.keys - 1
-        ));
+        return Err(EngineError::UnknownSeat {
+            seat: purchase.key,
+            last: workload.keys - 1,
+        });
     }
+
     let to_op =
         |added: &Purchase| ScriptedOp::purchase(0, added.client, added.at_ms.saturating_mul(1000), Key(added.key));
     spec.script.extend(purchases.iter().map(to_op));
+
     spec.script.sort_by_key(|op| op.at_us);
     for (op, id) in spec.script.iter_mut().zip(1..) {
         *op = ScriptedOp::purchase(id, op.client, op.at_us, op.op.key());
@@ -299,27 +305,29 @@ fn add_purchases(spec: &mut RunSpec, purchases: &[Purchase]) -> Result<(), Strin
 
 /// Adds `writes` to the script. Only later operations are renumbered, so the run is unchanged up to
 /// the first new write.
-fn add_writes(spec: &mut RunSpec, writes: &[AddedWrite]) -> Result<(), String> {
+fn add_writes(spec: &mut RunSpec, writes: &[AddedWrite]) -> Result<(), EngineError> {
     if spec.workload.sale {
-        return Err(format!(
-            "cannot add writes: `{}` is a ticket sale scenario; add purchases instead",
-            spec.settings.name
-        ));
+        let scenario = spec.settings.name.clone();
+        return Err(EngineError::WritesInSale { scenario });
     }
     if writes.len() > limits::MAX_WRITES {
-        return Err(format!(
-            "{} writes exceed the playground's limit of {}",
-            writes.len(),
-            limits::MAX_WRITES
-        ));
+        return Err(EngineError::TooManyWrites {
+            count: writes.len(),
+            max: limits::MAX_WRITES,
+        });
     }
+
     let script = &mut spec.script;
     for &AddedWrite { at_ms, client, node } in writes {
         let at_us = at_ms.saturating_mul(1000);
         let position = script.partition_point(|op| op.at_us <= at_us);
         let id = script[..position].last().map_or(1, |previous| previous.id + 1);
-        let value = script.iter().filter_map(|op| op.op.written_value()).max().unwrap_or(0) + 1;
-        script[position..].iter_mut().for_each(|op| op.id += 1);
+        for later in &mut script[position..] {
+            later.id += 1;
+        }
+
+        let highest_value = script.iter().filter_map(|op| op.op.written_value()).max();
+        let value = highest_value.unwrap_or(0) + 1;
         let op = Op::Put { key: Key(0), value };
         script.insert(
             position,
@@ -336,7 +344,7 @@ fn add_writes(spec: &mut RunSpec, writes: &[AddedWrite]) -> Result<(), String> {
     Ok(())
 }
 
-fn check_limits(input: &RunInput) -> Result<(), String> {
+fn check_limits(input: &RunInput) -> Result<(), EngineError> {
     match input {
         RunInput::Scenario(scenario) => {
             let generated = scenario.nemesis.as_ref().map_or(0, |nemesis| nemesis.faults as usize);
@@ -369,77 +377,60 @@ struct Counts {
     message_faults: usize,
 }
 
-fn check_sizes(settings: &RunSettings, schedule: &[Fault], counts: Counts) -> Result<(), String> {
-    let Counts {
-        operations,
-        keys,
-        faults,
-        message_faults,
-    } = counts;
-    let nodes: usize = settings.sites.iter().map(|site| usize::from(site.nodes)).sum();
-    let clients: usize = settings.sites.iter().map(|site| usize::from(site.clients)).sum();
-
+fn check_sizes(settings: &RunSettings, schedule: &[Fault], counts: Counts) -> Result<(), EngineError> {
+    let timing = &settings.timing;
     let (low_ms, high_ms) = limits::MAX_DURATION_RANGE_MS;
-    let max_duration_ms = (limits::MAX_HEARTBEATS * settings.timing.heartbeat_ms).clamp(low_ms, high_ms);
-    let sizes = [
-        (
-            settings.timing.duration_ms / 1000,
-            max_duration_ms / 1000,
-            "simulated seconds",
-        ),
-        (operations, u64::from(limits::MAX_OPERATIONS), "operations"),
-        (nodes as u64, limits::MAX_NODES as u64, "nodes"),
-        (clients as u64, limits::MAX_CLIENTS as u64, "clients"),
-        (faults as u64, limits::MAX_FAULTS as u64, "faults"),
-        (u64::from(keys), u64::from(limits::MAX_KEYS), "keys"),
-        (
-            message_faults as u64,
-            limits::MAX_MESSAGE_FAULTS as u64,
-            "message faults",
-        ),
-        (
-            settings.timing.election_max_ms / 1000,
-            limits::MAX_ELECTION_TIMEOUT_MS / 1000,
-            "seconds of election timeout",
-        ),
-        (
-            max_flap_transitions(schedule, settings.timing.duration_ms),
-            limits::MAX_FLAPS,
-            "flapping link transitions",
-        ),
-    ];
-    match sizes.iter().find(|(size, max, _)| size > max) {
-        Some((size, max, unit)) => Err(format!(
-            "{size} {unit} exceed the playground's limit of {max}; save the scenario and run it from the \
-             command line"
-        )),
-        None => Ok(()),
+    let max_duration_ms = (limits::MAX_HEARTBEATS * timing.heartbeat_ms).clamp(low_ms, high_ms);
+    check_size("simulated seconds", timing.duration_ms / 1000, max_duration_ms / 1000)?;
+    check_size("operations", counts.operations, limits::MAX_OPERATIONS.into())?;
+
+    let nodes = settings.sites.iter().map(|site| u64::from(site.nodes)).sum();
+    let clients = settings.sites.iter().map(|site| u64::from(site.clients)).sum();
+    check_size("nodes", nodes, limits::MAX_NODES as u64)?;
+    check_size("clients", clients, limits::MAX_CLIENTS as u64)?;
+
+    check_size("faults", counts.faults as u64, limits::MAX_FAULTS as u64)?;
+    check_size("keys", counts.keys.into(), limits::MAX_KEYS.into())?;
+    check_size(
+        "message faults",
+        counts.message_faults as u64,
+        limits::MAX_MESSAGE_FAULTS as u64,
+    )?;
+    check_size(
+        "seconds of election timeout",
+        timing.election_max_ms / 1000,
+        limits::MAX_ELECTION_TIMEOUT_MS / 1000,
+    )?;
+
+    let flaps = max_flap_transitions(schedule, timing.duration_ms);
+    check_size("flapping link transitions", flaps, limits::MAX_FLAPS)
+}
+
+fn check_size(unit: &'static str, size: u64, max: u64) -> Result<(), EngineError> {
+    if size > max {
+        return Err(EngineError::TooLarge { size, unit, max });
     }
+    Ok(())
 }
 
 /// Parses a list of system names.
 ///
 /// # Errors
 /// Returns an error if the list is empty, too long, or contains an unknown name.
-pub(crate) fn parse_systems(names: &[String]) -> Result<Vec<System>, String> {
+pub(crate) fn parse_systems(names: &[String]) -> Result<Vec<System>, EngineError> {
     if names.is_empty() {
-        return Err("choose at least one system".into());
+        return Err(EngineError::NoSystems);
     }
     if names.len() > limits::MAX_SYSTEMS {
-        return Err(format!(
-            "{} systems exceed the limit of {}",
-            names.len(),
-            limits::MAX_SYSTEMS
-        ));
+        return Err(EngineError::TooManySystems {
+            count: names.len(),
+            max: limits::MAX_SYSTEMS,
+        });
     }
+
     let parse = |name: &String| {
         let known = classroom_systems().into_iter().find(|system| system.name() == name);
-        known.ok_or_else(|| {
-            format!(
-                "unknown system `{name}`; expected one of {}",
-                classroom_system_names().join(", ")
-            )
-        })
+        known.ok_or_else(|| EngineError::UnknownSystem { name: name.clone() })
     };
     names.iter().map(parse).collect()
 }

@@ -1,6 +1,6 @@
 //! The view model of a case study in progress. The playground's script reads its serialized form.
 
-use super::terminal_text::{format_choice, format_choices, format_grade, split_paragraphs};
+use super::terminal_text::{Grade, format_choice, format_choices, format_grade, split_paragraphs};
 use crate::lessons::case_study::{CaseRun, CaseStudy};
 use crate::lessons::choice_simulation::CriterionResult;
 use crate::lessons::model_trait::ValidationError;
@@ -38,12 +38,12 @@ impl CaseStudySteps {
     /// skipped.
     pub(crate) fn validate(&self, case: &CaseStudy) -> Result<(Option<usize>, Option<usize>), ValidationError> {
         case.minutes_for(&self.requested_evidence)?;
+
         let index =
             |text: &Option<String>, choices| text.as_deref().map(|text| parse_choice(text, choices)).transpose();
-        let (cause, fix) = (
-            index(&self.cause, case.causes.len())?,
-            index(&self.fix, case.fix.choices.len())?,
-        );
+        let cause = index(&self.cause, case.causes.len())?;
+        let fix = index(&self.fix, case.fix.choices.len())?;
+
         if cause.is_some() {
             case.require_evidence(&self.requested_evidence)?;
         } else if fix.is_some() {
@@ -57,20 +57,18 @@ impl CaseStudySteps {
 
     /// Returns the command line that repeats these steps.
     pub(crate) fn to_command(&self, case: &str, seed: u64) -> String {
-        let requested = self
-            .requested_evidence
-            .iter()
-            .map(usize::to_string)
-            .reduce(|list, number| format!("{list},{number}"));
-        let options = [("ask", &requested), ("cause", &self.cause), ("fix", &self.fix)];
-        let given = options
-            .into_iter()
-            .filter_map(|(name, value)| Some(format!(" --{name} {}", value.as_ref()?)));
-        format!(
-            "{} lesson {case} --seed {seed}{}",
-            schism_viewer::command_name(),
-            given.collect::<String>()
-        )
+        let mut command = format!("{} lesson {case} --seed {seed}", schism_viewer::command_name());
+        if !self.requested_evidence.is_empty() {
+            let numbers: Vec<String> = self.requested_evidence.iter().map(usize::to_string).collect();
+            command += &format!(" --ask {}", numbers.join(","));
+        }
+        if let Some(cause) = &self.cause {
+            command += &format!(" --cause {cause}");
+        }
+        if let Some(fix) = &self.fix {
+            command += &format!(" --fix {fix}");
+        }
+        command
     }
 }
 
@@ -149,13 +147,12 @@ impl<'a> GradedChoice<'a> {
     }
 
     fn to_text(&self, style: TerminalStyle) -> String {
-        let summary = format_grade(
-            &self.chosen.to_string(),
-            self.is_correct,
-            false,
-            &self.solution.to_string(),
-            style,
-        );
+        let grade = if self.is_correct {
+            Grade::Correct
+        } else {
+            Grade::Incorrect
+        };
+        let summary = format_grade(&self.chosen.to_string(), grade, &self.solution.to_string(), style);
         format!("{summary}\n{}", format_choice(self.chosen, self.explanation))
     }
 }
@@ -168,6 +165,7 @@ impl<'a> CaseStudyView<'a> {
     pub(crate) fn new(case: &'a CaseStudy, seed: u64) -> Result<CaseStudyView<'a>, RunError> {
         let run_result = case.run_incident(seed)?;
         let inquiries = case.inquiries.iter();
+
         Ok(CaseStudyView {
             case,
             seed,
@@ -215,6 +213,7 @@ impl<'a> CaseStudyView<'a> {
             causes.iter().map(|cause| cause.correct),
             &causes[index].explanation,
         ));
+
         let choices = self
             .case
             .fix
@@ -233,8 +232,10 @@ impl<'a> CaseStudyView<'a> {
     /// # Errors
     /// Returns an error if the run fails.
     pub(crate) fn choose_fix(&mut self, index: usize) -> Result<(), RunError> {
-        let (case, fixes) = (self.case, &self.case.fix.choices);
+        let case = self.case;
+        let fixes = &self.case.fix.choices;
         let results = case.simulate_fix(index, self.seed)?;
+
         let summaries: Vec<String> = results
             .iter()
             .flatten()
@@ -244,6 +245,7 @@ impl<'a> CaseStudyView<'a> {
             Some(reason) => format!("Not simulated: {reason}"),
             None => format!("Simulation result: {}", summaries.join(" ")),
         };
+
         let verdict = GradedChoice::new(index, fixes.iter().map(|fix| fix.correct), &fixes[index].explanation);
         self.outcome = Some(FixOutcome {
             verdict,
@@ -257,70 +259,67 @@ impl<'a> CaseStudyView<'a> {
 
     /// Returns the latest step (the evidence, the graded cause or the fix's outcome) as a JSON line.
     pub(crate) fn to_json(&self) -> String {
-        let CaseStudyView {
-            case,
-            seed,
-            name,
-            title,
-            minutes,
-            used,
-            symptom,
-            inquiries,
-            causes,
-            cause,
-            ..
-        } = self;
-        match (&self.outcome, &self.fix) {
-            (
-                Some(FixOutcome {
-                    verdict, tried, digest, ..
-                }),
-                _,
-            ) => to_json_line(
-                "fix",
-                json!({
-                    "name": name, "seed": seed, "fix": verdict, "tried": tried, "takeaway": case.takeaway, "digest": digest,
-                }),
-            ),
-            (None, Some(fix)) => to_json_line(
-                "cause",
-                json!({
-                    "name": name, "seed": seed, "minutes": used, "cause": cause, "fix": fix.prompt, "fixes": fix.choices,
-                }),
-            ),
-            (None, None) => to_json_line(
-                "case",
-                json!({
-                    "name": name, "title": title, "seed": seed, "minutes": minutes, "situation": case.background,
-                    "symptom": symptom, "inquiries": inquiries, "causes": causes,
-                    "followed": if self.shows_traces { self.run.representative_requests() } else { Vec::new() },
-                }),
-            ),
+        if let Some(outcome) = &self.outcome {
+            let fields = json!({
+                "name": self.name,
+                "seed": self.seed,
+                "fix": outcome.verdict,
+                "tried": outcome.tried,
+                "takeaway": self.case.takeaway,
+                "digest": outcome.digest,
+            });
+            return to_json_line("fix", fields);
         }
+
+        if let Some(fix) = &self.fix {
+            let fields = json!({
+                "name": self.name,
+                "seed": self.seed,
+                "minutes": self.used,
+                "cause": self.cause,
+                "fix": fix.prompt,
+                "fixes": fix.choices,
+            });
+            return to_json_line("cause", fields);
+        }
+
+        let requests = if self.shows_traces {
+            self.run.representative_requests()
+        } else {
+            Vec::new()
+        };
+        let fields = json!({
+            "name": self.name,
+            "title": self.title,
+            "seed": self.seed,
+            "minutes": self.minutes,
+            "situation": self.case.background,
+            "symptom": self.symptom,
+            "inquiries": self.inquiries,
+            "causes": self.causes,
+            "followed": requests,
+        });
+        to_json_line("case", fields)
     }
 
     /// Returns the latest step as text for the terminal.
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
-        if let Some(FixOutcome {
-            verdict,
-            ran,
-            takeaway,
-            digest,
-            ..
-        }) = &self.outcome
-        {
-            let footer = style.paint(Highlight::Dim, &format!("seed {}, digest {digest}", self.seed));
-            let (ran, takeaway) = (
-                wrap_with_prefix("   ", ran, 3),
-                wrap_text(&takeaway.join(" "), LINE_WIDTH, 0),
-            );
-            return format!("\nFix {}{ran}\n\n{takeaway}\n\n{footer}\n", verdict.to_text(style));
+        if let Some(outcome) = &self.outcome {
+            let verdict = outcome.verdict.to_text(style);
+            let ran = wrap_with_prefix("   ", &outcome.ran, 3);
+            let takeaway = wrap_text(&outcome.takeaway.join(" "), LINE_WIDTH, 0);
+            let footer = format!("seed {}, digest {}", self.seed, outcome.digest);
+            let footer = style.paint(Highlight::Dim, &footer);
+            return format!("\nFix {verdict}{ran}\n\n{takeaway}\n\n{footer}\n");
         }
+
         if let (Some(cause), Some(fix)) = (&self.cause, &self.fix) {
-            let (prompt, fixes) = (wrap_text(fix.prompt, LINE_WIDTH, 0), format_choices(&fix.choices));
+            let prompt = wrap_text(fix.prompt, LINE_WIDTH, 0);
+            let fixes = format_choices(&fix.choices);
             let used = format!("{} of {} minutes used.", self.used, self.minutes);
             return format!("\nCause {}\n{used}\n\n{prompt}\n{fixes}", cause.to_text(style));
         }
+
         let mut text = format!(
             "\n{}\n\nYou have {} minutes to gather evidence:\n",
             wrap_text(&self.symptom, LINE_WIDTH, 0),
@@ -343,6 +342,7 @@ impl<'a> CaseStudyView<'a> {
         } else {
             Vec::new()
         };
+
         let waterfalls: String = requests
             .into_iter()
             .map(|request| format_waterfall(request, 8) + "\n")
@@ -365,19 +365,18 @@ fn format_waterfall(request: &RequestTimeline, indent: usize) -> String {
         format_duration(request.latency_ns())
     );
     let mut lines = vec![wrap_with_prefix(&" ".repeat(indent), &head, indent)];
+
     let line = |kind: &str, ns: u64, description: &str| {
         let prefix = format!("{:indent$}{:>9}  {kind:<10}  ", "", format_duration(ns));
         wrap_with_prefix(&prefix, description, prefix.len())
     };
     let length = |span: &RequestSpan| span.until_ns - span.from_ns;
-    lines.extend(
-        request
-            .spans
-            .iter()
-            .take(MAX_LISTED_SPANS)
-            .map(|span| line(span.kind.into(), length(span), &span.label)),
-    );
-    if let Some(rest) = request.spans.get(MAX_LISTED_SPANS..).filter(|rest| !rest.is_empty()) {
+
+    let (listed, rest) = request.spans.split_at(request.spans.len().min(MAX_LISTED_SPANS));
+    for span in listed {
+        lines.push(line(span.kind.into(), length(span), &span.label));
+    }
+    if !rest.is_empty() {
         let steps = pluralize(rest.len() as u64, "more step");
         lines.push(line("", rest.iter().map(length).sum(), &format!("in {steps}")));
     }

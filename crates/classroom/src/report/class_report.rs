@@ -43,6 +43,7 @@ pub(crate) fn render_class_report(
         all_submissions.len(),
         escape_html(command)
     );
+
     for lesson_file in lessons {
         let submissions: Vec<&GradedSubmission> = all_submissions
             .iter()
@@ -52,6 +53,7 @@ pub(crate) fn render_class_report(
             write_lesson_section(lesson_file, &submissions, &mut html);
         }
     }
+
     write_score_table(all_submissions, &mut html);
     html + "</main>\n</body>\n</html>\n"
 }
@@ -63,11 +65,13 @@ fn is_scored_for(submission: &GradedSubmission, lesson_file: &LessonFile) -> boo
 }
 
 fn write_lesson_section(lesson_file: &LessonFile, submissions: &[&GradedSubmission], html: &mut String) {
-    let (title, name) = (escape_html(&lesson_file.title), escape_html(&lesson_file.name));
+    let title = escape_html(&lesson_file.title);
+    let name = escape_html(&lesson_file.name);
     html.push_str(&format!(
         "<section><h2>{title}</h2><p class=\"faint\">{name}, {} scored</p>\n",
         submissions.len()
     ));
+
     for (index, question) in lesson_file.lesson.questions.iter().enumerate() {
         let grades: Vec<&GradedAnswer> = submissions.iter().map(|submission| &submission.grades[index]).collect();
         let correct = grades.iter().filter(|grade| grade.is_correct).count();
@@ -77,12 +81,14 @@ fn write_lesson_section(lesson_file: &LessonFile, submissions: &[&GradedSubmissi
             index + 1,
             grades.len()
         ));
+
         if question.choices.is_empty() {
             write_histogram(question, &grades, html)
         } else {
             write_choice_bars(question, &grades, html)
         }
     }
+
     html.push_str("</section>\n");
 }
 
@@ -100,6 +106,7 @@ fn write_choice_bars(question: &Question, grades: &[&GradedAnswer], html: &mut S
         } else {
             ("wrong", "")
         };
+
         let bar = bar(count, grades.len(), class);
         html.push_str(&format!(
             "<li><span>{mark}{}</span>{bar}<b>{count}</b></li>\n",
@@ -112,8 +119,9 @@ fn write_choice_bars(question: &Question, grades: &[&GradedAnswer], html: &mut S
 fn bar(count: usize, total: usize, class: &str) -> String {
     let width = 100.0 * count as f64 / total.max(1) as f64;
     format!(
-        "<svg viewBox=\"0 0 100 10\" preserveAspectRatio=\"none\" aria-hidden=\"true\"><rect class=\"ground\" width=\"100\" \
-         height=\"10\"/><rect class=\"{class}\" width=\"{width:.1}\" height=\"10\"/></svg>"
+        "<svg viewBox=\"0 0 100 10\" preserveAspectRatio=\"none\" aria-hidden=\"true\">\
+         <rect class=\"ground\" width=\"100\" height=\"10\"/>\
+         <rect class=\"{class}\" width=\"{width:.1}\" height=\"10\"/></svg>"
     )
 }
 
@@ -123,18 +131,12 @@ fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut Str
     let number = |text: &str| text.split(' ').next().and_then(|number| number.parse::<f64>().ok());
     let predicted: Vec<f64> = grades.iter().filter_map(|grade| number(&grade.answer)).collect();
     let measured: Vec<f64> = grades.iter().filter_map(|grade| number(&grade.solution)).collect();
+
     let largest = predicted.iter().chain(&measured).copied().fold(0.0, f64::max);
     let max = if unit == "%" { 100.0 } else { round_up_scale(largest) };
-    let mut bins = [0_usize; HISTOGRAM_BINS];
-    predicted
-        .iter()
-        .for_each(|value| bins[((value / max * HISTOGRAM_BINS as f64) as usize).min(HISTOGRAM_BINS - 1)] += 1);
-    let highest = bins.iter().copied().max().unwrap_or(0).max(1);
-    let (low, high) = (
-        measured.iter().copied().fold(max, f64::min),
-        measured.iter().copied().fold(0.0, f64::max),
-    );
-    let x = |value: f64| 10.0 + 300.0 * value / max;
+    let low = measured.iter().copied().fold(max, f64::min);
+    let high = measured.iter().copied().fold(0.0, f64::max);
+
     let label = format!(
         "Predictions on a scale from 0 to {max} {unit}; measured values range from {low:.1} to {high:.1} {unit}"
     );
@@ -142,32 +144,59 @@ fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut Str
         "<svg class=\"bins\" viewBox=\"0 0 320 120\" role=\"img\" aria-label=\"{}\">",
         escape_html(&label)
     ));
-    let (from, width) = (x(low) - 1.5, x(high) - x(low) + 3.0);
+
+    // The band is widened on both sides, so that a single value is visible.
+    let from = histogram_x(low, max) - 1.5;
+    let width = histogram_x(high, max) - histogram_x(low, max) + 3.0;
     html.push_str(&format!(
         "<rect class=\"measured\" x=\"{from:.1}\" y=\"8\" width=\"{width:.1}\" height=\"92\"/>"
     ));
+
+    write_histogram_bars(&predicted, max, html);
+
+    html.push_str("<line class=\"axis\" x1=\"10\" x2=\"310\" y1=\"100.5\" y2=\"100.5\"/>");
+    for value in [0.0, max / 2.0, max] {
+        let x = histogram_x(value, max);
+        html.push_str(&format!("<text x=\"{x:.1}\" y=\"114\">{value}</text>"));
+    }
+    html.push_str(&format!("</svg><p class=\"faint\">{}.</p>\n", escape_html(&label)));
+}
+
+/// Maps a value between 0 and `max` to the axis, which runs from x = 10 to 310.
+fn histogram_x(value: f64, max: f64) -> f64 {
+    10.0 + 300.0 * value / max
+}
+
+/// Counts `values` in equal bins between 0 and `max`, and writes a bar with its count for each.
+fn write_histogram_bars(values: &[f64], max: f64, html: &mut String) {
+    const AXIS_Y: f64 = 100.0;
+    const MAX_HEIGHT: f64 = 80.0;
+    const BAR_WIDTH: f64 = 26.0;
+
+    let mut bins = [0_usize; HISTOGRAM_BINS];
+    for value in values {
+        let bin = (value / max * HISTOGRAM_BINS as f64) as usize;
+        bins[bin.min(HISTOGRAM_BINS - 1)] += 1;
+    }
+    let highest = bins.iter().copied().max().unwrap_or(0).max(1);
+
     for (index, count) in bins.into_iter().enumerate() {
-        let (left, height) = (
-            x(max * index as f64 / HISTOGRAM_BINS as f64) + 2.0,
-            80.0 * count as f64 / highest as f64,
-        );
-        let top = 100.0 - height;
+        let bin_start = max * index as f64 / HISTOGRAM_BINS as f64;
+        let left = histogram_x(bin_start, max) + 2.0;
+        let height = MAX_HEIGHT * count as f64 / highest as f64;
+        let top = AXIS_Y - height;
         html.push_str(&format!(
-            "<rect class=\"bar\" x=\"{left:.1}\" y=\"{top:.1}\" width=\"26\" height=\"{height:.1}\"/>"
+            "<rect class=\"bar\" x=\"{left:.1}\" y=\"{top:.1}\" width=\"{BAR_WIDTH}\" height=\"{height:.1}\"/>"
         ));
+
         if count > 0 {
             html.push_str(&format!(
                 "<text x=\"{:.1}\" y=\"{:.1}\">{count}</text>",
-                left + 13.0,
+                left + BAR_WIDTH / 2.0,
                 top - 3.0
             ));
         }
     }
-    html.push_str("<line class=\"axis\" x1=\"10\" x2=\"310\" y1=\"100.5\" y2=\"100.5\"/>");
-    for value in [0.0, max / 2.0, max] {
-        html.push_str(&format!("<text x=\"{:.1}\" y=\"114\">{value}</text>", x(value)));
-    }
-    html.push_str(&format!("</svg><p class=\"faint\">{}.</p>\n", escape_html(&label)));
 }
 
 /// Rounds `number` up to 1, 2 or 5 times a power of ten.
@@ -186,6 +215,7 @@ fn write_score_table(submissions: &[GradedSubmission], html: &mut String) {
          <table><thead><tr><th scope=\"col\">student</th><th scope=\"col\">lesson</th><th scope=\"col\">answers</th>\
          <th scope=\"col\">score</th><th scope=\"col\">reason not scored</th></tr></thead>\n<tbody>\n",
     );
+
     for submission in submissions {
         let text = |text: &Option<String>| escape_html(text.as_deref().unwrap_or("-"));
         let given: Vec<&str> = submission.grades.iter().map(|grade| grade.answer.as_str()).collect();
@@ -194,15 +224,18 @@ fn write_score_table(submissions: &[GradedSubmission], html: &mut String) {
             0 => ("-".to_owned(), "-".to_owned()),
             total => (format!("{correct} of {total}"), escape_html(&given.join(", "))),
         };
+
         let reason = submission.reason.as_ref().map_or(String::new(), |reason| {
             escape_html(&format!("{}: {reason}", submission.file))
         });
-        let (student, lesson) = (text(&submission.student), text(&submission.lesson));
+        let student = text(&submission.student);
+        let lesson = text(&submission.lesson);
         let cells = [lesson, given, score, reason]
             .map(|cell| format!("<td>{cell}</td>"))
             .concat();
         html.push_str(&format!("<tr><th scope=\"row\">{student}</th>{cells}</tr>\n"));
     }
+
     html.push_str("</tbody></table></div></section>\n");
 }
 
@@ -225,6 +258,7 @@ mod tests {
                 .find(|choice| choice.text.starts_with(answers[index]))
                 .map(|choice| choice.text.clone()),
         };
+
         GradedSubmission {
             student: Some(student.into()),
             lesson: Some("pool-exhaustion".into()),
@@ -249,16 +283,15 @@ mod tests {
             submission("bob", ["98", "Give the pool"], [false, false]),
             submission("eve", ["100", "Give the pool"], [false, false]),
         ];
+
         let html = render(&all);
-        assert!(
-            html.contains("<b>1 of 3 correct</b>") && html.contains("measured values range from 0.4 to 0.4 %"),
-            "{html}"
-        );
+        assert!(html.contains("<b>1 of 3 correct</b>"), "{html}");
+        assert!(html.contains("measured values range from 0.4 to 0.4 %"), "{html}");
+
         // One prediction falls in the first of ten bins, and two in the last.
-        assert!(
-            html.contains("y=\"57.0\">1</text>") && html.contains("y=\"17.0\">2</text>"),
-            "{html}"
-        );
+        assert!(html.contains("y=\"57.0\">1</text>"), "{html}");
+        assert!(html.contains("y=\"17.0\">2</text>"), "{html}");
+
         let counts: Vec<&str> = html.split("</svg><b>").skip(1).map(|rest| &rest[..1]).collect();
         assert_eq!(counts, ["2", "0", "1", "0"]);
     }
@@ -272,12 +305,13 @@ mod tests {
             reason: Some("invalid submission".into()),
             file: "x.json".into(),
         };
+
         let html = render(&[malicious]);
-        assert!(
-            !html.contains("<script") && html.contains("x.json: invalid submission"),
-            "{html}"
-        );
-        assert!(html.contains("default-src 'none'") && !html.contains(" style=\"") && !html.contains("http://"));
+        assert!(!html.contains("<script"), "{html}");
+        assert!(html.contains("x.json: invalid submission"), "{html}");
+        assert!(html.contains("default-src 'none'"));
+        assert!(!html.contains(" style=\""));
+        assert!(!html.contains("http://"));
     }
 
     #[test]

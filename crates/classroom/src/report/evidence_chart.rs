@@ -52,6 +52,7 @@ impl EvidenceChart {
                 values,
             })
         };
+
         EvidenceChart {
             title: table.title.clone(),
             x_axis_name: table.header.first().cloned().unwrap_or_default(),
@@ -72,9 +73,11 @@ fn parse_numeric_column<'a>(cells: impl Iterator<Item = &'a str>) -> Option<(Str
             values.push(None);
             continue;
         }
+
         let (number, cell_unit) = cell.split_once(' ').unwrap_or((cell, ""));
         let value = number.parse::<f64>().ok().filter(|value| value.is_finite())?;
-        if *unit.get_or_insert(cell_unit) != cell_unit {
+        let column_unit = *unit.get_or_insert(cell_unit);
+        if cell_unit != column_unit {
             return None;
         }
         values.push(Some(value));
@@ -88,7 +91,9 @@ mod tests {
 
     fn table(rows: &[[&str; 4]]) -> EvidenceTable {
         let mut table = EvidenceTable::new("test table", &["second", "served", "median", "by"]);
-        rows.iter().for_each(|row| table.push_row(row.map(String::from)));
+        for row in rows {
+            table.push_row(row.map(String::from));
+        }
         table
     }
 
@@ -96,6 +101,7 @@ mod tests {
     fn numeric_column_with_one_unit_becomes_a_series() {
         let chart = EvidenceChart::from_table(&table(&[["1", "98 %", "-", "n1"], ["2", "3.5 %", "40", "n2"]]));
         assert!(chart.is_timeline);
+
         let served = ChartSeries {
             name: "served".into(),
             unit: "%".into(),
@@ -107,6 +113,7 @@ mod tests {
             values: vec![None, Some(40.0)],
         };
         assert_eq!(chart.series, [served, median]);
+
         assert!(!EvidenceChart::from_table(&table(&[["before", "1 %", "-", "-"]])).is_timeline);
     }
 

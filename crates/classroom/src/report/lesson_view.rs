@@ -2,7 +2,7 @@
 
 use super::evidence_chart::EvidenceChart;
 use super::terminal_text::{
-    format_choices, format_diagram, format_grade, format_table, split_paragraphs, wrap_paragraphs,
+    Grade, format_choices, format_diagram, format_grade, format_table, split_paragraphs, wrap_paragraphs,
 };
 use crate::lessons::lesson_text::{grade_answers, score};
 use crate::lessons::network_diagram::NetworkDiagram;
@@ -72,24 +72,18 @@ impl<'a> LessonPrompt<'a> {
 
     /// Formats the evidence, diagrams and questions for the terminal. The introduction is printed earlier, before the runs.
     pub(crate) fn to_text(&self) -> String {
-        let tables = self
-            .evidence
-            .iter()
-            .map(|chart| format!("\n{}\n", format_table(&chart.table)));
-        let diagrams = self
-            .diagrams
-            .iter()
-            .map(|diagram| format!("\n{}\n", format_diagram(diagram)));
-        let questions = (1..)
-            .zip(&self.questions)
-            .map(|(number, OpenQuestion { prompt, choices, .. })| {
-                format!(
-                    "\n{}\n{}",
-                    wrap_text(&format!("{number}. {prompt}"), LINE_WIDTH, 3),
-                    format_choices(choices)
-                )
-            });
-        tables.chain(diagrams).chain(questions).collect()
+        let mut text = String::new();
+        for chart in &self.evidence {
+            text += &format!("\n{}\n", format_table(&chart.table));
+        }
+        for diagram in &self.diagrams {
+            text += &format!("\n{}\n", format_diagram(diagram));
+        }
+        for (number, question) in (1..).zip(&self.questions) {
+            let prompt = wrap_text(&format!("{number}. {}", question.prompt), LINE_WIDTH, 3);
+            text += &format!("\n{prompt}\n{}", format_choices(&question.choices));
+        }
+        text
     }
 }
 
@@ -125,11 +119,10 @@ impl<'a> LessonReview<'a> {
         answer: Option<&[String]>,
     ) -> LessonReview<'a> {
         let questions = &lesson_file.lesson.questions;
-        let grades = grade_answers(
-            &lesson_file.lesson,
-            answer.unwrap_or(&vec![String::new(); questions.len()]),
-            &comparison.claims,
-        );
+        let blank_answers = vec![String::new(); questions.len()];
+        let answers = answer.unwrap_or(&blank_answers);
+        let grades = grade_answers(&lesson_file.lesson, answers, &comparison.claims);
+
         let reasons = |question: &'a Question| {
             question
                 .choices
@@ -138,6 +131,7 @@ impl<'a> LessonReview<'a> {
                 .collect()
         };
         let about = |question: &'a Question| question.as_numeric().map(|(claim, variant, _)| (claim, variant));
+
         LessonReview {
             questions,
             name: &lesson_file.name,
@@ -156,27 +150,21 @@ impl<'a> LessonReview<'a> {
     /// Formats the grades, explanations and takeaway for the terminal.
     pub(crate) fn to_text(&self, style: TerminalStyle) -> String {
         let mut text = String::new();
-        for (index, grade) in self.grades.iter().enumerate() {
-            let GradedAnswer {
-                answer,
-                is_correct,
-                is_approximate,
-                solution,
-                explanation,
-                ..
-            } = grade;
-            let given = format!("{answer} {}", self.questions[index].unit());
-            let summary = if answer.is_empty() {
-                format!("The answer is {solution}.")
+        for (index, graded) in self.grades.iter().enumerate() {
+            let summary = if graded.answer.is_empty() {
+                format!("The answer is {}.", graded.solution)
             } else {
-                format_grade(given.trim(), *is_correct, *is_approximate, solution, style)
+                let given = format!("{} {}", graded.answer, self.questions[index].unit());
+                format_grade(given.trim(), Grade::from_answer(graded), &graded.solution, style)
             };
             text += &format!("\n{}. {summary}\n", index + 1);
+
             text += &match &self.reasons[index][..] {
-                [] => wrap_with_prefix("   ", explanation, 3) + "\n",
+                [] => wrap_with_prefix("   ", &graded.explanation, 3) + "\n",
                 reasons => format_choices(reasons),
             };
         }
+
         text + &wrap_paragraphs(&self.takeaway)
     }
 }
@@ -220,12 +208,14 @@ impl<'a> LessonRunsView<'a> {
                 spans: requests,
             }
         };
+
         let until_s = comparison
             .runs
             .iter()
             .map(|run| run.results.simulated_s)
             .fold(0.0, f64::max);
         let variants = comparison.runs.iter().map(to_view).collect();
+
         LessonRunsView {
             claims: &comparison.claims,
             variants,

@@ -18,35 +18,40 @@ pub(crate) struct RaftReplay {
     html: String,
 }
 
+/// The progress of a student in a lesson.
+#[derive(Clone, Copy)]
+pub(crate) enum LessonStage {
+    Unanswered,
+    Answered,
+}
+
 /// Returns a page for each variant of a lesson on Raft, and none for another lesson. Until the student has answered,
 /// there is only the page of the evidence, which ends at the moment of the questions.
 ///
 /// # Errors
 /// Returns an error if a simulation cannot be run.
-pub(crate) fn render_replays(file: &LessonFile, seed: u64, is_answered: bool) -> Result<Vec<RaftReplay>, RunError> {
-    let variants = file
-        .model
-        .variants()
-        .iter()
-        .filter(|variant| is_answered || variant.name == file.lesson.evidence);
-    let scripted = variants.filter_map(|variant| Some((variant, file.model.raft_script(variant.name)?)));
-    scripted
-        .map(|(variant, script)| {
-            let run = run_until(
-                file,
-                &script,
-                seed,
-                if is_answered { script.end_ms } else { script.question_ms },
-            )?;
-            Ok(RaftReplay {
-                variant: variant.name,
-                description: file.model.describe_variant(variant),
-                question_ms: script.question_ms,
-                paragraph_ms: script.paragraph_ms,
-                html: render_page(file, &[run], seed),
-            })
-        })
-        .collect()
+pub(crate) fn render_replays(file: &LessonFile, seed: u64, stage: LessonStage) -> Result<Vec<RaftReplay>, RunError> {
+    let mut replays = Vec::new();
+    for variant in file.model.variants() {
+        let Some(script) = file.model.raft_script(variant.name) else {
+            continue;
+        };
+        let until_ms = match stage {
+            LessonStage::Answered => script.end_ms,
+            LessonStage::Unanswered if variant.name == file.lesson.evidence => script.question_ms,
+            LessonStage::Unanswered => continue,
+        };
+
+        let run = run_until(file, &script, seed, until_ms)?;
+        replays.push(RaftReplay {
+            variant: variant.name,
+            description: file.model.describe_variant(variant),
+            question_ms: script.question_ms,
+            paragraph_ms: script.paragraph_ms,
+            html: render_page(file, &[run], seed),
+        });
+    }
+    Ok(replays)
 }
 
 /// Returns one page with the evidence of a lesson on Raft, beside the variants that run other systems under the same
@@ -58,17 +63,18 @@ pub(crate) fn render_raft_report(file: &LessonFile, seed: u64) -> Result<Option<
     let Some(evidence) = file.model.raft_script(&file.lesson.evidence) else {
         return Ok(None);
     };
-    let scripts = file
-        .model
-        .variants()
-        .iter()
-        .filter_map(|variant| file.model.raft_script(variant.name));
-    let others = scripts.filter(|script| script.system != evidence.system && script.has_same_schedule(&evidence));
-    let runs = [evidence.clone()]
-        .into_iter()
-        .chain(others)
-        .map(|script| run_until(file, &script, seed, script.end_ms));
-    Ok(Some(render_page(file, &runs.collect::<Result<Vec<_>, _>>()?, seed)))
+
+    let mut runs = vec![run_until(file, &evidence, seed, evidence.end_ms)?];
+    for variant in file.model.variants() {
+        if let Some(script) = file.model.raft_script(variant.name)
+            && script.system != evidence.system
+            && script.has_same_schedule(&evidence)
+        {
+            runs.push(run_until(file, &script, seed, script.end_ms)?);
+        }
+    }
+
+    Ok(Some(render_page(file, &runs, seed)))
 }
 
 fn render_page(file: &LessonFile, runs: &[CompletedRun], seed: u64) -> String {
@@ -81,11 +87,15 @@ fn render_page(file: &LessonFile, runs: &[CompletedRun], seed: u64) -> String {
 
 /// Runs a script, and removes the events, operations and faults after `until_ms`.
 fn run_until(file: &LessonFile, script: &RaftScript, seed: u64, until_ms: u64) -> Result<CompletedRun, RunError> {
-    let (mut run, until_ns) = (script.run(seed)?, until_ms * 1_000_000);
+    let mut run = script.run(seed)?;
+    let until_ns = until_ms * 1_000_000;
+
     run.trace.events.retain(|event| event.t_ns < until_ns);
     run.history.operations.retain(|operation| operation.start_ns < until_ns);
     run.plan.spec.schedule.faults.retain(|fault| fault.at_ms < until_ms);
     run.spec.settings.timing.duration_ms = until_ms;
-    (run.spec.settings.title, run.outcome.scenario) = (file.title.clone(), file.name.clone());
+
+    run.spec.settings.title = file.title.clone();
+    run.outcome.scenario = file.name.clone();
     Ok(run)
 }

@@ -76,18 +76,22 @@ impl Submission {
     }
 }
 
+/// A student ID that is not safe to use in a file name.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected 1 to 64 ASCII letters, digits, `.`, `_` or `-`, not starting with `.` or `-`")]
+pub(crate) struct InvalidStudentId;
+
 /// Parses a student ID, which must be safe to use in a file name.
 ///
 /// # Errors
 /// Returns an error that describes the allowed format if the ID is invalid.
-pub(crate) fn parse_student_id(text: &str) -> Result<String, String> {
+pub(crate) fn parse_student_id(text: &str) -> Result<String, InvalidStudentId> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     let is_valid = (1..=64).contains(&text.len()) && text.chars().all(is_plain) && !text.starts_with(['.', '-']);
-    let allowed = "expected 1 to 64 ASCII letters, digits, `.`, `_` or `-`, not starting with `.` or `-`";
     if is_valid {
         Ok(text.to_string())
     } else {
-        Err(allowed.into())
+        Err(InvalidStudentId)
     }
 }
 
@@ -99,6 +103,7 @@ pub(crate) fn submission_file_name(student: &str, lesson: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::lessons;
 
     #[test]
     fn student_id_must_be_safe_in_file_names() {
@@ -109,7 +114,6 @@ mod tests {
             assert!(parse_student_id(id).is_err(), "{id}");
         }
     }
-    use crate::lessons;
 
     #[test]
     fn checksum_covers_every_field() {
@@ -122,6 +126,7 @@ mod tests {
             digest::compute("runs"),
         );
         assert_eq!(submission.checksum, submission.compute_checksum());
+
         let changes: [fn(&mut Submission); 6] = [
             |a| a.lesson.push('x'),
             |a| a.lesson_version += 1,

@@ -3,6 +3,7 @@
 use crate::lessons::evidence_tables::EvidenceTable;
 use crate::lessons::network_diagram::{DiagramSite, NetworkDiagram};
 use crate::lessons::predictions::{CheckedClaim, format_quantity};
+use crate::lessons::question::GradedAnswer;
 use crate::lessons::{LessonFile, VariantComparison};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, wrap_text, wrap_with_prefix};
 use schism_viewer::text_table::{Column, format_rows};
@@ -20,20 +21,19 @@ pub(crate) fn format_details(file: &LessonFile, comparison: &VariantComparison) 
         String::new(),
         format_assumptions(file),
     ];
+
     text.push(String::new());
-    let format_rationale = |claim: &CheckedClaim| {
+    for claim in &comparison.claims {
         let name = claim.statement.as_ref().unwrap_or(&claim.name);
-        wrap_text(
-            &format!("{}, {name}: {}", claim.variant, claim.rationale),
-            LINE_WIDTH,
-            2,
-        )
-    };
-    text.extend(comparison.claims.iter().map(format_rationale));
+        let rationale = format!("{}, {name}: {}", claim.variant, claim.rationale);
+        text.push(wrap_text(&rationale, LINE_WIDTH, 2));
+    }
+
     for run in &comparison.runs {
         text.push(format!("\n{}, digest {}", run.setup.variant, run.digest));
         text.extend(run.results.evidence.iter().map(format_table));
     }
+
     text.push(format!("\nseed {}, digest {}\n", comparison.seed, comparison.digest()));
     TerminalStyle::PLAIN.replace_unsupported_chars(&text.join("\n"))
 }
@@ -50,31 +50,25 @@ pub(crate) fn format_assumptions(file: &LessonFile) -> String {
 
 /// Formats the claims as a table grouped by variant, followed by a count of the claims that hold.
 pub fn format_claims(file: &LessonFile, claims: &[CheckedClaim], style: TerminalStyle) -> String {
-    let mut text = vec![style.paint(
-        Highlight::Strong,
-        &format!(
-            "{:LABEL_WIDTH$}{:>13}{:>13}{:>13}  {}",
-            "", "predicted", "measured", "tolerance", "holds"
-        ),
-    )];
-    for variant in file
-        .model
-        .variants()
-        .iter()
-        .filter(|variant| claims.iter().any(|claim| claim.variant == variant.name))
-    {
-        text.push(style.paint(
-            Highlight::Strong,
-            &wrap_text(
-                &format!("{}: {}", variant.name, file.model.describe_variant(variant)),
-                LINE_WIDTH,
-                2,
-            ),
-        ));
-        for claim in claims.iter().filter(|claim| claim.variant == variant.name) {
+    let header = format!(
+        "{:LABEL_WIDTH$}{:>13}{:>13}{:>13}  {}",
+        "", "predicted", "measured", "tolerance", "holds"
+    );
+    let mut text = vec![style.paint(Highlight::Strong, &header)];
+
+    for variant in file.model.variants() {
+        let own_claims: Vec<_> = claims.iter().filter(|claim| claim.variant == variant.name).collect();
+        if own_claims.is_empty() {
+            continue;
+        }
+
+        let heading = format!("{}: {}", variant.name, file.model.describe_variant(variant));
+        text.push(style.paint(Highlight::Strong, &wrap_text(&heading, LINE_WIDTH, 2)));
+        for claim in own_claims {
             text.push(format_claim(claim, style));
         }
     }
+
     let holding = claims.iter().filter(|claim| claim.holds).count();
     let tone = if holding == claims.len() {
         Highlight::Good
@@ -93,6 +87,7 @@ fn format_claim(claim: &CheckedClaim, style: TerminalStyle) -> String {
         Some(_) => "yes".into(),
         None => format_quantity(value, unit),
     };
+
     let measured = claim.measured.map_or("none".into(), format_value);
     let holds = if claim.holds {
         style.paint(Highlight::Good, "yes")
@@ -105,15 +100,19 @@ fn format_claim(claim: &CheckedClaim, style: TerminalStyle) -> String {
         format_quantity(claim.tolerance, unit)
     };
     let predicted = format_value(claim.predicted);
-    let name = wrap_text(statement.unwrap_or(&claim.name), LABEL_WIDTH - 4, 4);
-    let last = name.lines().last().unwrap_or_default();
-    let first = &name[..name.len() - last.len()];
-    let indent = if first.is_empty() { "" } else { "  " };
-    let width = LABEL_WIDTH - 2 - indent.len();
-    format!(
-        "  {first}{indent}{:width$}{predicted:>13}{measured:>13}{tolerance:>13}  {holds}",
-        last.strip_prefix("  ").filter(|_| !first.is_empty()).unwrap_or(last)
-    )
+
+    let label = format_label(statement.unwrap_or(&claim.name));
+    format!("{label}{predicted:>13}{measured:>13}{tolerance:>13}  {holds}")
+}
+
+/// Indents and wraps the name of a claim, and pads its last line for the columns that follow.
+fn format_label(name: &str) -> String {
+    let wrapped = wrap_text(name, LABEL_WIDTH - 4, 4);
+    let width = LABEL_WIDTH - 2;
+    match wrapped.rsplit_once('\n') {
+        Some((earlier_lines, last)) => format!("  {earlier_lines}\n{last:width$}"),
+        None => format!("  {wrapped:width$}"),
+    }
 }
 
 /// Splits `text` into paragraphs and joins the lines of each.
@@ -135,29 +134,39 @@ pub(super) fn wrap_paragraphs(paragraphs: &[String]) -> String {
 
 /// Formats the title and opening paragraphs of a lesson or case study.
 pub(crate) fn format_introduction(name: &str, title: &str, text: &[String], style: TerminalStyle) -> String {
-    format!(
-        "{}\n{}",
-        style.paint(
-            Highlight::Strong,
-            &wrap_text(&format!("{name}: {title}"), LINE_WIDTH, 2)
-        ),
-        wrap_paragraphs(text)
-    )
+    let heading = wrap_text(&format!("{name}: {title}"), LINE_WIDTH, 2);
+    let heading = style.paint(Highlight::Strong, &heading);
+    format!("{heading}\n{}", wrap_paragraphs(text))
+}
+
+/// The verdict on an answer.
+#[derive(Clone, Copy)]
+pub(super) enum Grade {
+    Correct,
+    WithinTolerance,
+    Incorrect,
+}
+
+impl Grade {
+    pub(super) fn from_answer(answer: &GradedAnswer) -> Grade {
+        if !answer.is_correct {
+            Grade::Incorrect
+        } else if answer.is_approximate {
+            Grade::WithinTolerance
+        } else {
+            Grade::Correct
+        }
+    }
 }
 
 /// Formats the grade of an answer, such as `50 s: incorrect. The answer is 2.1 s.`
-pub(super) fn format_grade(
-    chosen: &str,
-    is_correct: bool,
-    is_approximate: bool,
-    solution: &str,
-    style: TerminalStyle,
-) -> String {
-    let (tone, verdict) = match (is_correct, is_approximate) {
-        (true, true) => (Highlight::Good, "within tolerance"),
-        (true, false) => (Highlight::Good, "correct"),
-        (false, _) => (Highlight::Bad, "incorrect"),
+pub(super) fn format_grade(chosen: &str, grade: Grade, solution: &str, style: TerminalStyle) -> String {
+    let (tone, verdict) = match grade {
+        Grade::WithinTolerance => (Highlight::Good, "within tolerance"),
+        Grade::Correct => (Highlight::Good, "correct"),
+        Grade::Incorrect => (Highlight::Bad, "incorrect"),
     };
+
     let summary = format!("{chosen}: {}.", style.paint(tone, verdict));
     if chosen == solution {
         summary
@@ -185,6 +194,7 @@ pub(super) fn format_diagram(diagram: &NetworkDiagram) -> String {
     let first = format!("  {} -", format_site(&diagram.sites[0]));
     let indent = " ".repeat(first.len());
     let branch = if diagram.sites.len() > 2 { '+' } else { '-' };
+
     let links = diagram.sites[1..].iter().enumerate().map(|(index, site)| {
         let label = site
             .delay_ms
@@ -236,6 +246,7 @@ mod tests {
             claim(long, Some(1.234), false),
             claim("never seen", None, false),
         ];
+
         let text = format_claims(&file, &all, TerminalStyle::PLAIN);
         for expected in [
             "210 tries    210 tries   31.5 tries  yes",
@@ -245,11 +256,11 @@ mod tests {
         ] {
             assert!(text.contains(expected), "{expected} in:\n{text}");
         }
-        assert!(
-            text.lines()
-                .all(|line| line.len() <= LINE_WIDTH && line == line.trim_end()),
-            "{text}"
-        );
+        for line in text.lines() {
+            assert!(line.len() <= LINE_WIDTH, "{text}");
+            assert_eq!(line, line.trim_end(), "{text}");
+        }
+
         let boolean = CheckedClaim {
             predicted: 0.0,
             statement: Some("split-brain".into()),
