@@ -106,16 +106,23 @@ struct SeatResult<'a> {
     waited: Vec<&'a str>,
 }
 
+/// Returns a QR code as an `<svg>` element, without an XML declaration.
+fn render_qr_code(url: &str) -> String {
+    let code = QrCode::new(url).expect("the URL fits in a QR code");
+    let document = code.render::<svg::Color>().min_dimensions(200, 200).build();
+    match document.split_once("?>") {
+        Some((_, element)) => element.to_owned(),
+        None => document,
+    }
+}
+
 /// Returns the teacher's routes. `address` is the join URL for phones, and `site_url` the target of copied links.
 pub(crate) fn router(shared: Arc<SharedGame>, address: &str, site_url: &str) -> Router {
-    let code = QrCode::new(address).expect("the URL fits in a QR code");
-    let qr_svg = code.render::<svg::Color>().min_dimensions(200, 200).build();
-    let qr_svg = qr_svg
-        .split_once("?>")
-        .map_or(qr_svg.as_str(), |(_, svg)| svg)
-        .to_owned();
-    let html = PROJECTOR_HTML.replace("{{address}}", &escape_html(address.trim_start_matches("http://")));
-    let html = with_site_url(&html.replace("{{qr}}", &qr_svg), site_url);
+    let html = PROJECTOR_HTML
+        .replace("{{address}}", &escape_html(address.trim_start_matches("http://")))
+        .replace("{{qr}}", &render_qr_code(address));
+    let html = with_site_url(&html, site_url);
+
     let static_file = |media_type, text: &'static str| get(move || async move { text_response(media_type, text) });
     Router::new()
         .route("/class", get(move || async move { projector_response(html) }))

@@ -303,7 +303,7 @@ impl Sim {
         dns::serve(host, async move |host, name| self.resolve(host, &cache, &name).await).await;
     }
 
-    /// Answers from the cache if the variant has one and the entry is fresh, and otherwise asks the authoritative server.
+    /// Answers from the cache if the variant has one and the entry is fresh, or else asks the authoritative server.
     /// If that fails, an expired entry is served.
     async fn resolve(
         &self,

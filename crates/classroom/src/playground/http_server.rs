@@ -259,46 +259,49 @@ async fn serve_connection(stream: TcpStream, peer: IpAddr, router: Router) -> hy
         .await
 }
 
+/// Returns the playground's page for the native engine, with the hashes that its content security policy needs.
+fn native_index() -> String {
+    INDEX
+        .replacen("data-engine=\"wasm\"", "data-engine=\"native\"", 1)
+        .replacen("{{own-scripts}}", &html_page::csp_inline_script_sources(INDEX), 1)
+        .replacen("{{page-script}}", &html_page::csp_script_source(), 1)
+        .replacen("{{page-style}}", &html_page::csp_style_source(), 1)
+}
+
+/// Returns the playground's routes under `prefix`, together with `extra_routes`.
 fn router(queue: Arc<RequestQueue>, prefix: &str, site_url: &str, extra_routes: Router) -> Router {
-    let index = INDEX.replacen("data-engine=\"wasm\"", "data-engine=\"native\"", 1);
-    let index = index.replacen("{{own-scripts}}", &html_page::csp_inline_script_sources(INDEX), 1);
-    let index = index.replacen("{{page-script}}", &html_page::csp_script_source(), 1);
-    let index = index.replacen("{{page-style}}", &html_page::csp_style_source(), 1);
+    let index = native_index();
     let policy = HeaderValue::from_str(&content_security_policy(&index)).expect("the policy is ASCII");
     let index = with_site_url(&index, site_url);
+
     let page = move || async move { text_response("text/html", index) };
     let mut router = Router::new()
         .route(&format!("{prefix}/"), get(page))
         .route(&format!("{prefix}/ask"), post(handle_post));
-    let modules = html_page::SCRIPT_MODULES.map(|(name, text)| (format!("/page/{name}"), text, "text/javascript"));
-    for (path, text, media_type) in STATIC_FILES
-        .map(|(path, text, media_type)| (path.to_owned(), text, media_type))
-        .into_iter()
-        .chain(modules)
-    {
-        router = router.route(
-            &format!("{prefix}{path}"),
-            get(move || async move { text_response(media_type, text) }),
-        );
+
+    for (path, text, media_type) in STATIC_FILES {
+        let file = move || async move { text_response(media_type, text) };
+        router = router.route(&format!("{prefix}{path}"), get(file));
     }
-    let with_policy = move |request, next: Next| {
-        let policy = policy.clone();
-        async move {
-            let mut response = next.run(request).await;
-            response
-                .headers_mut()
-                .entry(header::CONTENT_SECURITY_POLICY)
-                .or_insert(policy);
-            response
-                .headers_mut()
-                .insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-            response
-        }
-    };
+    for (name, text) in html_page::SCRIPT_MODULES {
+        let module = move || async move { text_response("text/javascript", text) };
+        router = router.route(&format!("{prefix}/page/{name}"), get(module));
+    }
+
     router
         .with_state(queue)
         .merge(extra_routes)
-        .layer(middleware::from_fn(with_policy))
+        .layer(middleware::from_fn_with_state(policy, add_security_headers))
+}
+
+/// Forbids content sniffing, and sets the content security policy unless the response has its own.
+async fn add_security_headers(State(policy): State<HeaderValue>, request: Request, next: Next) -> Response {
+    let mut response = next.run(request).await;
+
+    let headers = response.headers_mut();
+    headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(policy);
+    headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
 }
 
 /// Returns the page's content security policy, extended with `frame-ancestors`. That directive is valid only in an HTTP
