@@ -91,8 +91,8 @@ impl DurableHorizon {
     /// Moves the time of the last journal commit forward to a random time no later than `now`. This models a power loss
     /// with torn writes.
     pub fn with_torn_journal(self, seed: u64, now: u64) -> DurableHorizon {
-        let journal_time =
-            self.journal_time + scale_below(keyed_random(seed, 0), now.saturating_sub(self.journal_time) + 1);
+        let uncommitted_ns = now.saturating_sub(self.journal_time);
+        let journal_time = self.journal_time + scale_below(keyed_random(seed, 0), uncommitted_ns + 1);
         DurableHorizon { journal_time, ..self }
     }
 

@@ -58,25 +58,33 @@ pub struct DiskOperationCounter {
     last_write_end: Option<(u64, u64)>,
     /// The absolute numbers of the operations that fail, by fault ID.
     fails_at: BTreeMap<u32, u64>,
-    /// The pending power loss and its absolute operation number. If the power loss counts from a seek, the number is
-    /// unknown until that seek occurs.
-    power_loss_at: Option<(PowerLossPoint, Option<u64>)>,
+    power_loss: Option<PendingPowerLoss>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct PendingPowerLoss {
+    point: PowerLossPoint,
+    /// The absolute number of the operation. If the power loss counts from a seek, it is unknown until that seek.
+    operation: Option<u64>,
 }
 
 impl DiskOperationCounter {
     /// Replaces the active faults; see [`DiskFaults`]. A fault that was already active still affects the operation for
     /// which it was first scheduled.
     pub fn set_faults(&mut self, fails_at: &BTreeMap<u32, u64>, power_at: Option<PowerLossPoint>) {
-        let (known, now) = (std::mem::take(&mut self.fails_at), self.operations);
-        let at = |fault_id: &u32, nth: &u64| known.get(fault_id).copied().unwrap_or(now + nth);
-        self.fails_at = fails_at
-            .iter()
-            .map(|(fault_id, nth)| (*fault_id, at(fault_id, nth)))
-            .collect();
-        let armed = self.power_loss_at;
-        self.power_loss_at = power_at.map(|new| {
-            let same = armed.filter(|(known, _)| known.fault_id == new.fault_id);
-            same.unwrap_or((new, (!new.from_seek).then_some(now + new.nth)))
+        let scheduled = std::mem::take(&mut self.fails_at);
+        for (fault_id, nth) in fails_at {
+            let operation = scheduled.get(fault_id).copied().unwrap_or(self.operations + nth);
+            self.fails_at.insert(*fault_id, operation);
+        }
+
+        self.power_loss = power_at.map(|point| match self.power_loss {
+            Some(pending) if pending.point.fault_id == point.fault_id => pending,
+            _ if point.from_seek => PendingPowerLoss { point, operation: None },
+            _ => PendingPowerLoss {
+                point,
+                operation: Some(self.operations + point.nth),
+            },
         });
     }
 
@@ -93,21 +101,30 @@ impl DiskOperationCounter {
     /// Counts a write or sync and returns its outcome. For a write, `written` is the file and the byte range.
     pub fn record(&mut self, written: Option<(u64, Range<u64>)>) -> IoOutcome {
         self.operations += 1;
-        if let Some((file, Range { start, end })) = written
-            && self.last_write_end.replace((file, end)) != Some((file, start))
-            && let Some((PowerLossPoint { nth, .. }, at @ None)) = &mut self.power_loss_at
-        {
-            *at = Some(self.operations + *nth - 1);
+        if let Some((file, range)) = written {
+            self.record_write_position(file, range);
         }
-        if self
-            .power_loss_at
-            .is_some_and(|(_, at)| at.is_some_and(|at| self.operations >= at))
-        {
-            return IoOutcome::PowerLost;
+
+        let power_loss_at = self.power_loss.and_then(|pending| pending.operation);
+        if power_loss_at.is_some_and(|at| self.operations >= at) {
+            IoOutcome::PowerLost
+        } else if self.fails_at.values().any(|at| *at == self.operations) {
+            IoOutcome::Failed
+        } else {
+            IoOutcome::Done
         }
-        match self.fails_at.values().any(|at| *at == self.operations) {
-            true => IoOutcome::Failed,
-            false => IoOutcome::Done,
+    }
+
+    /// Remembers where a write ends. If it is a seek, schedules the power loss that has been waiting for one.
+    fn record_write_position(&mut self, file: u64, range: Range<u64>) {
+        let is_seek = self.last_write_end != Some((file, range.start));
+        self.last_write_end = Some((file, range.end));
+
+        if is_seek
+            && let Some(pending) = &mut self.power_loss
+            && pending.operation.is_none()
+        {
+            pending.operation = Some(self.operations + pending.point.nth - 1);
         }
     }
 }
@@ -129,9 +146,14 @@ mod tests {
                 from_seek,
             }),
         );
-        operations
-            .iter()
-            .position(|range| counter.record(range.clone().map(|range| (0, range))) == IoOutcome::PowerLost)
+
+        for (index, range) in operations.iter().enumerate() {
+            let outcome = counter.record(range.clone().map(|range| (0, range)));
+            if outcome == IoOutcome::PowerLost {
+                return Some(index);
+            }
+        }
+        None
     }
 
     #[test]
@@ -146,14 +168,18 @@ mod tests {
             Some(15..18),
             None,
         ];
-        assert_eq!(
-            [1, 2, 8, 9].map(|nth| power_loss_index(nth, false, &journal)),
-            [Some(0), Some(1), Some(7), None]
-        );
-        assert_eq!(
-            [1, 2, 4, 5].map(|nth| power_loss_index(nth, true, &journal)),
-            [Some(4), Some(5), Some(7), None]
-        );
+
+        let from_now = |nth| power_loss_index(nth, false, &journal);
+        assert_eq!(from_now(1), Some(0));
+        assert_eq!(from_now(2), Some(1));
+        assert_eq!(from_now(8), Some(7));
+        assert_eq!(from_now(9), None);
+
+        let from_seek = |nth| power_loss_index(nth, true, &journal);
+        assert_eq!(from_seek(1), Some(4));
+        assert_eq!(from_seek(2), Some(5));
+        assert_eq!(from_seek(4), Some(7));
+        assert_eq!(from_seek(5), None);
     }
 
     #[test]
@@ -169,9 +195,8 @@ mod tests {
                 from_seek: true,
             }),
         );
-        assert_eq!(
-            [None, Some((0, 9..12))].map(|written| counter.record(written)),
-            [IoOutcome::Done, IoOutcome::PowerLost]
-        );
+
+        assert_eq!(counter.record(None), IoOutcome::Done);
+        assert_eq!(counter.record(Some((0, 9..12))), IoOutcome::PowerLost);
     }
 }

@@ -13,30 +13,47 @@ pub struct LostData {
     pub changes: u64,
     /// The byte ranges whose new contents did not reach the disk, in any order. They may overlap.
     pub(crate) ranges: Vec<Range<u64>>,
-    /// The length of the file before and after the power loss, in bytes.
-    pub(crate) lengths: [u64; 2],
+    /// The length of the file before the power loss, in bytes.
+    pub(crate) old_length: u64,
+    /// The length of the file after the power loss, in bytes.
+    pub(crate) new_length: u64,
+}
+
+impl LostData {
+    /// Returns the non-empty ranges in order, with those that overlap or touch merged into one.
+    fn merged_ranges(&self) -> Vec<Range<u64>> {
+        let mut ranges: Vec<_> = self.ranges.iter().filter(|range| !range.is_empty()).collect();
+        ranges.sort_by_key(|range| range.start);
+
+        let mut merged: Vec<Range<u64>> = Vec::new();
+        for range in ranges {
+            match merged.last_mut() {
+                Some(last) if range.start <= last.end => last.end = last.end.max(range.end),
+                _ => merged.push(range.clone()),
+            }
+        }
+        merged
+    }
 }
 
 impl fmt::Display for LostData {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut ranges = Vec::from_iter(self.ranges.iter().filter(|range| !range.is_empty()).cloned());
-        ranges.sort_by_key(|range| range.start);
-        ranges.dedup_by(|next, merged| {
-            (next.start <= merged.end)
-                .then(|| merged.end = merged.end.max(next.end))
-                .is_some()
-        });
-        let listed = Vec::from_iter(ranges.iter().take(MAX_LISTED_RANGES).map(|range| format!("{range:?}"))).join(", ");
+        let ranges = self.merged_ranges();
+        let listed: Vec<_> = ranges
+            .iter()
+            .take(MAX_LISTED_RANGES)
+            .map(|range| format!("{range:?}"))
+            .collect();
+        let listed = listed.join(", ");
         match ranges.len() {
             0 => write!(f, "a change of length")?,
             1..=MAX_LISTED_RANGES => write!(f, "bytes {listed}")?,
             count => write!(f, "bytes {listed} and {} more", count - MAX_LISTED_RANGES)?,
         }
-        let [before, after] = self.lengths;
-        if before == after {
-            Ok(())
-        } else {
-            write!(f, " (length {after} instead of {before})")
+
+        if self.new_length != self.old_length {
+            write!(f, " (length {} instead of {})", self.new_length, self.old_length)?;
         }
+        Ok(())
     }
 }

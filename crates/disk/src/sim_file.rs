@@ -8,6 +8,7 @@ use super::keyed_random::{keyed_random, scale_below};
 use super::lost_data::LostData;
 use super::sparse_content::{Extent, PAGE_SIZE, SparseContent};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 /// The unit of atomic writes.
 const SECTOR_SIZE: u64 = 512;
@@ -66,11 +67,19 @@ struct UnsyncedChange {
 }
 
 impl UnsyncedChange {
+    fn is_write(&self) -> bool {
+        matches!(self.kind, ChangeKind::Write { .. })
+    }
+
+    fn is_durable(&self, durable_up_to: &DurableHorizon) -> bool {
+        durable_up_to.is_durable(self.time, self.journal_time)
+    }
+
     /// Returns the affected byte range, assuming that all later changes have been undone.
-    fn range(&self) -> (u64, u64) {
+    fn range(&self) -> Range<u64> {
         match self.kind {
-            ChangeKind::Write { at, end } | ChangeKind::Clear { at, end } => (at, end),
-            ChangeKind::Length(to) => (to.min(self.length), to.max(self.length)),
+            ChangeKind::Write { at, end } | ChangeKind::Clear { at, end } => at..end,
+            ChangeKind::Length(to) => to.min(self.length)..to.max(self.length),
         }
     }
 
@@ -88,6 +97,8 @@ impl UnsyncedChange {
 
 /// A change that was undone, with the bytes that it had written.
 struct UndoneChange {
+    /// The position among the undone changes, oldest first.
+    index: u64,
     change: UnsyncedChange,
     bytes: Vec<u8>,
 }
@@ -96,16 +107,96 @@ struct UndoneChange {
 /// sector is written before the journal records the change (see `ext4_block_truncate_page` in the kernel).
 fn rewritten_sectors(undone: &[UndoneChange], durable_up_to: &DurableHorizon) -> BTreeMap<u64, u64> {
     let mut rewritten = BTreeMap::new();
-    for (index, UndoneChange { change, .. }) in (0..).zip(undone) {
-        let is_durable = durable_up_to.is_durable(change.time, change.journal_time);
+    for UndoneChange { index, change, .. } in undone {
+        let is_durable = change.is_durable(durable_up_to);
         let boundaries = match change.kind {
             ChangeKind::Clear { at, end } if is_durable => [at, end],
             ChangeKind::Length(to) if is_durable => [to, to],
             _ => continue,
         };
-        rewritten.extend(boundaries.map(|boundary| (boundary / SECTOR_SIZE, index)));
+        for boundary in boundaries {
+            rewritten.insert(boundary / SECTOR_SIZE, *index);
+        }
     }
     rewritten
+}
+
+/// Decides which parts of the undone changes survive a power loss.
+///
+/// Durable changes always survive. With torn writes, the length and each sector also keep the changes before a random
+/// cutoff of their own.
+struct SurvivalRules {
+    durable_up_to: DurableHorizon,
+    /// The seed of the random choices, if writes are torn.
+    torn: Option<u64>,
+    /// The index of the first change that cannot survive by chance.
+    max_cutoff: u64,
+    /// See [`rewritten_sectors`].
+    rewritten: BTreeMap<u64, u64>,
+    /// The length of the file before all undone changes.
+    synced_length: u64,
+}
+
+impl SurvivalRules {
+    fn new(undone: &[UndoneChange], durable_up_to: &DurableHorizon, torn: Option<u64>, synced_length: u64) -> Self {
+        // If a length change is lost, later changes are lost too, because they were written to different blocks.
+        let first_lost = undone
+            .iter()
+            .position(|undone| !undone.change.is_write() && !undone.change.is_durable(durable_up_to));
+        let rewritten = if torn.is_some() {
+            rewritten_sectors(&undone, durable_up_to)
+        } else {
+            BTreeMap::new()
+        };
+
+        SurvivalRules {
+            durable_up_to: *durable_up_to,
+            torn,
+            max_cutoff: first_lost.unwrap_or(undone.len()) as u64,
+            rewritten,
+            synced_length,
+        }
+    }
+
+    fn cutoff(&self, key: u64) -> u64 {
+        match self.torn {
+            Some(seed) => scale_below(keyed_random(seed, key), self.max_cutoff + 1),
+            None => 0,
+        }
+    }
+
+    /// Returns `true` if the whole effect of a change on the length of the file survives.
+    fn keeps_length(&self, undone: &UndoneChange) -> bool {
+        undone.change.is_durable(&self.durable_up_to) || undone.index < self.cutoff(LENGTH_KEY)
+    }
+
+    fn keeps_sector(&self, write: &UndoneChange, sector: u64) -> bool {
+        let is_rewritten_later = self.rewritten.get(&sector).is_some_and(|index| write.index < *index);
+        write.change.is_durable(&self.durable_up_to) || is_rewritten_later || write.index < self.cutoff(sector)
+    }
+
+    /// Returns the length that the file has at least because of `write`, if any. The write at the cutoff may be torn.
+    fn surviving_length(&self, write: &UndoneChange) -> Option<u64> {
+        if self.keeps_length(write) {
+            return Some(write.change.range().end);
+        }
+
+        let seed = self.torn?;
+        if write.index != self.cutoff(LENGTH_KEY) || write.index >= self.max_cutoff {
+            return None;
+        }
+        let unit = if self.durable_up_to.is_ordered { PAGE_SIZE } else { 1 };
+        write.change.torn_length(unit, keyed_random(seed, PREFIX_KEY))
+    }
+
+    /// Returns the seed of the garbage in the lost sectors of an append, or `None` if they hold zeros.
+    fn garbage_seed(&self) -> Option<u64> {
+        if self.durable_up_to.is_ordered {
+            return None;
+        }
+        let random = keyed_random(self.torn?, GARBAGE_KEY);
+        random.is_multiple_of(2).then_some(random)
+    }
 }
 
 impl SimFile {
@@ -127,11 +218,18 @@ impl SimFile {
         }
     }
 
-    /// Returns the next offset of data or of a hole. See [`SparseContent::seek_data_or_hole`].
-    pub fn seek_data_or_hole(&self, from: u64, data: bool) -> Option<u64> {
-        // The end of a file counts as a hole.
-        let hole = (!data && from < self.length).then_some(self.length);
-        self.content.seek_data_or_hole(from, self.length, data).or(hole)
+    /// Returns the first offset at or after `from` that lies in an allocated page.
+    pub fn next_data(&self, from: u64) -> Option<u64> {
+        self.content.next_data(from).filter(|at| *at < self.length)
+    }
+
+    /// Returns the first offset at or after `from` that lies in a hole. The end of the file counts as a hole. Returns
+    /// `None` if `from` is not within the file.
+    pub fn next_hole(&self, from: u64) -> Option<u64> {
+        if from >= self.length {
+            return None;
+        }
+        Some(self.content.next_hole(from).min(self.length))
     }
 
     /// Writes `bytes` at `offset`, extending the file if necessary. An empty write changes nothing, as in write(2).
@@ -139,7 +237,8 @@ impl SimFile {
         if bytes.is_empty() {
             return;
         }
-        let (end, pages) = (offset + bytes.len() as u64, self.content.page_count());
+
+        let end = offset + bytes.len() as u64;
         let before = self.content.extents(offset, end.min(self.length));
         self.push_undo(
             ChangeKind::Write { at: offset, end },
@@ -147,8 +246,10 @@ impl SimFile {
             time,
             CrashModel::NOT_JOURNALLED,
         );
+
+        let old_pages = self.content.page_count();
         self.content.write(offset, bytes);
-        if end > self.length || self.content.page_count() > pages {
+        if end > self.length || self.content.page_count() > old_pages {
             self.resized_at = time;
         }
         self.length = self.length.max(end);
@@ -163,9 +264,11 @@ impl SimFile {
             time,
             crash_model.metadata_journal_time(time),
         );
+
         self.content.clear(to, self.length);
         self.was_emptied |= to == 0 && self.length > 0;
-        (self.length, self.resized_at) = (to, time);
+        self.length = to;
+        self.resized_at = time;
     }
 
     /// Zeroes a range and frees its pages.
@@ -193,6 +296,7 @@ impl SimFile {
             time,
             journal_time,
         });
+
         while self.undo_bytes > MAX_UNDO_BYTES || self.unsynced.len() > MAX_UNSYNCED_CHANGES {
             self.pop_oldest_undo();
         }
@@ -206,15 +310,19 @@ impl SimFile {
         if matches!(oldest.kind, ChangeKind::Length(to) if to > oldest.length) {
             return;
         }
+
         // The kernel writes whole pages.
-        let (at, end) = oldest.range();
-        self.unwritten.retain(|page, _| page + PAGE_SIZE <= at || end <= *page);
+        let written = oldest.range();
+        self.unwritten
+            .retain(|page, _| page + PAGE_SIZE <= written.start || written.end <= *page);
     }
 
     /// Makes all changes durable and returns how many were unsynced.
     pub fn sync(&mut self) -> u64 {
         let count = self.unsynced.len();
-        (0..count).for_each(|_| self.pop_oldest_undo());
+        for _ in 0..count {
+            self.pop_oldest_undo();
+        }
         count as u64
     }
 
@@ -224,45 +332,48 @@ impl SimFile {
     ///
     /// A failed sync does not commit the journal, so the length after an append is not yet durable at `time`.
     pub fn fail_sync(&mut self, crash_model: CrashModel, time: u64) {
-        let is_write = |change: &&UnsyncedChange| matches!(change.kind, ChangeKind::Write { .. });
-        let writes = self.unsynced.iter().filter(is_write);
-        let pages = writes
-            .map(UnsyncedChange::range)
-            .flat_map(|(at, end)| at / PAGE_SIZE..end.div_ceil(PAGE_SIZE));
-        let offsets: Vec<u64> = pages.map(|page| page * PAGE_SIZE).collect();
-        if offsets.is_empty() {
+        let dirty_offsets = self.dirty_page_offsets();
+        if dirty_offsets.is_empty() {
             return;
         }
-        let (durable, mut unwritten) = (self.durable_bytes(), std::mem::take(&mut self.unwritten));
-        for offset in offsets {
-            let old = durable
-                .iter()
-                .skip(offset as usize)
-                .copied()
-                .chain(std::iter::repeat(0));
-            unwritten
-                .entry(offset)
-                .or_insert_with(|| old.take(PAGE_SIZE as usize).collect());
+
+        // The disk keeps the old contents of the dirty pages.
+        let durable = self.durable_bytes();
+        let mut unwritten = std::mem::take(&mut self.unwritten);
+        for offset in dirty_offsets {
+            unwritten.entry(offset).or_insert_with(|| padded_page(&durable, offset));
         }
-        let old_length = self
-            .unsynced
-            .iter()
-            .rev()
-            .take_while(is_write)
-            .last()
-            .map(|first| first.length);
+
+        let old_length = self.length_before_last_writes();
         self.sync();
         self.unwritten = unwritten;
-        if let Some(length) = old_length.filter(|length| *length < self.length) {
-            let (kind, journal_time) = (ChangeKind::Length(self.length), crash_model.metadata_journal_time(time));
+
+        if old_length < self.length {
             self.unsynced.push_back(UnsyncedChange {
-                kind,
-                length,
+                kind: ChangeKind::Length(self.length),
+                length: old_length,
                 before: Vec::new(),
                 time,
-                journal_time,
+                journal_time: crash_model.metadata_journal_time(time),
             });
         }
+    }
+
+    /// Returns the offset of each page that an unsynced write has touched.
+    fn dirty_page_offsets(&self) -> Vec<u64> {
+        self.unsynced
+            .iter()
+            .filter(|change| change.is_write())
+            .map(UnsyncedChange::range)
+            .flat_map(|range| range.start / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE))
+            .map(|page| page * PAGE_SIZE)
+            .collect()
+    }
+
+    /// Returns the length of the file before the consecutive writes at the end of the undo log.
+    fn length_before_last_writes(&self) -> u64 {
+        let newest_first = self.unsynced.iter().rev().take_while(|change| change.is_write());
+        newest_first.last().map_or(self.length, |oldest| oldest.length)
     }
 
     /// Flips one bit or, if `truncates` is set, cuts the file short, at a position that `random` selects. Trailing zeros are
@@ -273,11 +384,14 @@ impl SimFile {
         let Some(last) = bytes.iter().rposition(|byte| *byte != 0) else {
             return false;
         };
+
         let at = scale_below(random, last as u64 + 1);
-        match truncates {
+        if truncates {
             // An empty file could not be told from a new disk.
-            true => self.set_length(at.max(1).min(last as u64), CrashModel::Ext4, 0),
-            false => self.write(at, &[bytes[at as usize] ^ 1 << (random % 8)], 0),
+            self.set_length(at.max(1).min(last as u64), CrashModel::Ext4, 0);
+        } else {
+            let flipped = bytes[at as usize] ^ (1 << (random % 8));
+            self.write(at, &[flipped], 0);
         }
         self.sync();
         true
@@ -285,11 +399,7 @@ impl SimFile {
 
     /// Returns `true` if a power loss now would lose changes.
     pub fn is_dirty(&self, durable_up_to: &DurableHorizon) -> bool {
-        !self.unwritten.is_empty()
-            || self
-                .unsynced
-                .iter()
-                .any(|change| !durable_up_to.is_durable(change.time, change.journal_time))
+        !self.unwritten.is_empty() || self.unsynced.iter().any(|change| !change.is_durable(durable_up_to))
     }
 
     /// Returns the number of unsynced changes.
@@ -301,11 +411,12 @@ impl SimFile {
     pub fn durable_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.length as usize);
         self.content.read(0, self.length, &mut bytes);
+
         for change in self.unsynced.iter().rev() {
             bytes.resize(change.length as usize, 0);
-            let (at, end) = change.range();
+            let changed = change.range();
             let clamp = |at: u64| at.min(change.length) as usize;
-            bytes[clamp(at)..clamp(end)].fill(0);
+            bytes[clamp(changed.start)..clamp(changed.end)].fill(0);
             for (at, before) in &change.before {
                 bytes[*at as usize..][..before.len()].copy_from_slice(before);
             }
@@ -319,7 +430,7 @@ impl SimFile {
         while self
             .unsynced
             .front()
-            .is_some_and(|oldest| durable_up_to.is_durable(oldest.time, oldest.journal_time))
+            .is_some_and(|oldest| oldest.is_durable(durable_up_to))
         {
             self.pop_oldest_undo();
         }
@@ -329,9 +440,9 @@ impl SimFile {
     /// Adds all unsynced changes to the journal, so that they become durable once the journal has been committed up to
     /// `time`.
     pub fn bind_to_journal(&mut self, time: u64) {
-        self.unsynced
-            .iter_mut()
-            .for_each(|change| change.journal_time = change.journal_time.min(time));
+        for change in &mut self.unsynced {
+            change.journal_time = change.journal_time.min(time);
+        }
     }
 
     /// Simulates a power loss and returns what was lost. To simulate torn writes,
@@ -340,86 +451,88 @@ impl SimFile {
         self.discard_durable_undo(durable_up_to);
         let old_length = self.length;
         let undone = self.undo_all();
-        let (mut changes, mut ranges) = (self.unwritten.len() as u64, Vec::new());
+
+        // Restore the pages that a failed sync did not write.
+        let mut changes = self.unwritten.len() as u64;
+        let mut ranges = Vec::new();
         for (offset, old) in std::mem::take(&mut self.unwritten) {
             self.content.write(offset, &old);
             ranges.push(offset..old_length.min(offset + PAGE_SIZE));
         }
-        let is_durable = |change: &UnsyncedChange| durable_up_to.is_durable(change.time, change.journal_time);
-        // If a length change is lost, later changes are lost too, because they were written to different blocks.
-        let is_lost = |change: &UnsyncedChange| !matches!(change.kind, ChangeKind::Write { .. }) && !is_durable(change);
-        let limit = undone
-            .iter()
-            .position(|undone| is_lost(&undone.change))
-            .unwrap_or(undone.len()) as u64;
-        let random = |key: u64| torn.map(|seed| keyed_random(seed, key));
-        // The length and each sector keep the changes before their own cutoff.
-        let cutoff = |key: u64| random(key).map_or(0, |random| scale_below(random, limit + 1));
-        let (length_cutoff, synced_length, is_ordered) = (cutoff(LENGTH_KEY), self.length, durable_up_to.is_ordered);
-        let garbage = random(GARBAGE_KEY).filter(|random| !is_ordered && random & 1 == 0);
-        let rewritten = if torn.is_some() {
-            rewritten_sectors(&undone, durable_up_to)
-        } else {
-            BTreeMap::new()
-        };
-        for (index, UndoneChange { change, bytes }) in (0..).zip(&undone) {
-            let has_length = is_durable(change) || index < length_cutoff;
-            let is_within = matches!(change.kind, ChangeKind::Write { end, .. } if end <= synced_length);
-            let mut is_complete = has_length || is_within;
-            match change.kind {
-                ChangeKind::Length(to) if is_durable(change) => {
-                    // Also clear the bytes beyond the current length. A write may have survived there even though the
-                    // matching length update was lost.
-                    self.content.clear(to, u64::MAX);
-                    self.length = to;
-                }
-                ChangeKind::Clear { at, end } if is_durable(change) => self.content.clear(at, end),
-                ChangeKind::Clear { at, end } => ranges.push(at..end),
-                ChangeKind::Length(_) => {}
-                ChangeKind::Write { at, end } => {
-                    let unit = if is_ordered { PAGE_SIZE } else { 1 };
-                    let prefix = random(PREFIX_KEY).filter(|_| index == length_cutoff && index < limit);
-                    let length = if has_length {
-                        Some(end)
-                    } else {
-                        prefix.and_then(|n| change.torn_length(unit, n))
-                    };
-                    let new_blocks = change.length.next_multiple_of(PAGE_SIZE)..length.unwrap_or(0);
-                    for sector in at / SECTOR_SIZE..end.div_ceil(SECTOR_SIZE) {
-                        let (start, stop) = (at.max(sector * SECTOR_SIZE), end.min((sector + 1) * SECTOR_SIZE));
-                        let is_kept = index < cutoff(sector).max(rewritten.get(&sector).copied().unwrap_or(0));
-                        if is_kept || is_durable(change) || is_ordered && new_blocks.contains(&start) {
-                            self.content
-                                .write(start, &bytes[(start - at) as usize..(stop - at) as usize]);
-                            continue;
-                        }
-                        is_complete = false;
-                        ranges.push(start..stop);
-                        if let (Some(seed), Some(_)) = (garbage, length) {
-                            self.write_garbage(start.max(change.length), stop, seed);
-                        }
-                    }
-                    self.length = self.length.max(length.unwrap_or(0));
-                }
+
+        let rules = SurvivalRules::new(&undone, durable_up_to, torn, self.length);
+        for change in &undone {
+            let is_complete = self.reapply(change, &rules, &mut ranges);
+            if !is_complete {
+                changes += 1;
             }
-            changes += u64::from(!is_complete);
         }
+
         self.content.clear(self.length, u64::MAX);
         ranges.push(self.length..old_length);
         LostData {
             changes,
             ranges,
-            lengths: [old_length, self.length],
+            old_length,
+            new_length: self.length,
         }
+    }
+
+    /// Reapplies the surviving part of a change, and adds the rest to `lost`. Returns `true` if all of it survives.
+    fn reapply(&mut self, undone: &UndoneChange, rules: &SurvivalRules, lost: &mut Vec<Range<u64>>) -> bool {
+        let is_durable = undone.change.is_durable(&rules.durable_up_to);
+        match undone.change.kind {
+            ChangeKind::Write { .. } => return self.reapply_write(undone, rules, lost),
+            ChangeKind::Length(to) if is_durable => {
+                // Also clear the bytes beyond the current length. A write may have survived there even though the
+                // matching length update was lost.
+                self.content.clear(to, u64::MAX);
+                self.length = to;
+            }
+            ChangeKind::Length(_) => {}
+            ChangeKind::Clear { at, end } if is_durable => self.content.clear(at, end),
+            ChangeKind::Clear { at, end } => lost.push(at..end),
+        }
+        rules.keeps_length(undone)
+    }
+
+    /// Reapplies the surviving sectors of a write, and adds the others to `lost`. Returns `true` if all of it survives.
+    fn reapply_write(&mut self, write: &UndoneChange, rules: &SurvivalRules, lost: &mut Vec<Range<u64>>) -> bool {
+        let range = write.change.range();
+        let old_length = write.change.length;
+        let new_length = rules.surviving_length(write);
+        let new_blocks = old_length.next_multiple_of(PAGE_SIZE)..new_length.unwrap_or(0);
+
+        let mut is_complete = rules.keeps_length(write) || range.end <= rules.synced_length;
+        for sector in range.start / SECTOR_SIZE..range.end.div_ceil(SECTOR_SIZE) {
+            let start = range.start.max(sector * SECTOR_SIZE);
+            let end = range.end.min((sector + 1) * SECTOR_SIZE);
+
+            let was_written_before_length = rules.durable_up_to.is_ordered && new_blocks.contains(&start);
+            if was_written_before_length || rules.keeps_sector(write, sector) {
+                let part = (start - range.start) as usize..(end - range.start) as usize;
+                self.content.write(start, &write.bytes[part]);
+                continue;
+            }
+
+            is_complete = false;
+            lost.push(start..end);
+            if new_length.is_some()
+                && let Some(seed) = rules.garbage_seed()
+            {
+                self.write_garbage(start.max(old_length), end, seed);
+            }
+        }
+
+        self.length = self.length.max(new_length.unwrap_or(0));
+        is_complete
     }
 
     /// Fills `from..to` with random bytes, which stand for the earlier contents of a block.
     fn write_garbage(&mut self, from: u64, to: u64, seed: u64) {
         if from < to {
-            self.content.write(
-                from,
-                &(from..to).map(|at| keyed_random(seed, at) as u8).collect::<Vec<_>>(),
-            );
+            let garbage: Vec<u8> = (from..to).map(|at| keyed_random(seed, at) as u8).collect();
+            self.content.write(from, &garbage);
         }
     }
 
@@ -427,20 +540,32 @@ impl SimFile {
     fn undo_all(&mut self) -> Vec<UndoneChange> {
         let mut undone = Vec::with_capacity(self.unsynced.len());
         while let Some(mut change) = self.unsynced.pop_back() {
-            let (mut bytes, before) = (Vec::new(), std::mem::take(&mut change.before));
-            let (at, end) = change.range();
-            if let ChangeKind::Write { .. } = change.kind {
-                self.content.read(at, end, &mut bytes);
+            let Range { start, end } = change.range();
+            let mut bytes = Vec::new();
+            if change.is_write() {
+                self.content.read(start, end, &mut bytes);
             }
-            self.content.clear(at, end);
-            before.iter().for_each(|(at, bytes)| self.content.write(*at, bytes));
+
+            self.content.clear(start, end);
+            for (at, overwritten) in std::mem::take(&mut change.before) {
+                self.content.write(at, &overwritten);
+            }
             self.length = change.length;
-            undone.push(UndoneChange { change, bytes });
+
+            let index = self.unsynced.len() as u64;
+            undone.push(UndoneChange { index, change, bytes });
         }
+
         self.undo_bytes = 0;
         undone.reverse();
         undone
     }
+}
+
+/// Returns the page of `bytes` that starts at `offset`, with zeros after the end of `bytes`.
+fn padded_page(bytes: &[u8], offset: u64) -> Vec<u8> {
+    let rest = bytes.iter().skip(offset as usize).copied();
+    rest.chain(std::iter::repeat(0)).take(PAGE_SIZE as usize).collect()
 }
 
 #[cfg(test)]
@@ -478,6 +603,21 @@ mod tests {
         bytes
     }
 
+    /// Names each run of equal bytes in an append that consisted of the byte 2.
+    fn describe_runs(bytes: &[u8]) -> String {
+        let mut runs = Vec::new();
+        for byte in bytes {
+            match byte {
+                0 => runs.push("zeros"),
+                1 => runs.push("garbage"),
+                2 => runs.push("data"),
+                _ => return "garbage".into(),
+            }
+        }
+        runs.dedup();
+        runs.join(" ")
+    }
+
     /// Returns every state in which torn power losses leave `appended` unsynced bytes after `synced` bytes. A state
     /// lists the surviving length of the append and, for each run of bytes, whether it is data, zeros or garbage.
     fn torn_appends(crash_model: CrashModel, synced: usize, appended: usize) -> BTreeSet<(usize, String)> {
@@ -487,16 +627,11 @@ mod tests {
             file.sync();
             file.write(synced as u64, &vec![2; appended], 2);
             file.lose_power(&crash_model.durable_horizon(1, 3), Some(seed));
+
             let mut bytes = bytes(&file);
             let tail = bytes.split_off(synced);
             assert_eq!(bytes, vec![1; synced], "seed {seed} damaged synced data");
-            let mut runs: Vec<_> = tail
-                .iter()
-                .map(|byte| ["zeros", "garbage", "data"].get(*byte as usize))
-                .collect();
-            runs.dedup();
-            let runs: Option<Vec<&str>> = runs.into_iter().map(|run| run.copied()).collect();
-            (tail.len(), runs.map_or("garbage".into(), |runs| runs.join(" ")))
+            (tail.len(), describe_runs(&tail))
         };
         (0..400).map(tear).collect()
     }
@@ -505,7 +640,9 @@ mod tests {
     fn ext4_append_ends_at_a_block_boundary_and_has_zeros_only_in_the_old_block() {
         let states = |states: &[(usize, &str)]| states.iter().map(|(length, runs)| (*length, (*runs).into())).collect();
         let tear = |synced, appended| torn_appends(CrashModel::Ext4, synced, appended);
+
         assert_eq!(tear(40, 40), states(&[(0, ""), (40, "data"), (40, "zeros")]));
+
         let across_sectors = [
             (0, ""),
             (40, "data"),
@@ -514,8 +651,10 @@ mod tests {
             (40, "zeros data"),
         ];
         assert_eq!(tear(500, 40), states(&across_sectors));
+
         let across_blocks = [(0, ""), (6, "data"), (6, "zeros"), (40, "data"), (40, "zeros data")];
         assert_eq!(tear(4090, 40), states(&across_blocks));
+
         assert_eq!(
             tear(0, 10_000),
             states(&[(0, ""), (4096, "data"), (8192, "data"), (10_000, "data")])
@@ -528,9 +667,11 @@ mod tests {
             let mut file = SimFile::default();
             file.write(0, b"old", 1);
             file.sync();
+
             file.write(0, b"newer", 2);
             file.fail_sync(CrashModel::Ext4, 2);
             assert_eq!(bytes(&file), b"newer");
+
             if rewrites {
                 file.write(4, b"!", 3);
             }
@@ -543,16 +684,117 @@ mod tests {
     #[test]
     fn posix_append_ends_anywhere_and_may_hold_garbage() {
         let states = torn_appends(CrashModel::Posix, 40, 8);
-        assert!(
-            (1..=8).all(|length| states.contains(&(length, "data".into()))),
-            "{states:?}"
-        );
-        assert!(
-            ["zeros", "garbage"]
-                .iter()
-                .all(|runs| states.contains(&(8, (*runs).into()))),
-            "{states:?}"
-        );
+
+        for length in 1..=8 {
+            assert!(states.contains(&(length, "data".into())), "{states:?}");
+        }
+        assert!(states.contains(&(8, "zeros".into())), "{states:?}");
+        assert!(states.contains(&(8, "garbage".into())), "{states:?}");
+    }
+
+    /// A file, with every version that it has had since the last durable one.
+    struct VersionedFile {
+        file: SimFile,
+        versions: Vec<Vec<u8>>,
+        synced_at: u64,
+        is_ordered: bool,
+    }
+
+    impl VersionedFile {
+        fn new(is_ordered: bool) -> VersionedFile {
+            VersionedFile {
+                file: SimFile::default(),
+                versions: vec![Vec::new()],
+                synced_at: 0,
+                is_ordered,
+            }
+        }
+
+        /// Applies a step to the file, and adds the version that should result, unless the step changes no byte.
+        fn apply(&mut self, step: Step, now: u64) {
+            let mut expected = self.versions.last().unwrap().clone();
+
+            match step {
+                Step::Write(at, bytes) => {
+                    self.file.write(at, &bytes, now);
+                    if bytes.is_empty() {
+                        return;
+                    }
+                    let end = at as usize + bytes.len();
+                    expected.resize(expected.len().max(end), 0);
+                    expected[at as usize..end].copy_from_slice(&bytes);
+                }
+                Step::Length(to) => {
+                    self.file.set_length(to, CrashModel::Ext4, now);
+                    expected.resize(to as usize, 0);
+                }
+                Step::Clear(at, end) => {
+                    self.file.clear(at, end, CrashModel::Ext4, now);
+                    let end = expected.len().min(end as usize);
+                    if end <= at as usize {
+                        return;
+                    }
+                    expected[at as usize..end].fill(0);
+                }
+                Step::Sync => {
+                    self.file.sync();
+                    self.forget_versions(now);
+                }
+                Step::PowerLoss(torn) => {
+                    expected = self.lose_power(torn, now);
+                    self.forget_versions(now);
+                }
+            }
+
+            self.versions.push(expected);
+        }
+
+        fn forget_versions(&mut self, now: u64) {
+            self.synced_at = now;
+            self.versions.clear();
+        }
+
+        /// Cuts the power, and checks and returns the surviving contents.
+        fn lose_power(&mut self, torn: Option<u64>, now: u64) -> Vec<u8> {
+            let mut durable_up_to = DurableHorizon::synced_at(self.synced_at);
+            durable_up_to.is_ordered = self.is_ordered;
+            if let Some(seed) = torn {
+                durable_up_to = durable_up_to.with_torn_journal(seed, now);
+            }
+
+            let lost = self.file.lose_power(&durable_up_to, torn);
+
+            let surviving = bytes(&self.file);
+            if torn.is_none() {
+                assert_eq!(surviving, self.versions[0]);
+                assert_eq!(lost.changes, self.versions.len() as u64 - 1);
+            }
+            self.assert_is_mix_of_versions(&surviving);
+            surviving
+        }
+
+        fn assert_is_mix_of_versions(&self, surviving: &[u8]) {
+            let lengths: BTreeSet<usize> = self.versions.iter().map(Vec::len).collect();
+            let shortest = *lengths.first().unwrap();
+            let longest = *lengths.last().unwrap();
+            assert!((shortest..=longest).contains(&surviving.len()));
+            if self.is_ordered {
+                let ends_at_block = surviving.len().is_multiple_of(PAGE_SIZE as usize);
+                assert!(ends_at_block || lengths.contains(&surviving.len()));
+            }
+
+            // Without ordering, appended bytes may be garbage.
+            let defined = if self.is_ordered {
+                surviving
+            } else {
+                &surviving[..shortest]
+            };
+            for (number, sector) in defined.chunks(SECTOR_SIZE as usize).enumerate() {
+                let offset = number as u64 * SECTOR_SIZE;
+                let has_sector = |version: &Vec<u8>| padded_page(version, offset).starts_with(sector);
+                assert!(self.versions.iter().any(has_sector), "sector {number}");
+            }
+        }
     }
 
     proptest! {
@@ -561,63 +803,12 @@ mod tests {
         /// This test uses operation numbers as times, as the simulated disk does.
         #[test]
         fn power_loss_keeps_durable_data_and_tears_only_at_sector_boundaries(steps in steps(), is_ordered: bool) {
-            let (mut file, mut seen, mut synced) = (SimFile::default(), Vec::<u8>::new(), 0);
-            // Every version of the file since the last durable one.
-            let mut versions = vec![seen.clone()];
+            let mut versioned = VersionedFile::new(is_ordered);
             for (now, step) in (1..).zip(steps) {
-                match step {
-                    Step::Write(at, bytes) => {
-                        file.write(at, &bytes, now);
-                        if bytes.is_empty() {
-                            continue;
-                        }
-                        let end = at as usize + bytes.len();
-                        seen.resize(seen.len().max(end), 0);
-                        seen[at as usize..end].copy_from_slice(&bytes);
-                    }
-                    Step::Length(to) => {
-                        file.set_length(to, CrashModel::Ext4, now);
-                        seen.resize(to as usize, 0);
-                    }
-                    Step::Clear(at, end) => {
-                        file.clear(at, end, CrashModel::Ext4, now);
-                        let end = seen.len().min(end as usize);
-                        if end <= at as usize {
-                            continue;
-                        }
-                        seen[at as usize..end].fill(0);
-                    }
-                    Step::Sync => {
-                        file.sync();
-                        (synced, versions) = (now, Vec::new());
-                    }
-                    Step::PowerLoss(torn) => {
-                        let durable_up_to = DurableHorizon { is_ordered, ..DurableHorizon::synced_at(synced) };
-                        let durable_up_to = torn.map_or(durable_up_to, |seed| durable_up_to.with_torn_journal(seed, now));
-                        let lost = file.lose_power(&durable_up_to, torn).changes;
-                        seen = bytes(&file);
-                        prop_assert!(torn.is_some() || seen == versions[0] && lost == versions.len() as u64 - 1);
-                        let lengths = || versions.iter().map(Vec::len);
-                        let (shortest, longest) = (lengths().min().unwrap(), lengths().max().unwrap());
-                        prop_assert!((shortest..=longest).contains(&seen.len()));
-                        let ends_at_block = seen.len().is_multiple_of(PAGE_SIZE as usize);
-                        prop_assert!(!is_ordered || ends_at_block || lengths().any(|length| length == seen.len()));
-                        // Without ordering, appended bytes may be garbage.
-                        let defined = if is_ordered { &seen } else { &seen[..shortest] };
-                        for (number, sector) in defined.chunks(SECTOR_SIZE as usize).enumerate() {
-                            let mut once = versions.iter().map(|version| {
-                                let start = version.len().min(number * SECTOR_SIZE as usize);
-                                let mut then = version[start..].to_vec();
-                                then.resize(sector.len(), 0);
-                                then
-                            });
-                            prop_assert!(once.any(|then| then == sector), "sector {}", number);
-                        }
-                        (synced, versions) = (now, Vec::new());
-                    }
-                }
-                versions.push(seen.clone());
-                prop_assert_eq!(&bytes(&file), &seen);
+                versioned.apply(step, now);
+
+                let VersionedFile { file, versions, .. } = &versioned;
+                prop_assert_eq!(&bytes(file), versions.last().unwrap());
                 prop_assert_eq!(file.unsynced_count(), versions.len() - 1);
                 prop_assert_eq!(&file.durable_bytes(), &versions[0]);
             }

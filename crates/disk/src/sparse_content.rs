@@ -1,6 +1,7 @@
 //! Sparse file contents, in which pages that were never written are not stored.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// The size of a page, in bytes.
 pub const PAGE_SIZE: u64 = 4096;
@@ -14,16 +15,15 @@ pub struct SparseContent(BTreeMap<u64, Page>);
 /// A run of bytes with its offset in the file.
 pub type Extent = (u64, Vec<u8>);
 
-/// Splits a byte range into (page number, start offset, end offset) for each page that it touches.
-fn page_ranges(from: u64, to: u64) -> impl Iterator<Item = (u64, usize, usize)> {
-    (from / PAGE_SIZE..to.div_ceil(PAGE_SIZE)).map(move |page| {
-        let start = page * PAGE_SIZE;
-        (
-            page,
-            from.saturating_sub(start) as usize,
-            (to - start).min(PAGE_SIZE) as usize,
-        )
-    })
+/// Returns the numbers of the pages that the bytes `from..to` touch.
+fn touched_pages(from: u64, to: u64) -> Range<u64> {
+    from / PAGE_SIZE..to.div_ceil(PAGE_SIZE)
+}
+
+/// Returns the part of the bytes `from..to` that lies in `page`, relative to the start of the page.
+fn part_in_page(page: u64, from: u64, to: u64) -> Range<usize> {
+    let start = page * PAGE_SIZE;
+    from.saturating_sub(start) as usize..(to - start).min(PAGE_SIZE) as usize
 }
 
 impl SparseContent {
@@ -34,20 +34,24 @@ impl SparseContent {
 
     /// Appends the bytes in `from..to` to `out`.
     pub fn read(&self, from: u64, to: u64, out: &mut Vec<u8>) {
-        for (page, start, end) in page_ranges(from, to) {
+        for page in touched_pages(from, to) {
+            let part = part_in_page(page, from, to);
             match self.0.get(&page) {
-                Some(bytes) => out.extend_from_slice(&bytes[start..end]),
-                None => out.resize(out.len() + end - start, 0),
+                Some(bytes) => out.extend_from_slice(&bytes[part]),
+                None => out.resize(out.len() + part.len(), 0),
             }
         }
     }
 
     /// Writes `bytes` at `offset`.
     pub fn write(&mut self, offset: u64, bytes: &[u8]) {
+        let end = offset + bytes.len() as u64;
         let mut rest = bytes;
-        for (page, start, end) in page_ranges(offset, offset + bytes.len() as u64) {
-            let (chunk, remainder) = rest.split_at(end - start);
-            self.0.entry(page).or_insert_with(|| Box::new([0; PAGE_SIZE as usize]))[start..end].copy_from_slice(chunk);
+        for page in touched_pages(offset, end) {
+            let part = part_in_page(page, offset, end);
+            let (chunk, remainder) = rest.split_at(part.len());
+            let stored = self.0.entry(page).or_insert_with(|| Box::new([0; PAGE_SIZE as usize]));
+            stored[part].copy_from_slice(chunk);
             rest = remainder;
         }
     }
@@ -57,14 +61,12 @@ impl SparseContent {
         if from >= to {
             return Vec::new();
         }
-        let pages = self.0.range(from / PAGE_SIZE..to.div_ceil(PAGE_SIZE));
-        pages
+
+        self.0
+            .range(touched_pages(from, to))
             .map(|(page, bytes)| {
-                let (start, end) = (from.max(page * PAGE_SIZE), to.min((page + 1) * PAGE_SIZE));
-                (
-                    start,
-                    bytes[(start - page * PAGE_SIZE) as usize..(end - page * PAGE_SIZE) as usize].to_vec(),
-                )
+                let start = from.max(page * PAGE_SIZE);
+                (start, bytes[part_in_page(*page, from, to)].to_vec())
             })
             .collect()
     }
@@ -74,33 +76,36 @@ impl SparseContent {
         if from >= to {
             return;
         }
-        let inner = from.div_ceil(PAGE_SIZE)..(to / PAGE_SIZE).max(from.div_ceil(PAGE_SIZE));
-        let freed: Vec<u64> = self.0.range(inner).map(|(page, _)| *page).collect();
-        freed.iter().for_each(|page| drop(self.0.remove(page)));
-        for transition in [from / PAGE_SIZE, (to - 1) / PAGE_SIZE] {
-            if let Some(bytes) = self.0.get_mut(&transition) {
-                let (start, end) = (from.max(transition * PAGE_SIZE), to.min((transition + 1) * PAGE_SIZE));
-                bytes[(start - transition * PAGE_SIZE) as usize..(end - transition * PAGE_SIZE) as usize].fill(0);
+
+        let first_covered = from.div_ceil(PAGE_SIZE);
+        let covered = first_covered..(to / PAGE_SIZE).max(first_covered);
+        let freed: Vec<u64> = self.0.range(covered).map(|(page, _)| *page).collect();
+        for page in freed {
+            self.0.remove(&page);
+        }
+
+        for edge_page in [from / PAGE_SIZE, (to - 1) / PAGE_SIZE] {
+            if let Some(bytes) = self.0.get_mut(&edge_page) {
+                bytes[part_in_page(edge_page, from, to)].fill(0);
             }
         }
     }
 
-    /// If `data` is `true`, returns the first offset in `from..end` that lies in an allocated page. Otherwise, returns
-    /// the first offset that lies in a hole.
-    pub fn seek_data_or_hole(&self, from: u64, end: u64, data: bool) -> Option<u64> {
-        let first = from / PAGE_SIZE;
-        let found = match data {
-            true => self.0.range(first..).next().map(|(page, _)| *page),
-            false => {
-                let run = self
-                    .0
-                    .range(first..)
-                    .zip(first..)
-                    .take_while(|((page, _), next)| *page == next)
-                    .count();
-                Some(first + run as u64)
+    /// Returns the first offset at or after `from` that lies in an allocated page.
+    pub fn next_data(&self, from: u64) -> Option<u64> {
+        let (page, _) = self.0.range(from / PAGE_SIZE..).next()?;
+        Some(from.max(page * PAGE_SIZE))
+    }
+
+    /// Returns the first offset at or after `from` that lies in no allocated page.
+    pub fn next_hole(&self, from: u64) -> u64 {
+        let mut hole = from / PAGE_SIZE;
+        for (page, _) in self.0.range(hole..) {
+            if *page != hole {
+                break;
             }
-        };
-        found.map(|page| from.max(page * PAGE_SIZE)).filter(|at| *at < end)
+            hole += 1;
+        }
+        from.max(hole * PAGE_SIZE)
     }
 }

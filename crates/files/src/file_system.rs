@@ -1,14 +1,14 @@
 //! The file system as processes see it: files, directories and links, independent of any kernel.
 //!
 //! Every operation takes place at the time last passed to [`SimFileSystem::set_time`]. Durability is handled in
-//! [`sync_and_power_loss`](super::sync_and_power_loss).
+//! the module `sync_and_power_loss`.
 
 pub use super::sim_directory::{FileName, InodeId, SimDirectory};
-use super::sync_and_power_loss::StartedSync;
 use nix::errno::Errno;
 use nix::libc::{S_IFDIR, S_IFLNK, S_IFMT, S_IFREG, S_ISGID};
-use schism_disk::crash_model::CrashModel;
+use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::{DiskFaults, DiskOperationCounter, IoOutcome};
+use schism_disk::keyed_random::{keyed_random, scale_below};
 use schism_disk::sim_file::SimFile;
 use schism_disk::sparse_content::PAGE_SIZE;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +21,8 @@ pub const ROOT_INODE: InodeId = 1;
 pub const MAX_NAME_LEN: usize = 255;
 /// The maximum length of a file, in bytes.
 const MAX_FILE_LEN: u64 = i64::MAX as u64;
+/// The key of the random choice whether a read is corrupted: "bits" in ASCII.
+const CORRUPTION_KEY: u64 = 0x6269_7473;
 
 /// An in-memory file system that tracks durability and injects disk faults.
 pub struct SimFileSystem {
@@ -43,13 +45,22 @@ pub struct SimFileSystem {
     pub(super) max_pages: u64,
     pub(super) faults: DiskFaults,
     pub(super) counter: DiskOperationCounter,
-    pub(super) reads: u64,
+    reads: u64,
     pub(super) syncs: u64,
     pub(super) synced_changes: u64,
     failures: u64,
     pub(super) is_off: bool,
     /// See [`SimFileSystem::on_power_loss`].
     pub(super) power_loss_listener: Box<dyn Fn() + Send>,
+}
+
+/// A sync that will succeed, unless the power fails before it finishes.
+pub(super) struct StartedSync {
+    /// The file or directory, or `None` for the whole file system.
+    pub inode: Option<InodeId>,
+    /// The time at which the sync started. It covers no later change.
+    pub time: u64,
+    pub commits_journal: bool,
 }
 
 /// A file, directory, link or special file, independent of its names.
@@ -70,6 +81,18 @@ pub(super) struct Inode {
 }
 
 impl Inode {
+    /// Records a change to the attributes or links.
+    fn mark_changed(&mut self, now: u64) {
+        self.last_change = now;
+        self.meta.changed = now;
+    }
+
+    /// Records a change to the contents.
+    fn mark_modified(&mut self, now: u64) {
+        self.mark_changed(now);
+        self.meta.modified = now;
+    }
+
     /// Returns `true` if the inode has a name, or could have one after a power loss.
     pub(super) fn is_reachable(&self) -> bool {
         self.link_count > 0 || self.undo_count > 0
@@ -127,11 +150,34 @@ pub struct FileStat {
     pub links: u32,
 }
 
+/// An entry in the listing of a directory.
+pub(crate) struct DirEntry {
+    pub name: FileName,
+    pub id: InodeId,
+    /// The file type and permissions, as in `st_mode`.
+    pub mode: u32,
+}
+
+/// The kind of entry that an operation may remove.
+#[derive(Debug, Clone, Copy)]
+pub enum EntryKind {
+    /// An empty directory.
+    Directory,
+    /// Anything but a directory.
+    File,
+}
+
+/// What a rename does with an existing target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RenameMode {
+    /// The target is removed.
+    Replace,
+    /// The target, which must exist, gets the name of the source.
+    Exchange,
+}
+
 impl SimFileSystem {
     /// Creates an empty file system with a capacity of `bytes`.
-    ///
-    /// # Panics
-    /// Panics if the root directory is missing after its creation, which would be a bug.
     pub fn new(crash_model: CrashModel, bytes: u64) -> SimFileSystem {
         let mut files = SimFileSystem {
             crash_model,
@@ -153,16 +199,13 @@ impl SimFileSystem {
             is_off: false,
             power_loss_listener: Box::new(|| {}),
         };
+
         let meta = FileAttributes {
             mode: S_IFDIR | 0o755,
             ..FileAttributes::default()
         };
         files.add_inode(InodeKind::Directory(SimDirectory::new(ROOT_INODE)), meta);
-        files
-            .inodes
-            .get_mut(&ROOT_INODE)
-            .expect("the root was just added")
-            .link_count = 1;
+        files.linked_inode(ROOT_INODE).link_count = 1;
         files
     }
 
@@ -191,14 +234,12 @@ impl SimFileSystem {
 
     /// Returns the total and the free number of pages.
     pub fn total_and_free_pages(&self) -> (u64, u64) {
-        (
-            self.max_pages,
-            if self.faults.full {
-                0
-            } else {
-                self.max_pages.saturating_sub(self.used_pages())
-            },
-        )
+        let free_pages = if self.faults.full {
+            0
+        } else {
+            self.max_pages.saturating_sub(self.used_pages())
+        };
+        (self.max_pages, free_pages)
     }
 
     /// Returns the number of pages of all reachable files.
@@ -226,9 +267,22 @@ impl SimFileSystem {
         self.faults = faults;
     }
 
+    pub(super) fn durable_horizon(&self) -> DurableHorizon {
+        self.crash_model.durable_horizon(self.journal_committed, self.now)
+    }
+
+    /// Cuts the power during an operation, and returns the error of that operation.
+    pub(super) fn power_off(&mut self) -> Errno {
+        (self.power_loss_listener)();
+        self.is_off = true;
+        Errno::EIO
+    }
+
     fn add_inode(&mut self, kind: InodeKind, meta: FileAttributes) -> InodeId {
-        let (id, now) = (self.next_inode, self.now);
+        let id = self.next_inode;
         self.next_inode += 1;
+
+        let now = self.now;
         let meta = FileAttributes {
             accessed: now,
             modified: now,
@@ -244,6 +298,7 @@ impl SimFileSystem {
             lookup_count: 0,
             last_change: now,
         };
+
         self.inodes.insert(id, node);
         id
     }
@@ -252,7 +307,12 @@ impl SimFileSystem {
         self.inodes.get_mut(&id).ok_or(Errno::ENOENT)
     }
 
-    fn directory(&mut self, id: InodeId) -> Result<&mut SimDirectory, Errno> {
+    /// Returns the root, or an inode that a directory entry refers to.
+    pub(super) fn linked_inode(&mut self, id: InodeId) -> &mut Inode {
+        self.inode(id).expect("directory entries refer to existing inodes")
+    }
+
+    pub(super) fn directory(&mut self, id: InodeId) -> Result<&mut SimDirectory, Errno> {
         match &mut self.inode(id)?.kind {
             InodeKind::Directory(dir) => Ok(dir),
             _ => Err(Errno::ENOTDIR),
@@ -272,26 +332,27 @@ impl SimFileSystem {
     /// # Errors
     /// Returns `ENOENT` if the inode does not exist.
     pub fn stat(&mut self, id: InodeId) -> Result<FileStat, Errno> {
-        let Inode {
-            kind,
-            meta,
-            link_count,
-            subdir_count,
-            ..
-        } = self.inode(id)?;
-        let (length, pages, links) = match kind {
-            InodeKind::File(file) => (file.length(), file.page_count(), *link_count),
-            InodeKind::Directory(_) => (PAGE_SIZE, 1, *link_count * 2 + *subdir_count),
-            InodeKind::Symlink(to) => (to.len() as u64, 0, *link_count),
-            InodeKind::Special => (0, 0, *link_count),
-        };
-        Ok(FileStat {
+        let node = self.inode(id)?;
+        let mut stat = FileStat {
             id,
-            meta: *meta,
-            length,
-            pages,
-            links,
-        })
+            meta: node.meta,
+            length: 0,
+            pages: node.page_count(),
+            links: node.link_count,
+        };
+
+        match &node.kind {
+            InodeKind::File(file) => stat.length = file.length(),
+            InodeKind::Symlink(to) => stat.length = to.len() as u64,
+            InodeKind::Directory(_) => {
+                stat.length = PAGE_SIZE;
+                stat.pages = 1;
+                // The directory's own `.` and the `..` of each subdirectory are links too.
+                stat.links = node.link_count * 2 + node.subdir_count;
+            }
+            InodeKind::Special => {}
+        }
+        Ok(stat)
     }
 
     /// Returns the inode that `name` refers to in a directory.
@@ -305,24 +366,20 @@ impl SimFileSystem {
         self.directory(dir)?.get(name).ok_or(Errno::ENOENT)
     }
 
-    /// Returns the name, inode number and `st_mode` of each entry in a directory, including `.` and `..`.
+    /// Returns the entries of a directory, including `.` and `..`.
     ///
     /// # Errors
     /// Returns an error if the inode does not exist or is not a directory.
-    pub fn read_dir(&mut self, dir: InodeId) -> Result<Vec<(FileName, InodeId, u32)>, Errno> {
-        let parent = self.directory(dir)?.parent;
-        let names: Vec<(FileName, InodeId)> = self
-            .directory(dir)?
-            .entries()
-            .map(|(name, id)| (name.clone(), id))
-            .collect();
-        let dot_entries = [(b".".to_vec(), dir), (b"..".to_vec(), parent)];
-        let mode = |id: &InodeId| self.inodes.get(id).map_or(S_IFREG, |node| node.meta.mode);
-        Ok(dot_entries
-            .into_iter()
-            .chain(names)
-            .map(|(name, id)| (name, id, mode(&id)))
-            .collect())
+    pub(crate) fn read_dir(&mut self, dir: InodeId) -> Result<Vec<DirEntry>, Errno> {
+        let directory = self.directory(dir)?;
+        let mut names = vec![(b".".to_vec(), dir), (b"..".to_vec(), directory.parent)];
+        names.extend(directory.entries().map(|(name, id)| (name.clone(), id)));
+
+        let entries = names.into_iter().map(|(name, id)| {
+            let mode = self.inodes.get(&id).map_or(S_IFREG, |node| node.meta.mode);
+            DirEntry { name, id, mode }
+        });
+        Ok(entries.collect())
     }
 
     /// Creates an inode whose type is given by `meta.mode`. If `link` is set, creates a symbolic link that points to
@@ -338,6 +395,7 @@ impl SimFileSystem {
         link: Option<&[u8]>,
     ) -> Result<InodeId, Errno> {
         self.check_can_add(dir, name)?;
+
         let parent_meta = self.inode(dir)?.meta;
         let kind = match (meta.mode & S_IFMT, link) {
             (_, Some(to)) => {
@@ -348,12 +406,14 @@ impl SimFileSystem {
             (S_IFDIR, _) => InodeKind::Directory(SimDirectory::new(dir)),
             _ => InodeKind::Special,
         };
+
         if parent_meta.mode & S_ISGID != 0 {
             meta.group = parent_meta.group;
             if matches!(kind, InodeKind::Directory(_)) {
                 meta.mode |= S_ISGID;
             }
         }
+
         let id = self.add_inode(kind, meta);
         self.set_entry(dir, name, Some(id));
         Ok(id)
@@ -373,44 +433,55 @@ impl SimFileSystem {
     }
 
     pub(super) fn check_writable(&mut self) -> Result<(), Errno> {
-        match (self.is_off, self.faults.fails) {
-            (true, _) => Err(Errno::EIO),
-            (_, true) => Err(self.inject_failure(Errno::EIO)),
-            _ => Ok(()),
+        if self.is_off {
+            return Err(Errno::EIO);
         }
+        if self.faults.fails {
+            return Err(self.inject_failure(Errno::EIO));
+        }
+        Ok(())
     }
 
     /// Points a directory entry at an inode, or removes the entry.
     fn set_entry(&mut self, dir: InodeId, name: &[u8], to: Option<InodeId>) {
-        let (now, journal_time) = (self.now, self.crash_model.metadata_journal_time(self.now));
+        let now = self.now;
+        let journal_time = self.crash_model.metadata_journal_time(now);
         let directory = self.directory(dir).expect("the caller has checked the directory");
         let before = directory.get(name);
         directory.set_entry(name, to, now, journal_time);
         self.dirty_dirs.insert(dir);
-        for (id, is_new) in before.map(|id| (id, false)).into_iter().chain(to.map(|id| (id, true))) {
-            let node = self
-                .inodes
-                .get_mut(&id)
-                .expect("directory entries refer to existing inodes");
-            node.link_count = if is_new {
-                node.link_count + 1
-            } else {
-                node.link_count - 1
-            };
-            node.undo_count += u64::from(!is_new);
-            (node.last_change, node.meta.changed) = (now, now);
-            if let InodeKind::Directory(inner) = &mut node.kind {
-                inner.parent = if is_new { dir } else { inner.parent };
-                let parent = self.inodes.get_mut(&dir).expect("the directory exists");
-                parent.subdir_count = if is_new {
-                    parent.subdir_count + 1
-                } else {
-                    parent.subdir_count - 1
-                };
-            }
+
+        if let Some(id) = before {
+            self.count_removed_link(dir, id);
         }
-        let parent = self.inodes.get_mut(&dir).expect("the directory exists");
-        (parent.last_change, parent.meta.modified, parent.meta.changed) = (now, now, now);
+        if let Some(id) = to {
+            self.count_added_link(dir, id);
+        }
+        self.linked_inode(dir).mark_modified(now);
+    }
+
+    fn count_removed_link(&mut self, dir: InodeId, id: InodeId) {
+        let now = self.now;
+        let node = self.linked_inode(id);
+        node.link_count -= 1;
+        node.undo_count += 1;
+        node.mark_changed(now);
+
+        if matches!(node.kind, InodeKind::Directory(_)) {
+            self.linked_inode(dir).subdir_count -= 1;
+        }
+    }
+
+    fn count_added_link(&mut self, dir: InodeId, id: InodeId) {
+        let now = self.now;
+        let node = self.linked_inode(id);
+        node.link_count += 1;
+        node.mark_changed(now);
+
+        if let InodeKind::Directory(subdir) = &mut node.kind {
+            subdir.parent = dir;
+            self.linked_inode(dir).subdir_count += 1;
+        }
     }
 
     /// Creates a hard link.
@@ -428,59 +499,74 @@ impl SimFileSystem {
         }
     }
 
-    /// Removes a directory entry, like rmdir(2) if `is_dir` is set and like unlink(2) otherwise.
+    /// Removes a directory entry, like rmdir(2) or unlink(2).
     ///
     /// # Errors
     /// Returns the errors of those system calls, including injected ones.
-    pub fn remove(&mut self, dir: InodeId, name: &[u8], is_dir: bool) -> Result<(), Errno> {
+    pub fn remove(&mut self, dir: InodeId, name: &[u8], kind: EntryKind) -> Result<(), Errno> {
         self.check_writable()?;
         let id = self.lookup(dir, name)?;
-        match (&self.inode(id)?.kind, is_dir) {
-            (InodeKind::Directory(inner), true) if !inner.is_empty() => return Err(Errno::ENOTEMPTY),
-            (InodeKind::Directory(_), false) => return Err(Errno::EISDIR),
-            (InodeKind::Directory(_), true) | (_, false) => {}
-            (_, true) => return Err(Errno::ENOTDIR),
-        }
+        self.check_removable(id, kind)?;
+
         self.set_entry(dir, name, None);
         Ok(())
     }
 
-    /// Renames an entry. An existing target is replaced or, if `exchange` is set, swapped with the source.
+    fn check_removable(&mut self, id: InodeId, expected: EntryKind) -> Result<(), Errno> {
+        match (&self.inode(id)?.kind, expected) {
+            (InodeKind::Directory(dir), EntryKind::Directory) if dir.is_empty() => Ok(()),
+            (InodeKind::Directory(_), EntryKind::Directory) => Err(Errno::ENOTEMPTY),
+            (InodeKind::Directory(_), EntryKind::File) => Err(Errno::EISDIR),
+            (_, EntryKind::Directory) => Err(Errno::ENOTDIR),
+            (_, EntryKind::File) => Ok(()),
+        }
+    }
+
+    /// Renames an entry.
     ///
     /// # Errors
     /// Returns the errors of rename(2), including injected ones.
-    pub fn rename(&mut self, from: (InodeId, &[u8]), to: (InodeId, &[u8]), exchange: bool) -> Result<(), Errno> {
+    pub fn rename(
+        &mut self,
+        (from_dir, from_name): (InodeId, &[u8]),
+        (to_dir, to_name): (InodeId, &[u8]),
+        mode: RenameMode,
+    ) -> Result<(), Errno> {
         self.check_writable()?;
-        let id = self.lookup(from.0, from.1)?;
-        let replaced = match self.lookup(to.0, to.1) {
+        let id = self.lookup(from_dir, from_name)?;
+        let replaced = match self.lookup(to_dir, to_name) {
             Ok(replaced) => Some(replaced),
-            Err(Errno::ENOENT) if !exchange && self.inode(to.0)?.link_count > 0 => None,
+            Err(Errno::ENOENT) if mode == RenameMode::Replace && self.inode(to_dir)?.link_count > 0 => None,
             Err(error) => return Err(error),
         };
         if replaced == Some(id) {
             return Ok(());
         }
-        if exchange {
-            self.set_entry(from.0, from.1, replaced);
-            self.set_entry(to.0, to.1, Some(id));
+
+        if mode == RenameMode::Exchange {
+            self.set_entry(from_dir, from_name, replaced);
+            self.set_entry(to_dir, to_name, Some(id));
             return Ok(());
         }
-        let is_dir = matches!(self.inode(id)?.kind, InodeKind::Directory(_));
+
+        let kind = match self.inode(id)?.kind {
+            InodeKind::Directory(_) => EntryKind::Directory,
+            _ => EntryKind::File,
+        };
         if let Some(replaced) = replaced {
-            match (&self.inode(replaced)?.kind, is_dir) {
-                (InodeKind::Directory(inner), true) if !inner.is_empty() => return Err(Errno::ENOTEMPTY),
-                (InodeKind::Directory(_), false) => return Err(Errno::EISDIR),
-                (InodeKind::Directory(_), true) | (_, false) => {}
-                (_, true) => return Err(Errno::ENOTDIR),
-            }
+            self.check_removable(replaced, kind)?;
+
             // ext4 writes the new content before it journals the rename.
             let now = self.now;
-            if let (CrashModel::Ext4, Ok(file)) = (self.crash_model, self.file(id)) {
+            if self.crash_model == CrashModel::Ext4
+                && let Ok(file) = self.file(id)
+            {
                 file.bind_to_journal(now);
             }
         }
-        self.set_entry(from.0, from.1, None);
-        self.set_entry(to.0, to.1, Some(id));
+
+        self.set_entry(from_dir, from_name, None);
+        self.set_entry(to_dir, to_name, Some(id));
         Ok(())
     }
 
@@ -503,7 +589,8 @@ impl SimFileSystem {
         self.check_writable()?;
         let now = self.now;
         let node = self.inode(id)?;
-        (node.meta, node.last_change) = (meta, now);
+        node.meta = meta;
+        node.last_change = now;
         Ok(())
     }
 
@@ -522,6 +609,47 @@ impl SimFileSystem {
         Ok(())
     }
 
+    /// Flips a random bit of the data read, with the probability set by the active faults.
+    fn maybe_corrupt(&mut self, bytes: &mut [u8]) {
+        self.reads += 1;
+        if self.faults.corrupt_ppm == 0 || bytes.is_empty() {
+            return;
+        }
+
+        let random = keyed_random(self.reads, CORRUPTION_KEY);
+        if scale_below(random, 1_000_000) < u64::from(self.faults.corrupt_ppm) {
+            let bit = scale_below(keyed_random(random, 1), bytes.len() as u64 * 8) as usize;
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            self.inject_failure(Errno::EIO);
+        }
+    }
+
+    /// Checks that a file can grow. If the disk is out of space, first reclaims that of unlinked files.
+    fn ensure_free_space(&mut self) -> Result<(), Errno> {
+        if self.faults.full {
+            return Err(self.inject_failure(Errno::ENOSPC));
+        }
+        if self.is_out_of_space() {
+            self.sync_directories();
+            if self.is_out_of_space() {
+                return Err(Errno::ENOSPC);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes all directory entries durable, which frees the space of unlinked files. A kernel does the same before it
+    /// reports a full disk.
+    pub(super) fn sync_directories(&mut self) {
+        self.journal_committed = self.now;
+        for id in std::mem::take(&mut self.dirty_dirs) {
+            if let Ok(dir) = self.directory(id) {
+                let unlinked = dir.sync();
+                self.release_inodes(unlinked);
+            }
+        }
+    }
+
     /// Applies `change` to a file's contents. `end` is the minimum length of the file after the change. If the change
     /// is a write, `written` is the byte range that it covers.
     fn modify_file(
@@ -532,31 +660,31 @@ impl SimFileSystem {
         change: impl FnOnce(&mut SimFile, CrashModel, u64),
     ) -> Result<(), Errno> {
         self.check_writable()?;
-        let (crash_model, now, durable_up_to) = (self.crash_model, self.now, self.durable_horizon());
+        let crash_model = self.crash_model;
+        let now = self.now;
+        let durable_up_to = self.durable_horizon();
+
         let file = self.file(id)?;
-        let (before, grows) = (file.page_count(), end > file.length());
+        let old_pages = file.page_count();
         if end > MAX_FILE_LEN {
             return Err(Errno::EFBIG);
         }
-        if grows && self.faults.full {
-            return Err(self.inject_failure(Errno::ENOSPC));
+        if end > file.length() {
+            self.ensure_free_space()?;
         }
-        if grows && self.is_out_of_space() {
-            self.sync_directories();
-            if self.is_out_of_space() {
-                return Err(Errno::ENOSPC);
-            }
-        }
+
         let outcome = self.counter.record(written.map(|range| (id, range)));
         if outcome == IoOutcome::Failed {
             return Err(self.inject_failure(Errno::EIO));
         }
+
         let file = self.file(id)?;
         file.discard_durable_undo(&durable_up_to);
         change(file, crash_model, now);
-        self.pages = self.pages + self.file(id)?.page_count() - before;
-        let node = self.inode(id)?;
-        (node.last_change, node.meta.modified, node.meta.changed) = (now, now, now);
+        let new_pages = file.page_count();
+        self.pages = self.pages + new_pages - old_pages;
+        self.inode(id)?.mark_modified(now);
+
         match outcome {
             IoOutcome::PowerLost => Err(self.power_off()),
             _ => Ok(()),
@@ -584,39 +712,43 @@ impl SimFileSystem {
         })
     }
 
-    /// Zeroes a range of a file. The file grows to `end` unless `keeps_length` is set.
+    /// Zeroes a range of a file, and extends the file if it is shorter than `min_length`.
     ///
     /// # Errors
     /// Returns the errors of fallocate(2), including injected ones.
-    pub fn zero_range(&mut self, id: InodeId, start: u64, end: u64, keeps_length: bool) -> Result<(), Errno> {
-        self.modify_file(
-            id,
-            if keeps_length { 0 } else { end },
-            None,
-            |file, crash_model, now| {
-                file.clear(start, end, crash_model, now);
-                if !keeps_length && end > file.length() {
-                    file.set_length(end, crash_model, now);
-                }
-            },
-        )
+    pub fn zero_range(&mut self, id: InodeId, range: Range<u64>, min_length: u64) -> Result<(), Errno> {
+        self.modify_file(id, min_length, None, |file, crash_model, now| {
+            file.clear(range.start, range.end, crash_model, now);
+            if min_length > file.length() {
+                file.set_length(min_length, crash_model, now);
+            }
+        })
     }
 
-    /// Returns the offset of the first byte of data at or after `from`, like `SEEK_DATA`. If `data` is `false`, looks
-    /// for a hole instead, like `SEEK_HOLE`.
+    /// Returns the offset of the first byte of data at or after `from`, like `SEEK_DATA`.
     ///
     /// # Errors
     /// Returns `ENXIO` if there is none, or another error if the inode is not a regular file.
-    pub fn seek_data_or_hole(&mut self, id: InodeId, from: u64, data: bool) -> Result<u64, Errno> {
-        self.file(id)?.seek_data_or_hole(from, data).ok_or(Errno::ENXIO)
+    pub fn seek_data(&mut self, id: InodeId, from: u64) -> Result<u64, Errno> {
+        self.file(id)?.next_data(from).ok_or(Errno::ENXIO)
+    }
+
+    /// Returns the offset of the first byte of a hole at or after `from`, like `SEEK_HOLE`.
+    ///
+    /// # Errors
+    /// Returns `ENXIO` if there is none, or another error if the inode is not a regular file.
+    pub fn seek_hole(&mut self, id: InodeId, from: u64) -> Result<u64, Errno> {
+        self.file(id)?.next_hole(from).ok_or(Errno::ENXIO)
     }
 
     /// Records that a file descriptor was closed.
     pub fn close(&mut self, id: InodeId) {
-        let (crash_model, now) = (self.crash_model, self.now);
-        if let (CrashModel::Ext4, Ok(file)) = (crash_model, self.file(id))
-            && std::mem::take(&mut file.was_emptied)
+        let now = self.now;
+        if self.crash_model == CrashModel::Ext4
+            && let Ok(file) = self.file(id)
+            && file.was_emptied
         {
+            file.was_emptied = false;
             file.bind_to_journal(now);
         }
     }
@@ -636,11 +768,13 @@ impl SimFileSystem {
         }
     }
 
-    /// Records that the removal of a link has become durable, and frees the inode if it is then unused.
-    pub(super) fn release_inode(&mut self, id: InodeId) {
-        if let Some(node) = self.inodes.get_mut(&id) {
-            node.undo_count -= 1;
-            self.free_if_unused(id);
+    /// Records that the removal of a link to each inode has become durable, and frees those that are then unused.
+    pub(super) fn release_inodes(&mut self, unlinked: Vec<InodeId>) {
+        for id in unlinked {
+            if let Some(node) = self.inodes.get_mut(&id) {
+                node.undo_count -= 1;
+                self.free_if_unused(id);
+            }
         }
     }
 

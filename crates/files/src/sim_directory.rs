@@ -103,23 +103,20 @@ impl SimDirectory {
     pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
         let mut surviving = Vec::new();
         let mut lost = 0;
-        while let Some(EntryChange {
-            name,
-            before,
-            time,
-            journal_time,
-        }) = self.unsynced.pop_back()
-        {
-            let current = self.replace_entry(&name, before);
+        while let Some(change) = self.unsynced.pop_back() {
+            let current = self.replace_entry(&change.name, change.before);
+
             // Derive the random choice from the timestamp. The two halves of a rename share a timestamp, so they
             // survive or are lost together.
             let survives_by_chance =
-                !durable_up_to.is_ordered && torn.is_some_and(|seed| keyed_random(seed, time) & 1 == 0);
-            match survives_by_chance || durable_up_to.is_durable(time, journal_time) {
-                true => surviving.push((name, current)),
-                false => lost += 1,
+                !durable_up_to.is_ordered && torn.is_some_and(|seed| keyed_random(seed, change.time) & 1 == 0);
+            if survives_by_chance || durable_up_to.is_durable(change.time, change.journal_time) {
+                surviving.push((change.name, current));
+            } else {
+                lost += 1;
             }
         }
+
         for (name, to) in surviving.into_iter().rev() {
             self.replace_entry(&name, to);
         }

@@ -1,10 +1,10 @@
 //! Syncs and simulated power loss for the in-memory file system.
 
-use super::file_system::{Inode, InodeId, InodeKind, ROOT_INODE, SimDirectory, SimFileSystem};
+use super::file_system::{Inode, InodeId, InodeKind, ROOT_INODE, SimDirectory, SimFileSystem, StartedSync};
 use nix::errno::Errno;
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::IoOutcome;
-use schism_disk::keyed_random::{keyed_random, scale_below};
+use schism_disk::keyed_random::keyed_random;
 use schism_disk::lost_data::LostData;
 use schism_disk::sim_file::SimFile;
 use std::cmp::Reverse;
@@ -29,9 +29,16 @@ type Paths = BTreeMap<String, InodeId>;
 
 /// Describes the data that files have lost, and the differences between the paths `before` and `after` a power loss.
 fn describe_losses(mut files: BTreeMap<InodeId, LostData>, before: &Paths, after: &Paths) -> Vec<String> {
-    let lost_data = |(path, id): (&String, &InodeId)| Some(format!("`{path}` lost {}", files.remove(id)?));
-    let mut losses = Vec::from_iter(after.iter().chain(before).filter_map(lost_data));
-    for path in BTreeSet::from_iter(before.keys().chain(after.keys())) {
+    // A file with several paths is reported once, preferably under a path that has survived.
+    let mut losses = Vec::new();
+    for (path, id) in after.iter().chain(before) {
+        if let Some(data) = files.remove(id) {
+            losses.push(format!("`{path}` lost {data}"));
+        }
+    }
+
+    let all_paths: BTreeSet<_> = before.keys().chain(after.keys()).collect();
+    for path in all_paths {
         let change = match (before.get(path), after.get(path)) {
             (Some(_), None) => "creation",
             (None, Some(_)) => "removal",
@@ -40,36 +47,33 @@ fn describe_losses(mut files: BTreeMap<InodeId, LostData>, before: &Paths, after
         };
         losses.push(format!("the {change} of `{path}` was lost"));
     }
+
     if losses.len() > MAX_DESCRIBED_LOSSES {
-        let omitted = losses.drain(MAX_DESCRIBED_LOSSES..).len();
+        let omitted = losses.len() - MAX_DESCRIBED_LOSSES;
+        losses.truncate(MAX_DESCRIBED_LOSSES);
         losses.push(format!("and {omitted} more"));
     }
     losses
 }
 
-/// A sync that will succeed, unless the power fails before it finishes.
-pub(super) struct StartedSync {
-    /// The file or directory, or `None` for the whole file system.
-    inode: Option<InodeId>,
-    /// The time at which the sync started. It covers no later change.
-    time: u64,
-    commits_journal: bool,
-}
-
 impl SimFileSystem {
-    pub(super) fn durable_horizon(&self) -> DurableHorizon {
-        self.crash_model.durable_horizon(self.journal_committed, self.now)
-    }
-
-    /// Makes a file or directory durable. With `data_only`, behaves like `fdatasync` and may skip metadata that reads
-    /// do not need.
+    /// Makes a file or directory durable, like fsync(2).
     ///
     /// # Errors
     /// Returns an error, without syncing, if the inode does not exist or if the disk fails or loses power.
-    pub fn sync(&mut self, id: InodeId, data_only: bool) -> Result<(), Errno> {
+    pub fn sync(&mut self, id: InodeId) -> Result<(), Errno> {
+        let needs_journal = self.inode(id)?.last_change > self.journal_committed;
+        self.start_sync(Some(id), needs_journal)
+    }
+
+    /// Like [`SimFileSystem::sync`], but may skip metadata that reads do not need, like fdatasync(2).
+    ///
+    /// # Errors
+    /// Returns an error, without syncing, if the inode does not exist or if the disk fails or loses power.
+    pub fn sync_data(&mut self, id: InodeId) -> Result<(), Errno> {
         let committed = self.journal_committed;
         let node = self.inode(id)?;
-        let skips_metadata = data_only && matches!(&node.kind, InodeKind::File(file) if file.resized_at <= committed);
+        let skips_metadata = matches!(&node.kind, InodeKind::File(file) if file.resized_at <= committed);
         let needs_journal = node.last_change > committed && !skips_metadata;
         self.start_sync(Some(id), needs_journal)
     }
@@ -87,6 +91,7 @@ impl SimFileSystem {
         if let Err(error) = self.check_writable() {
             return Err(if self.is_off { error } else { self.fail_sync(inode) });
         }
+
         self.syncs += 1;
         match self.counter.record(None) {
             IoOutcome::PowerLost => return Err(self.power_off()),
@@ -97,6 +102,7 @@ impl SimFileSystem {
             IoOutcome::Done if self.faults.loses_syncs => return Ok(()),
             IoOutcome::Done => {}
         }
+
         let commits_journal = needs_journal && self.crash_model == CrashModel::Ext4;
         self.started_syncs.push(StartedSync {
             inode,
@@ -119,33 +125,34 @@ impl SimFileSystem {
     /// Finishes the syncs that started no later than `until`. Each makes durable what was changed before it started.
     pub fn finish_syncs(&mut self, until: u64) {
         let count = self.started_syncs.partition_point(|sync| sync.time <= until);
-        for StartedSync {
-            inode,
-            time,
-            commits_journal,
-        } in Vec::from_iter(self.started_syncs.drain(..count))
-        {
-            let covered = DurableHorizon {
-                journal_time: 0,
-                writeback_time: time,
-                is_ordered: false,
-            };
-            for id in self.covered_inodes(inode) {
-                self.synced_changes += self
-                    .change_file(id, |file| file.discard_durable_undo(&covered))
-                    .unwrap_or(0);
-                if self.crash_model == CrashModel::Posix
-                    && let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind)
-                {
-                    dir.discard_durable_undo(&covered)
-                        .into_iter()
-                        .for_each(|id| self.release_inode(id));
-                }
+        let finished: Vec<_> = self.started_syncs.drain(..count).collect();
+        for sync in finished {
+            self.finish_sync(sync);
+        }
+    }
+
+    fn finish_sync(&mut self, sync: StartedSync) {
+        let covered = DurableHorizon {
+            journal_time: 0,
+            writeback_time: sync.time,
+            is_ordered: false,
+        };
+        for id in self.covered_inodes(sync.inode) {
+            let synced_changes = self.change_file(id, |file| file.discard_durable_undo(&covered));
+            self.synced_changes += synced_changes.unwrap_or(0);
+
+            // On ext4, directory entries become durable through the journal instead.
+            if self.crash_model == CrashModel::Posix
+                && let Ok(dir) = self.directory(id)
+            {
+                let unlinked = dir.discard_durable_undo(&covered);
+                self.release_inodes(unlinked);
             }
-            if commits_journal {
-                self.journal_committed = self.journal_committed.max(time);
-                self.discard_durable_undo();
-            }
+        }
+
+        if sync.commits_journal {
+            self.journal_committed = self.journal_committed.max(sync.time);
+            self.discard_durable_undo();
         }
     }
 
@@ -155,7 +162,9 @@ impl SimFileSystem {
 
     /// Discards the pending writes of a file or of all files, as [`SimFile::fail_sync`] describes.
     fn fail_sync(&mut self, inode: Option<InodeId>) -> Errno {
-        let (crash_model, now) = (self.crash_model, self.now);
+        let crash_model = self.crash_model;
+        let now = self.now;
+
         // Earlier syncs will report success, so their writes must not be discarded.
         self.finish_syncs(now);
         for id in self.covered_inodes(inode) {
@@ -169,7 +178,8 @@ impl SimFileSystem {
         let InodeKind::File(file) = &mut self.inodes.get_mut(&id)?.kind else {
             return None;
         };
-        let (before, result) = (file.page_count(), change(file));
+        let before = file.page_count();
+        let result = change(file);
         self.pages = self.pages + file.page_count() - before;
         Some(result)
     }
@@ -182,9 +192,14 @@ impl SimFileSystem {
             .filter(|(path, ..)| format!("/{path}").contains(pattern));
         let mut files: Vec<_> = matching.map(|(_, id, file)| (Reverse(file.length()), id)).collect();
         files.sort_unstable();
-        files
-            .into_iter()
-            .any(|(_, id)| self.change_file(id, |file| file.damage(random, truncates)) == Some(true))
+
+        for (_, id) in files {
+            let is_damaged = self.change_file(id, |file| file.damage(random, truncates));
+            if is_damaged == Some(true) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Returns the contents of each regular file as a program would read them now, by its path relative to the root.
@@ -207,7 +222,8 @@ impl SimFileSystem {
     }
 
     fn paths(&self) -> Paths {
-        let (mut paths, mut pending) = (Paths::new(), vec![(String::new(), ROOT_INODE)]);
+        let mut paths = Paths::new();
+        let mut pending = vec![(String::new(), ROOT_INODE)];
         while let Some((prefix, id)) = pending.pop() {
             let InodeKind::Directory(dir) = &self.inodes[&id].kind else {
                 continue;
@@ -231,29 +247,18 @@ impl SimFileSystem {
         self.finish_syncs(self.now);
     }
 
-    /// Makes all directory entries durable, which frees the space of unlinked files. A kernel does the same before it
-    /// reports a full disk.
-    pub(super) fn sync_directories(&mut self) {
-        self.journal_committed = self.now;
-        for id in std::mem::take(&mut self.dirty_dirs) {
-            if let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind) {
-                dir.sync().into_iter().for_each(|id| self.release_inode(id));
-            }
-        }
-    }
-
     /// Discards the directories' undo records for changes that the journal has committed.
     fn discard_durable_undo(&mut self) {
         let durable_up_to = self.durable_horizon();
         for id in std::mem::take(&mut self.dirty_dirs) {
-            let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&id).map(|node| &mut node.kind) else {
+            let Ok(dir) = self.directory(id) else {
                 continue;
             };
             let released = dir.discard_durable_undo(&durable_up_to);
             if dir.is_dirty(&durable_up_to) {
                 self.dirty_dirs.insert(id);
             }
-            released.into_iter().for_each(|id| self.release_inode(id));
+            self.release_inodes(released);
         }
     }
 
@@ -283,22 +288,21 @@ impl SimFileSystem {
         self.power_loss_listener = Box::new(listener);
     }
 
-    pub(super) fn power_off(&mut self) -> Errno {
-        (self.power_loss_listener)();
-        self.is_off = true;
-        Errno::EIO
-    }
-
     /// Simulates a power loss and then restores the power, even if the power was already off. Only durable data
     /// remains, and all open files are closed. If torn writes are enabled, `seed` selects which unsynced data also
     /// survives.
     pub fn lose_power(&mut self, seed: u64) -> LostChanges {
         let torn = self.faults.torn.then_some(seed);
         let mut durable_up_to = self.durable_horizon();
-        if let (Some(seed), CrashModel::Ext4) = (torn, self.crash_model) {
+        if let Some(seed) = torn
+            && self.crash_model == CrashModel::Ext4
+        {
             durable_up_to = durable_up_to.with_torn_journal(seed, self.now);
         }
-        let (mut lost, mut lost_data, old_paths) = (LostChanges::default(), BTreeMap::new(), self.paths());
+
+        let old_paths = self.paths();
+        let mut lost = LostChanges::default();
+        let mut lost_data = BTreeMap::new();
         for (id, node) in &mut self.inodes {
             if !node.is_reachable() {
                 continue;
@@ -307,18 +311,26 @@ impl SimFileSystem {
                 InodeKind::File(file) => {
                     let data = file.lose_power(&durable_up_to, torn.map(|seed| keyed_random(seed, *id)));
                     lost.writes += data.changes;
-                    lost_data.extend((data.changes > 0).then_some((*id, data)));
+                    if data.changes > 0 {
+                        lost_data.insert(*id, data);
+                    }
                 }
                 InodeKind::Directory(dir) => lost.dir_entries += dir.lose_power(&durable_up_to, torn),
                 _ => {}
             }
-            (node.link_count, node.subdir_count, node.undo_count, node.lookup_count) = (0, 0, 0, 0);
+
+            node.link_count = 0;
+            node.subdir_count = 0;
+            node.undo_count = 0;
+            node.lookup_count = 0;
         }
+
         self.rebuild_link_counts();
         self.started_syncs.clear();
         self.is_off = false;
         self.counter.reset_write_position();
         self.journal_committed = self.now;
+
         LostChanges {
             descriptions: describe_losses(lost_data, &old_paths, &self.paths()),
             ..lost
@@ -328,66 +340,45 @@ impl SimFileSystem {
     /// Erases all files and directories, including durable ones. A mounted disk must be remounted afterwards.
     pub fn wipe(&mut self) {
         if let Some(root) = self.inodes.get_mut(&ROOT_INODE) {
-            (root.kind, root.subdir_count) = (InodeKind::Directory(SimDirectory::new(ROOT_INODE)), 0);
+            root.kind = InodeKind::Directory(SimDirectory::new(ROOT_INODE));
+            root.subdir_count = 0;
         }
         self.rebuild_link_counts();
     }
 
     /// Walks the tree from the root, like fsck: recounts the links and removes unreachable inodes.
     fn rebuild_link_counts(&mut self) {
-        let (mut visited, mut pending) = (BTreeSet::from([ROOT_INODE]), vec![ROOT_INODE]);
-        self.inodes
-            .get_mut(&ROOT_INODE)
-            .expect("the root always exists")
-            .link_count = 1;
+        self.linked_inode(ROOT_INODE).link_count = 1;
+
+        let mut visited = BTreeSet::from([ROOT_INODE]);
+        let mut pending = vec![ROOT_INODE];
         while let Some(parent) = pending.pop() {
-            let Some(InodeKind::Directory(dir)) = self.inodes.get(&parent).map(|node| &node.kind) else {
+            let Ok(dir) = self.directory(parent) else {
                 continue;
             };
             let names: Vec<_> = dir.entries().map(|(name, id)| (name.clone(), id)).collect();
             for (name, id) in names {
                 let is_new = visited.insert(id);
-                let node = self
-                    .inodes
-                    .get_mut(&id)
-                    .expect("directory entries refer to existing inodes");
-                let is_dir = if let InodeKind::Directory(inner) = &mut node.kind {
-                    inner.parent = if is_new { parent } else { inner.parent };
-                    true
-                } else {
-                    false
-                };
-                // A moved directory may now have two entries. Keep the first one found.
-                if is_new || !is_dir {
+                let node = self.linked_inode(id);
+                let InodeKind::Directory(subdir) = &mut node.kind else {
                     node.link_count += 1;
-                }
-                let Some(InodeKind::Directory(dir)) = self.inodes.get_mut(&parent).map(|node| &mut node.kind) else {
                     continue;
                 };
-                if is_dir && !is_new {
-                    dir.remove_duplicate(&name);
-                } else if is_dir {
+
+                if is_new {
+                    subdir.parent = parent;
+                    node.link_count += 1;
+                    self.linked_inode(parent).subdir_count += 1;
                     pending.push(id);
-                    self.inodes.get_mut(&parent).expect("the directory exists").subdir_count += 1;
+                } else if let Ok(dir) = self.directory(parent) {
+                    // A moved directory may now have two entries. Keep the first one found.
+                    dir.remove_duplicate(&name);
                 }
             }
         }
+
         self.inodes.retain(|id, _| visited.contains(id));
         self.dirty_dirs.clear();
         self.pages = self.inodes.values().map(Inode::page_count).sum();
-    }
-
-    /// Flips a random bit of the data read, with the probability set by the active faults.
-    pub(super) fn maybe_corrupt(&mut self, bytes: &mut [u8]) {
-        self.reads += 1;
-        if self.faults.corrupt_ppm == 0 || bytes.is_empty() {
-            return;
-        }
-        let random = keyed_random(self.reads, 0x6269_7473);
-        if scale_below(random, 1_000_000) < u64::from(self.faults.corrupt_ppm) {
-            let bit = scale_below(keyed_random(random, 1), bytes.len() as u64 * 8) as usize;
-            bytes[bit / 8] ^= 1 << (bit % 8);
-            self.inject_failure(Errno::EIO);
-        }
     }
 }

@@ -1,7 +1,7 @@
 //! Tests of the file system against a reference model that logs every operation and derives the surviving state from
 //! that log.
 
-use super::file_system::{FileAttributes, InodeId, ROOT_INODE, SimFileSystem};
+use super::file_system::{EntryKind, FileAttributes, InodeId, ROOT_INODE, RenameMode, SimFileSystem};
 use super::sync_and_power_loss::LostChanges;
 use nix::errno::Errno;
 use nix::libc::{S_IFDIR, S_IFREG};
@@ -21,9 +21,22 @@ const FILE: FileAttributes = FileAttributes {
     changed: 0,
 };
 
-/// The path of a directory entry, as `(directory, name)`. The directory is an index that selects either the root or its
-/// only subdirectory.
-type EntryPath = (usize, u8);
+/// The path of a directory entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct EntryPath {
+    /// 0 for the root, or 1 for its only subdirectory.
+    dir: usize,
+    name: [u8; 1],
+}
+
+impl EntryPath {
+    fn new(dir: usize, letter: u8) -> EntryPath {
+        EntryPath {
+            dir,
+            name: [b'a' + letter],
+        }
+    }
+}
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -41,13 +54,14 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let path = || (0..2usize, 0..3u8);
+    let path = || (0..2usize, 0..3u8).prop_map(|(dir, letter)| EntryPath::new(dir, letter));
     // Offsets and lengths near sector and page boundaries.
     let at = || prop_oneof![0..40u64, 500..530u64, 4080..4110u64, 8180..8200u64];
     let bytes = prop_oneof![
         prop::collection::vec(1..=255u8, 0..30),
         (1..=255u8, 500..9000usize).prop_map(|(byte, length)| vec![byte; length])
     ];
+
     let step = prop_oneof![
         4 => path().prop_map(Step::Create),
         8 => (path(), at(), bytes).prop_map(|(path, at, bytes)| Step::Write(path, at, bytes)),
@@ -62,6 +76,13 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         2 => Just(Step::PowerLoss),
     ];
     prop::collection::vec(step, 0..60)
+}
+
+/// The state of the reference model that a query refers to.
+#[derive(Clone, Copy, PartialEq)]
+enum View {
+    Current,
+    AfterPowerLoss,
 }
 
 /// The reference model: the state at the last power loss, plus a timestamped log of every operation since.
@@ -108,16 +129,15 @@ impl ReferenceFs {
         }
     }
 
-    /// Returns the current directory entries or, if `after_power_loss` is set, those that would survive a power loss.
-    fn names(&self, after_power_loss: bool) -> BTreeMap<EntryPath, InodeId> {
+    fn names(&self, view: View) -> BTreeMap<EntryPath, InodeId> {
         let journal = self.journal();
         let mut names = self.names.clone();
         for (at, path, to) in &self.entry_changes {
             let survives = match self.crash_model {
                 CrashModel::Ext4 => *at <= journal,
-                CrashModel::Posix => self.synced_dirs.iter().any(|(when, dir)| when > at && *dir == path.0),
+                CrashModel::Posix => self.synced_dirs.iter().any(|(when, dir)| when > at && *dir == path.dir),
             };
-            if survives || !after_power_loss {
+            if survives || view == View::Current {
                 match to {
                     Some(id) => names.insert(*path, *id),
                     None => names.remove(path),
@@ -131,19 +151,22 @@ impl ReferenceFs {
         self.committed.max(self.now.saturating_sub(5 * SECOND))
     }
 
-    fn content(&self, id: InodeId, after_power_loss: bool) -> Vec<u8> {
-        let (journal, writeback_time) = (self.journal(), self.now.saturating_sub(30 * SECOND));
+    fn content(&self, id: InodeId, view: View) -> Vec<u8> {
+        let journal = self.journal();
+        let writeback_time = self.now.saturating_sub(30 * SECOND);
+
         let mut bytes = self.contents.get(&id).cloned().unwrap_or_default();
         for (at, _, step) in self.content_changes.iter().filter(|(_, file, _)| *file == id) {
             let is_synced = self.synced.iter().any(|(when, file)| when > at && *file == id);
-            let is_data = matches!(step, Step::Write(..));
+            let is_journalled = !matches!(step, Step::Write(..)) && *at <= journal;
             let is_flushed_by_rename = self
                 .replaced
                 .iter()
                 .any(|(when, file)| when > at && *file == id && *when <= journal);
             let is_written_back = self.crash_model == CrashModel::Ext4
-                && (*at <= writeback_time || is_flushed_by_rename || !is_data && *at <= journal);
-            if is_synced || is_written_back || !after_power_loss {
+                && (*at <= writeback_time || is_flushed_by_rename || is_journalled);
+
+            if is_synced || is_written_back || view == View::Current {
                 ReferenceFs::apply(&mut bytes, step);
             }
         }
@@ -151,8 +174,11 @@ impl ReferenceFs {
     }
 
     fn lose_power(&mut self) {
-        let names = self.names(true);
-        let contents = names.values().map(|id| (*id, self.content(*id, true))).collect();
+        let names = self.names(View::AfterPowerLoss);
+        let contents = names
+            .values()
+            .map(|id| (*id, self.content(*id, View::AfterPowerLoss)))
+            .collect();
         *self = ReferenceFs {
             now: self.now,
             committed: self.now,
@@ -174,8 +200,12 @@ struct Lockstep {
     dirs: [InodeId; 2],
 }
 
-fn name(path: EntryPath) -> [u8; 1] {
-    [b'a' + path.1]
+fn read_all(files: &mut SimFileSystem, id: InodeId) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    files
+        .read(id, 0, u64::MAX, &mut bytes)
+        .expect("the entry should be a file");
+    bytes
 }
 
 impl Lockstep {
@@ -197,27 +227,58 @@ impl Lockstep {
     }
 
     fn rename(&mut self, from: EntryPath, to: EntryPath) -> Result<(), Errno> {
-        let paths = ((self.dirs[from.0], name(from)), (self.dirs[to.0], name(to)));
-        self.files
-            .rename((paths.0.0, &paths.0.1), (paths.1.0, &paths.1.1), false)?;
-        let names = self.reference.names(false);
-        let (id, replaced) = (names[&from], names.get(&to));
+        self.files.rename(
+            (self.dirs[from.dir], &from.name),
+            (self.dirs[to.dir], &to.name),
+            RenameMode::Replace,
+        )?;
+
+        let names = self.reference.names(View::Current);
+        let id = names[&from];
+        let replaced = names.get(&to);
         if replaced == Some(&id) {
             return Ok(());
         }
+
         if let Some(replaced) = replaced {
             self.reference.replaced.push((self.reference.now, id));
             self.reference.touch(*replaced);
         }
-        self.reference.entry_changes.push((self.reference.now, from, None));
-        self.reference.entry_changes.push((self.reference.now, to, Some(id)));
-        self.touch_dirs(&[from.0, to.0]);
-        self.reference.touch(id);
+        self.record_unlink(from, id);
+        self.record_link(to, id);
         Ok(())
     }
 
-    fn touch_dirs(&mut self, indices: &[usize]) {
-        indices.iter().for_each(|at| self.reference.touch(self.dirs[*at]));
+    fn lookup(&mut self, path: EntryPath) -> Result<InodeId, Errno> {
+        self.files.lookup(self.dirs[path.dir], &path.name)
+    }
+
+    fn record_link(&mut self, path: EntryPath, id: InodeId) {
+        self.reference.entry_changes.push((self.reference.now, path, Some(id)));
+        self.reference.touch(self.dirs[path.dir]);
+        self.reference.touch(id);
+    }
+
+    fn record_unlink(&mut self, path: EntryPath, id: InodeId) {
+        self.reference.entry_changes.push((self.reference.now, path, None));
+        self.reference.touch(self.dirs[path.dir]);
+        self.reference.touch(id);
+    }
+
+    fn change_content(&mut self, path: EntryPath, step: &Step) -> Result<(), Errno> {
+        let id = self.lookup(path)?;
+        match step {
+            Step::Write(_, at, bytes) => self.files.write(id, *at, bytes)?,
+            Step::SetLength(_, to) => self.files.set_length(id, *to)?,
+            Step::Clear(_, at, end) => self.files.zero_range(id, *at..*end, 0)?,
+            _ => {}
+        }
+
+        self.reference
+            .content_changes
+            .push((self.reference.now, id, step.clone()));
+        self.reference.touch(id);
+        Ok(())
     }
 
     fn commit(&mut self, id: InodeId) {
@@ -240,53 +301,32 @@ impl Lockstep {
         };
         let now = self.reference.now;
         self.files.set_time(now);
-        let path = |path: &EntryPath| (self.dirs[path.0], name(*path));
+
         match step {
             Step::Create(at) => {
-                let (dir, name) = path(at);
-                let id = self.files.create(dir, &name, FILE, None)?;
-                self.reference.entry_changes.push((now, *at, Some(id)));
-                self.touch_dirs(&[at.0]);
-                self.reference.touch(id);
+                let id = self.files.create(self.dirs[at.dir], &at.name, FILE, None)?;
+                self.record_link(*at, id);
             }
-            Step::Write(at, ..) | Step::SetLength(at, _) | Step::Clear(at, ..) => {
-                let (dir, name) = path(at);
-                let id = self.files.lookup(dir, &name)?;
-                match step {
-                    Step::Write(_, at, bytes) => self.files.write(id, *at, bytes)?,
-                    Step::SetLength(_, to) => self.files.set_length(id, *to)?,
-                    Step::Clear(_, at, end) => self.files.zero_range(id, *at, *end, true)?,
-                    _ => {}
-                }
-                self.reference.content_changes.push((now, id, step.clone()));
-                self.reference.touch(id);
-            }
+            Step::Write(at, ..) | Step::SetLength(at, _) | Step::Clear(at, ..) => self.change_content(*at, step)?,
             Step::Rename(from, to) => self.rename(*from, *to)?,
             Step::Link(from, to) => {
-                let ((dir, name), (to_dir, new)) = (path(from), path(to));
-                let id = self.files.lookup(dir, &name)?;
-                self.files.link(id, to_dir, &new)?;
-                self.reference.entry_changes.push((now, *to, Some(id)));
-                self.touch_dirs(&[to.0]);
-                self.reference.touch(id);
+                let id = self.lookup(*from)?;
+                self.files.link(id, self.dirs[to.dir], &to.name)?;
+                self.record_link(*to, id);
             }
             Step::Remove(at) => {
-                let (dir, name) = path(at);
-                let id = self.files.lookup(dir, &name)?;
-                self.files.remove(dir, &name, false)?;
-                self.reference.entry_changes.push((now, *at, None));
-                self.touch_dirs(&[at.0]);
-                self.reference.touch(id);
+                let id = self.lookup(*at)?;
+                self.files.remove(self.dirs[at.dir], &at.name, EntryKind::File)?;
+                self.record_unlink(*at, id);
             }
             Step::SyncFile(at) => {
-                let (dir, name) = path(at);
-                let id = self.files.lookup(dir, &name)?;
-                self.files.sync(id, false)?;
+                let id = self.lookup(*at)?;
+                self.files.sync(id)?;
                 self.reference.synced.push((now, id));
                 self.commit(id);
             }
             Step::SyncDir(at) => {
-                self.files.sync(self.dirs[*at], false)?;
+                self.files.sync(self.dirs[*at])?;
                 self.reference.synced_dirs.push((now, *at));
                 self.commit(self.dirs[*at]);
             }
@@ -299,26 +339,25 @@ impl Lockstep {
         Ok(())
     }
 
-    /// Returns all names and contents, according to each implementation.
-    fn snapshots(&mut self) -> (BTreeMap<EntryPath, Vec<u8>>, BTreeMap<EntryPath, Vec<u8>>) {
-        let mut actual = BTreeMap::new();
-        for path in (0..2).flat_map(|dir| (0..3).map(move |name| (dir, name))) {
-            if let Ok(id) = self.files.lookup(self.dirs[path.0], &name(path)) {
-                let mut bytes = Vec::new();
-                self.files
-                    .read(id, 0, u64::MAX, &mut bytes)
-                    .expect("the entry should be a file");
-                actual.insert(path, bytes);
+    fn actual_contents(&mut self) -> BTreeMap<EntryPath, Vec<u8>> {
+        let mut contents = BTreeMap::new();
+        for dir in 0..2 {
+            for letter in 0..3 {
+                let path = EntryPath::new(dir, letter);
+                if let Ok(id) = self.lookup(path) {
+                    contents.insert(path, read_all(&mut self.files, id));
+                }
             }
         }
-        let names = self.reference.names(false);
-        (
-            actual,
-            names
-                .into_iter()
-                .map(|(path, id)| (path, self.reference.content(id, false)))
-                .collect(),
-        )
+        contents
+    }
+
+    fn expected_contents(&self) -> BTreeMap<EntryPath, Vec<u8>> {
+        let names = self.reference.names(View::Current);
+        names
+            .into_iter()
+            .map(|(path, id)| (path, self.reference.content(id, View::Current)))
+            .collect()
     }
 }
 
@@ -331,13 +370,13 @@ proptest! {
         for step in steps {
             // An invalid step changes nothing.
             let _ = pair.step(&step);
-            let (files, reference) = pair.snapshots();
-            prop_assert_eq!(files, reference, "after {:?}", step);
+            prop_assert_eq!(pair.actual_contents(), pair.expected_contents(), "after {:?}", step);
         }
+
         pair.files.sync_all();
-        let pages: u64 = pair.files.inodes.keys().copied().collect::<Vec<_>>().into_iter().map(|id| {
-            pair.files.stat(id).map_or(0, |stat| if stat.meta.mode & S_IFDIR == 0 { stat.pages } else { 0 })
-        }).sum();
+        let ids: Vec<InodeId> = pair.files.inodes.keys().copied().collect();
+        let stats = ids.into_iter().map(|id| pair.files.stat(id).unwrap());
+        let pages: u64 = stats.filter(|stat| stat.meta.mode & S_IFDIR == 0).map(|stat| stat.pages).sum();
         prop_assert_eq!(pair.files.pages, pages);
     }
 
@@ -349,6 +388,7 @@ proptest! {
         let mut files = SimFileSystem::new(if is_ext4 { CrashModel::Ext4 } else { CrashModel::Posix }, 1 << 30);
         files.set_faults(DiskFaults { torn: true, ..DiskFaults::default() });
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
+
         let mut versions = vec![Vec::new()];
         for (number, (sector, length)) in writes.iter().enumerate() {
             files.set_time(number as u64);
@@ -357,14 +397,13 @@ proptest! {
                 files.sync_all();
                 versions.clear();
             }
-            let mut bytes = Vec::new();
-            files.read(id, 0, u64::MAX, &mut bytes).unwrap();
-            versions.push(bytes);
+            versions.push(read_all(&mut files, id));
         }
+
         files.sync_directories();
         files.lose_power(seed);
-        let mut surviving = Vec::new();
-        files.read(id, 0, u64::MAX, &mut surviving).unwrap();
+        let surviving = read_all(&mut files, id);
+
         let zeros = [0; 512];
         // POSIX does not define the contents of a torn append.
         let defined = if is_ext4 { surviving.len() } else { versions[0].len() };
@@ -393,36 +432,37 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
         files.write(id, 0, &[0; 1024]).unwrap();
         files.sync_all();
+
         // Power is lost while this write is in flight.
         assert_eq!(files.write(id, 0, &[1; 1024]), Err(Errno::EIO));
-        assert!(files.is_powered_off() && files.write(id, 0, b"late") == Err(Errno::EIO));
+        assert!(files.is_powered_off());
+        assert_eq!(files.write(id, 0, b"late"), Err(Errno::EIO));
+
         files.lose_power(seed);
-        let mut bytes = Vec::new();
-        files.read(id, 0, 1024, &mut bytes).unwrap();
+        let bytes = read_all(&mut files, id);
         *outcomes.entry((bytes[0], bytes[1023])).or_insert(0) += 1;
     }
-    assert!(
-        outcomes.len() == 4 && outcomes.values().all(|count| *count > 20),
-        "{outcomes:?}"
-    );
+
+    assert_eq!(outcomes.len(), 4, "{outcomes:?}");
+    assert!(outcomes.values().all(|count| *count > 20), "{outcomes:?}");
 }
 
 #[test]
 fn deleted_file_has_no_effect_whether_or_not_the_kernel_has_forgotten_it() {
-    let observe = |is_forgotten: bool| {
+    for forgotten_references in [1, 0] {
         let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 20);
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
         files.retain_inode(id);
         files.write(id, 0, &[1; 1 << 20]).unwrap();
-        files.remove(ROOT_INODE, b"f", false).unwrap();
-        files.sync(ROOT_INODE, false).unwrap();
-        files.forget_inode(id, is_forgotten.into());
-        (files.total_and_free_pages(), files.is_dirty(), files.lose_power(0))
-    };
-    assert_eq!(
-        [true, false].map(observe),
-        [(); 2].map(|()| ((256, 256), false, LostChanges::default()))
-    );
+
+        files.remove(ROOT_INODE, b"f", EntryKind::File).unwrap();
+        files.sync(ROOT_INODE).unwrap();
+        files.forget_inode(id, forgotten_references);
+
+        assert_eq!(files.total_and_free_pages(), (256, 256));
+        assert!(!files.is_dirty());
+        assert_eq!(files.lose_power(0), LostChanges::default());
+    }
 }
 
 #[test]
@@ -432,20 +472,22 @@ fn ext4_replace_by_rename_never_leaves_an_empty_file() {
         let old = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
         files.write(old, 0, b"old").unwrap();
         files.sync_all();
+
         let new = files.create(ROOT_INODE, b"f.new", FILE, None).unwrap();
         files.write(new, 0, b"new").unwrap();
         files.set_time(1);
-        files.rename((ROOT_INODE, b"f.new"), (ROOT_INODE, b"f"), false).unwrap();
+        files
+            .rename((ROOT_INODE, b"f.new"), (ROOT_INODE, b"f"), RenameMode::Replace)
+            .unwrap();
+
         files.set_time(wait_s * SECOND);
         files.lose_power(0);
-        let (id, mut bytes) = (files.lookup(ROOT_INODE, b"f").unwrap(), Vec::new());
-        files.read(id, 0, 9, &mut bytes).unwrap();
-        bytes
+        let id = files.lookup(ROOT_INODE, b"f").unwrap();
+        read_all(&mut files, id)
     };
-    assert_eq!(
-        (replace(CrashModel::Ext4, 1), replace(CrashModel::Ext4, 6)),
-        (b"old".to_vec(), b"new".to_vec())
-    );
+
+    assert_eq!(replace(CrashModel::Ext4, 1), b"old");
+    assert_eq!(replace(CrashModel::Ext4, 6), b"new");
     assert_eq!(replace(CrashModel::Posix, 6), b"old");
 }
 
@@ -454,48 +496,47 @@ fn disk_faults_affect_file_operations() {
     let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 20);
     let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
     files.write(id, 0, &[7; 4096]).unwrap();
+
     files.set_faults(DiskFaults {
         fails_at: BTreeMap::from([(3, 2)]),
         ..DiskFaults::default()
     });
-    let write = |files: &mut SimFileSystem| files.write(id, 0, b"x");
-    assert_eq!(
-        [write(&mut files), write(&mut files), write(&mut files)],
-        [Ok(()), Err(Errno::EIO), Ok(())]
-    );
+    assert_eq!(files.write(id, 0, b"x"), Ok(()));
+    assert_eq!(files.write(id, 0, b"x"), Err(Errno::EIO));
+    assert_eq!(files.write(id, 0, b"x"), Ok(()));
+
     files.set_faults(DiskFaults {
         full: true,
         ..DiskFaults::default()
     });
-    assert_eq!(
-        (write(&mut files), files.write(id, 4096, b"x")),
-        (Ok(()), Err(Errno::ENOSPC))
-    );
+    assert_eq!(files.write(id, 0, b"x"), Ok(()));
+    assert_eq!(files.write(id, 4096, b"x"), Err(Errno::ENOSPC));
+
     files.set_faults(DiskFaults {
         fails: true,
         ..DiskFaults::default()
     });
-    assert_eq!(
-        (write(&mut files), files.sync(id, true)),
-        (Err(Errno::EIO), Err(Errno::EIO))
-    );
+    assert_eq!(files.write(id, 0, b"x"), Err(Errno::EIO));
+    assert_eq!(files.sync_data(id), Err(Errno::EIO));
+
     files.set_faults(DiskFaults {
         loses_syncs: true,
         ..DiskFaults::default()
     });
-    assert_eq!(files.sync(id, false), Ok(()));
+    assert_eq!(files.sync(id), Ok(()));
+
     files.set_faults(DiskFaults {
         corrupt_ppm: 1_000_000,
         ..DiskFaults::default()
     });
     let mut bytes = Vec::new();
     files.read(id, 1, 4095, &mut bytes).unwrap();
-    assert_eq!(bytes.iter().map(|byte| (byte ^ 7).count_ones()).sum::<u32>(), 1);
-    assert_eq!(
-        files.counts()[2],
-        5,
-        "every failed or corrupted operation should be counted"
-    );
+    let flipped_bits: u32 = bytes.iter().map(|byte| (byte ^ 7).count_ones()).sum();
+    assert_eq!(flipped_bits, 1);
+
+    let [_, _, failures] = files.counts();
+    assert_eq!(failures, 5, "every failed or corrupted operation should be counted");
+
     files.set_faults(DiskFaults::default());
     // The failed sync has lost the only page. The length and the name are also lost, because the second sync was dropped.
     let descriptions = [
@@ -512,10 +553,16 @@ fn disk_faults_affect_file_operations() {
         }
     );
     assert_eq!(files.lookup(ROOT_INODE, b"f"), Err(Errno::ENOENT));
+
     let id = files.create(ROOT_INODE, b"g", FILE, None).unwrap();
-    let page_count = (0..).find(|at| files.write(id, at * 4096, &[1; 4096]).is_err());
-    assert_eq!(page_count, Some(256), "the disk should hold one megabyte");
-    files.remove(ROOT_INODE, b"g", false).unwrap();
+    for page in 0..256 {
+        files
+            .write(id, page * 4096, &[1; 4096])
+            .expect("the disk should hold one megabyte");
+    }
+    assert!(files.write(id, 256 * 4096, &[1; 4096]).is_err());
+
+    files.remove(ROOT_INODE, b"g", EntryKind::File).unwrap();
     let id = files.create(ROOT_INODE, b"h", FILE, None).unwrap();
     files.write(id, 0, b"there is room again").unwrap();
 }
@@ -527,12 +574,14 @@ fn started_sync_is_undone_by_a_power_loss_but_not_by_a_later_failure() {
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
         files.write(id, 0, b"x").unwrap();
         files.defer_syncs(true);
-        files.sync(id, false).unwrap();
+        files.sync(id).unwrap();
+
         files.set_faults(DiskFaults {
             fails: later_sync_fails,
             ..DiskFaults::default()
         });
-        assert_eq!(files.sync(id, false).is_err(), later_sync_fails);
+        assert_eq!(files.sync(id).is_err(), later_sync_fails);
+
         files.lose_power(0);
         assert_eq!(files.export().any(|(_, bytes)| bytes == b"x"), later_sync_fails);
     }
@@ -541,14 +590,22 @@ fn started_sync_is_undone_by_a_power_loss_but_not_by_a_later_failure() {
 #[test]
 fn description_of_a_power_loss_is_bounded() {
     let mut files = SimFileSystem::new(CrashModel::Posix, 1 << 20);
-    let [id, ..] = [b"a", b"b", b"c"].map(|name| files.create(ROOT_INODE, name, FILE, None).unwrap());
+    let id = files.create(ROOT_INODE, b"a", FILE, None).unwrap();
+    files.create(ROOT_INODE, b"b", FILE, None).unwrap();
+    files.create(ROOT_INODE, b"c", FILE, None).unwrap();
     files.set_length(id, 99).unwrap();
     files.sync_all();
-    [50, 2, 0, 1, 10, 20, 30, 40]
-        .into_iter()
-        .for_each(|offset| files.write(id, offset, b"xx").unwrap());
-    files.rename((ROOT_INODE, b"b"), (ROOT_INODE, b"c"), false).unwrap();
-    (b'd'..=b'z').for_each(|name| files.link(id, ROOT_INODE, &[name]).unwrap());
+
+    for offset in [50, 2, 0, 1, 10, 20, 30, 40] {
+        files.write(id, offset, b"xx").unwrap();
+    }
+    files
+        .rename((ROOT_INODE, b"b"), (ROOT_INODE, b"c"), RenameMode::Replace)
+        .unwrap();
+    for name in b'd'..=b'z' {
+        files.link(id, ROOT_INODE, &[name]).unwrap();
+    }
+
     let lines = files.lose_power(0).descriptions;
     assert_eq!(lines[0], "`a` lost bytes 0..4, 10..12, 20..22, 30..32 and 2 more");
     assert_eq!(

@@ -6,7 +6,7 @@
 //! then holds the logger's lock while it waits for the event loop, and the event loop waits for that lock, so the two
 //! deadlock.
 
-use crate::file_system::{FileStat, InodeId};
+use crate::file_system::{DirEntry, FileStat, InodeId};
 use schism_disk::sparse_content::PAGE_SIZE;
 
 /// The size of a request header, in bytes.
@@ -15,6 +15,12 @@ const REQUEST_HEADER_LEN: usize = 40;
 pub(crate) const WRITE_HEADER_LEN: u32 = 40;
 /// The size of a reply header, in bytes.
 const REPLY_HEADER_LEN: usize = 16;
+/// The size of `fuse_attr`, in bytes.
+const ATTRIBUTES_LEN: usize = 88;
+/// The size of `fuse_dirent` without its name, in bytes.
+const DIR_ENTRY_HEADER_LEN: usize = 24;
+/// The unit of `st_blocks`, in bytes.
+const STAT_BLOCK_SIZE: u64 = 512;
 /// The time for which the kernel may cache a reply, in seconds. Effectively infinite, since all changes go through the
 /// kernel.
 const CACHE_TTL_S: u64 = 1 << 30;
@@ -34,8 +40,9 @@ macro_rules! operations {
 }
 
 operations! {
-    Lookup = 1, Forget = 2, GetAttr = 3, SetAttr = 4, ReadLink = 5, SymLink = 6, MkNod = 8, MkDir = 9, Unlink = 10, RmDir = 11,
-    Rename = 12, Link = 13, Open = 14, Read = 15, Write = 16, StatFs = 17, Release = 18, FSync = 20, Flush = 25, Init = 26,
+    Lookup = 1, Forget = 2, GetAttr = 3, SetAttr = 4, ReadLink = 5, SymLink = 6, MkNod = 8, MkDir = 9, Unlink = 10,
+    RmDir = 11, Rename = 12, Link = 13, Open = 14, Read = 15, Write = 16, StatFs = 17, Release = 18, FSync = 20,
+    Flush = 25, Init = 26,
     OpenDir = 27, ReadDir = 28, ReleaseDir = 29, FSyncDir = 30, Create = 35, Interrupt = 36, Destroy = 38,
     BatchForget = 42, FAllocate = 43, Rename2 = 45, LSeek = 46,
 }
@@ -89,53 +96,28 @@ impl<'a> FuseRequest<'a> {
     /// # Panics
     /// Panics if `bytes` is truncated, as do the methods that read the body.
     pub(crate) fn new(bytes: &'a [u8]) -> FuseRequest<'a> {
-        let (header, rest) = bytes.split_at(REQUEST_HEADER_LEN);
-        let unknown = Operation::Unknown;
-        let mut header = FuseRequest {
-            operation: unknown,
-            unique: 0,
-            id: 0,
-            user: 0,
-            group: 0,
-            thread: 0,
-            rest: &header[4..],
-        };
-        let operation = header.read_u32().into();
-        let (unique, id, user, group, thread) = (
-            header.read_u64(),
-            header.read_u64(),
-            header.read_u32(),
-            header.read_u32(),
-            header.read_u32(),
-        );
+        let (mut header, rest) = bytes.split_at(REQUEST_HEADER_LEN);
+        let _length = u32::from_ne_bytes(take(&mut header));
+
         FuseRequest {
-            operation,
-            unique,
-            id,
-            user,
-            group,
-            thread,
+            operation: u32::from_ne_bytes(take(&mut header)).into(),
+            unique: u64::from_ne_bytes(take(&mut header)),
+            id: u64::from_ne_bytes(take(&mut header)),
+            user: u32::from_ne_bytes(take(&mut header)),
+            group: u32::from_ne_bytes(take(&mut header)),
+            thread: u32::from_ne_bytes(take(&mut header)),
             rest,
         }
     }
 
-    fn take<const N: usize>(&mut self) -> [u8; N] {
-        let (first, rest) = self
-            .rest
-            .split_first_chunk()
-            .expect("the kernel should send complete requests");
-        self.rest = rest;
-        *first
-    }
-
     /// Reads a `u32`.
     pub(crate) fn read_u32(&mut self) -> u32 {
-        u32::from_ne_bytes(self.take())
+        u32::from_ne_bytes(take(&mut self.rest))
     }
 
     /// Reads a `u64`.
     pub(crate) fn read_u64(&mut self) -> u64 {
-        u64::from_ne_bytes(self.take())
+        u64::from_ne_bytes(take(&mut self.rest))
     }
 
     /// Reads a NUL-terminated name.
@@ -152,13 +134,24 @@ impl<'a> FuseRequest<'a> {
 
     /// Returns `true` if this is a write-back of a shared memory mapping.
     pub(crate) fn is_write_back(&self) -> bool {
-        self.operation == Operation::Write && self.rest[20] & 1 != 0
+        const WRITE_FLAGS_OFFSET: usize = 20;
+        const FUSE_WRITE_CACHE: u8 = 1;
+        self.operation == Operation::Write && self.rest[WRITE_FLAGS_OFFSET] & FUSE_WRITE_CACHE != 0
     }
 
     /// Returns the unread part of the body.
     pub(crate) fn rest(&self) -> &'a [u8] {
         self.rest
     }
+}
+
+/// Removes the first `N` bytes from `bytes` and returns them.
+fn take<const N: usize>(bytes: &mut &[u8]) -> [u8; N] {
+    let (first, rest) = bytes
+        .split_first_chunk()
+        .expect("the kernel should send complete requests");
+    *bytes = rest;
+    *first
 }
 
 /// A buffer for building a FUSE reply.
@@ -186,12 +179,16 @@ impl FuseReply {
 
     /// Appends `u64` values.
     pub(crate) fn push_u64s(&mut self, numbers: &[u64]) {
-        numbers.iter().for_each(|number| self.0.extend(number.to_ne_bytes()));
+        for number in numbers {
+            self.0.extend(number.to_ne_bytes());
+        }
     }
 
     /// Appends `u32` values.
     pub(crate) fn push_u32s(&mut self, numbers: &[u32]) {
-        numbers.iter().for_each(|number| self.0.extend(number.to_ne_bytes()));
+        for number in numbers {
+            self.0.extend(number.to_ne_bytes());
+        }
     }
 
     /// Appends a file's attributes and their cache lifetime.
@@ -206,45 +203,37 @@ impl FuseReply {
         self.push_u64s(&[stat.map_or(0, |stat| stat.id), 0, CACHE_TTL_S, CACHE_TTL_S, 0]);
         match stat {
             Some(stat) => self.push_attributes(stat),
-            None => self.0.resize(self.0.len() + 88, 0),
+            None => self.0.resize(self.0.len() + ATTRIBUTES_LEN, 0),
         }
     }
 
+    /// Appends a `fuse_attr`.
     fn push_attributes(&mut self, stat: &FileStat) {
-        let FileStat {
-            id,
-            meta,
-            length,
-            pages,
-            links,
-        } = stat;
-        let times = [meta.accessed, meta.modified, meta.changed];
-        let [seconds, nanoseconds] = [times.map(|t| t / 1_000_000_000), times.map(|t| t % 1_000_000_000)];
-        self.push_u64s(&[*id, *length, pages * PAGE_SIZE / 512]);
-        self.push_u64s(&seconds);
-        self.push_u32s(&nanoseconds.map(|t| t as u32));
-        self.push_u32s(&[
-            meta.mode,
-            *links,
-            meta.user,
-            meta.group,
-            meta.device,
-            PAGE_SIZE as u32,
-            0,
-        ]);
+        let meta = &stat.meta;
+        let times_ns = [meta.accessed, meta.modified, meta.changed];
+        let blocks = stat.pages * PAGE_SIZE / STAT_BLOCK_SIZE;
+        let block_size = PAGE_SIZE as u32;
+        let flags = 0;
+
+        self.push_u64s(&[stat.id, stat.length, blocks]);
+        self.push_u64s(&times_ns.map(|time_ns| time_ns / 1_000_000_000));
+        self.push_u32s(&times_ns.map(|time_ns| (time_ns % 1_000_000_000) as u32));
+        self.push_u32s(&[meta.mode, stat.links, meta.user, meta.group]);
+        self.push_u32s(&[meta.device, block_size, flags]);
     }
 
     /// Appends a directory entry and returns `true`. If the body would exceed `max_bytes`, appends nothing and returns
     /// `false`. `next` is the offset of the following entry.
-    pub(crate) fn push_dir_entry(&mut self, id: InodeId, next: u64, mode: u32, name: &[u8], max_bytes: usize) -> bool {
-        let length = (24 + name.len()).next_multiple_of(8);
-        if self.0.len() + length > REPLY_HEADER_LEN + max_bytes {
+    pub(crate) fn push_dir_entry(&mut self, entry: &DirEntry, next: u64, max_bytes: usize) -> bool {
+        let end = self.0.len() + (DIR_ENTRY_HEADER_LEN + entry.name.len()).next_multiple_of(8);
+        if end > REPLY_HEADER_LEN + max_bytes {
             return false;
         }
-        let end = self.0.len() + length;
-        self.push_u64s(&[id, next]);
-        self.push_u32s(&[name.len() as u32, mode >> 12]);
-        self.0.extend(name);
+
+        let file_type = entry.mode >> 12;
+        self.push_u64s(&[entry.id, next]);
+        self.push_u32s(&[entry.name.len() as u32, file_type]);
+        self.0.extend(&entry.name);
         self.0.resize(end, 0);
         true
     }

@@ -1,7 +1,7 @@
 //! The handler of FUSE requests on a [`SimFileSystem`].
 
 use super::fuse_protocol::{FuseReply, FuseRequest, Operation};
-use crate::file_system::{FileAttributes, FileName, InodeId, MAX_NAME_LEN, SimFileSystem};
+use crate::file_system::{DirEntry, EntryKind, FileAttributes, InodeId, MAX_NAME_LEN, RenameMode, SimFileSystem};
 use nix::errno::Errno;
 use nix::libc::{FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, S_IFDIR, S_IFREG};
 use schism_disk::sparse_content::PAGE_SIZE;
@@ -13,6 +13,19 @@ pub(crate) const MAX_WRITE_BYTES: u32 = 1 << 20;
 const INIT_FLAGS: u32 = 1 << 5 | 1 << 18 | 1 << 22;
 /// Keeps cached pages after a file is closed.
 const FOPEN_KEEP_CACHE: u64 = 1 << 1;
+/// Marks a sync as `fdatasync`.
+const FUSE_FSYNC_FDATASYNC: u32 = 1;
+
+// The bits with which a `SetAttr` request selects attributes.
+const FATTR_MODE: u32 = 1 << 0;
+const FATTR_UID: u32 = 1 << 1;
+const FATTR_GID: u32 = 1 << 2;
+const FATTR_SIZE: u32 = 1 << 3;
+const FATTR_ATIME: u32 = 1 << 4;
+const FATTR_MTIME: u32 = 1 << 5;
+const FATTR_ATIME_NOW: u32 = 1 << 7;
+const FATTR_MTIME_NOW: u32 = 1 << 8;
+const FATTR_CTIME: u32 = 1 << 10;
 
 /// The FUSE request handler and its open directory handles.
 ///
@@ -22,7 +35,7 @@ const FOPEN_KEEP_CACHE: u64 = 1 << 1;
 #[derive(Default)]
 pub(crate) struct FuseServer {
     /// A snapshot of each directory that is being listed, by handle.
-    listings: BTreeMap<u64, Vec<(FileName, InodeId, u32)>>,
+    listings: BTreeMap<u64, Vec<DirEntry>>,
     last_handle: u64,
 }
 
@@ -38,20 +51,16 @@ impl FuseServer {
         reply_buffer: &mut FuseReply,
     ) -> Result<(), Errno> {
         let id = request.id;
+
         match request.operation {
             Operation::Init => init(request, reply_buffer),
             Operation::Forget => files.forget_inode(id, request.read_u64()),
-            Operation::BatchForget => {
-                let count = request.read_u64() as u32;
-                (0..count).for_each(|_| files.forget_inode(request.read_u64(), request.read_u64()));
-            }
-            Operation::FSync | Operation::FSyncDir => {
-                let (_, flags) = (request.read_u64(), request.read_u32());
-                files.sync(id, flags & 1 != 0)?;
-            }
+            Operation::BatchForget => forget_batch(files, request),
+            Operation::FSync | Operation::FSyncDir => sync(files, request)?,
             Operation::GetAttr => reply_buffer.push_stat(&files.stat(id)?),
             Operation::SetAttr => set_attributes(files, request, reply_buffer)?,
             Operation::ReadLink => reply_buffer.0.extend(files.read_link(id)?),
+
             Operation::Open => reply_buffer.push_u64s(&[0, FOPEN_KEEP_CACHE]),
             Operation::Create => {
                 handle_namespace_op(files, request, reply_buffer)?;
@@ -61,28 +70,15 @@ impl FuseServer {
             Operation::Read | Operation::Write | Operation::FAllocate | Operation::LSeek => {
                 handle_data_op(files, request, reply_buffer)?;
             }
-            Operation::StatFs => {
-                let (pages, free) = files.total_and_free_pages();
-                reply_buffer.push_u64s(&[pages, free, free, pages, free]);
-                reply_buffer.push_u32s(&[
-                    PAGE_SIZE as u32,
-                    MAX_NAME_LEN as u32,
-                    PAGE_SIZE as u32,
-                    0,
-                    0,
-                    0,
-                    0,
-                    0,
-                    0,
-                    0,
-                ]);
-            }
+            Operation::StatFs => stat_file_system(files, reply_buffer),
+
             Operation::OpenDir => {
                 self.last_handle += 1;
                 reply_buffer.push_u64s(&[self.last_handle, 0]);
             }
             Operation::ReadDir => self.read_dir(files, request, reply_buffer)?,
             Operation::ReleaseDir => drop(self.listings.remove(&request.read_u64())),
+
             Operation::Release | Operation::Destroy => {}
             // After `ENOSYS`, the kernel stops sending this request and uses its fallback.
             Operation::Interrupt | Operation::Unknown => return Err(Errno::ENOSYS),
@@ -98,13 +94,18 @@ impl FuseServer {
         request: &mut FuseRequest,
         reply_buffer: &mut FuseReply,
     ) -> Result<(), Errno> {
-        let (handle, from, max_bytes) = (request.read_u64(), request.read_u64(), request.read_u32());
+        let handle = request.read_u64();
+        let from = request.read_u64();
+        let max_bytes = request.read_u32() as usize;
+
         if from == 0 {
             self.listings.insert(handle, files.read_dir(request.id)?);
         }
+
         let listing = self.listings.get(&handle).ok_or(Errno::EBADF)?;
-        for (index, (name, id, mode)) in listing.iter().enumerate().skip(from as usize) {
-            if !reply_buffer.push_dir_entry(*id, index as u64 + 1, *mode, name, max_bytes as usize) {
+        for (index, entry) in listing.iter().enumerate().skip(from as usize) {
+            let fits = reply_buffer.push_dir_entry(entry, index as u64 + 1, max_bytes);
+            if !fits {
                 break;
             }
         }
@@ -113,17 +114,49 @@ impl FuseServer {
 }
 
 fn init(request: &mut FuseRequest, reply_buffer: &mut FuseReply) {
-    let (_, minor, read_ahead, offered) = (
-        request.read_u32(),
-        request.read_u32(),
-        request.read_u32(),
-        request.read_u32(),
-    );
-    reply_buffer.push_u32s(&[7, minor.min(38), read_ahead, offered & INIT_FLAGS]);
+    const MAJOR_VERSION: u32 = 7;
+    const MAX_MINOR_VERSION: u32 = 38;
+    const TIME_GRANULARITY_NS: u32 = 1;
+    const MAX_PAGES: u32 = MAX_WRITE_BYTES / PAGE_SIZE as u32;
+
+    let _major = request.read_u32();
+    let minor = request.read_u32().min(MAX_MINOR_VERSION);
+    let read_ahead = request.read_u32();
+    let offered_flags = request.read_u32();
+
+    reply_buffer.push_u32s(&[MAJOR_VERSION, minor, read_ahead, offered_flags & INIT_FLAGS]);
     // `max_background` and `congestion_threshold` are packed as two 16-bit numbers.
-    reply_buffer.push_u32s(&[64 | 48 << 16, MAX_WRITE_BYTES, 1, MAX_WRITE_BYTES / PAGE_SIZE as u32]);
+    reply_buffer.push_u32s(&[64 | 48 << 16, MAX_WRITE_BYTES, TIME_GRANULARITY_NS, MAX_PAGES]);
     // `flags2` and the reserved fields.
     reply_buffer.push_u32s(&[0; 8]);
+}
+
+fn forget_batch(files: &mut SimFileSystem, request: &mut FuseRequest) {
+    let count = request.read_u64() as u32;
+    for _ in 0..count {
+        let id = request.read_u64();
+        let references = request.read_u64();
+        files.forget_inode(id, references);
+    }
+}
+
+fn sync(files: &mut SimFileSystem, request: &mut FuseRequest) -> Result<(), Errno> {
+    let _handle = request.read_u64();
+    let flags = request.read_u32();
+
+    if flags & FUSE_FSYNC_FDATASYNC != 0 {
+        files.sync_data(request.id)
+    } else {
+        files.sync(request.id)
+    }
+}
+
+fn stat_file_system(files: &SimFileSystem, reply_buffer: &mut FuseReply) {
+    let (pages, free) = files.total_and_free_pages();
+    reply_buffer.push_u64s(&[pages, free, free, pages, free]);
+    reply_buffer.push_u32s(&[PAGE_SIZE as u32, MAX_NAME_LEN as u32, PAGE_SIZE as u32]);
+    // The padding and the reserved fields.
+    reply_buffer.push_u32s(&[0; 7]);
 }
 
 /// Handles requests that look up or modify directory entries.
@@ -133,12 +166,6 @@ fn handle_namespace_op(
     reply_buffer: &mut FuseReply,
 ) -> Result<(), Errno> {
     let dir = request.id;
-    let meta = |mode: u32| FileAttributes {
-        mode,
-        user: request.user,
-        group: request.group,
-        ..FileAttributes::default()
-    };
     let found = match request.operation {
         Operation::Lookup => match files.lookup(dir, request.read_name()) {
             // Return a negative entry so that the kernel caches the miss.
@@ -148,53 +175,60 @@ fn handle_namespace_op(
             }
             found => found?,
         },
-        Operation::Create => {
-            let mut meta = meta(0);
-            let (_, mode, _, _) = (
-                request.read_u32(),
-                request.read_u32(),
-                request.read_u32(),
-                request.read_u32(),
-            );
-            meta.mode = mode & !S_IFDIR | S_IFREG;
-            files.create(dir, request.read_name(), meta, None)?
-        }
-        Operation::MkNod => {
-            let mut meta = meta(0);
-            (meta.mode, meta.device, _, _) = (
-                request.read_u32(),
-                request.read_u32(),
-                request.read_u32(),
-                request.read_u32(),
-            );
-            files.create(dir, request.read_name(), meta, None)?
-        }
-        Operation::MkDir => {
-            let mut meta = meta(0);
-            (meta.mode, _) = (request.read_u32() | S_IFDIR, request.read_u32());
-            files.create(dir, request.read_name(), meta, None)?
-        }
-        Operation::SymLink => {
-            let (meta, name) = (meta(0), request.read_name());
-            files.create(dir, name, meta, Some(request.read_name()))?
-        }
+        Operation::Create | Operation::MkNod | Operation::MkDir | Operation::SymLink => create(files, request)?,
         Operation::Link => {
             let id = request.read_u64();
             files.link(id, dir, request.read_name())?;
             id
         }
-        Operation::Unlink => return files.remove(dir, request.read_name(), false),
-        Operation::RmDir => return files.remove(dir, request.read_name(), true),
+        Operation::Unlink => return files.remove(dir, request.read_name(), EntryKind::File),
+        Operation::RmDir => return files.remove(dir, request.read_name(), EntryKind::Directory),
         _ => return rename(files, request),
     };
+
     files.retain_inode(found);
     reply_buffer.push_entry(Some(&files.stat(found)?));
     Ok(())
 }
 
+/// Creates the file, special file, directory or symbolic link that a request describes.
+fn create(files: &mut SimFileSystem, request: &mut FuseRequest) -> Result<InodeId, Errno> {
+    let mut meta = FileAttributes {
+        user: request.user,
+        group: request.group,
+        ..FileAttributes::default()
+    };
+
+    match request.operation {
+        Operation::Create => {
+            let _flags = request.read_u32();
+            meta.mode = (request.read_u32() & !S_IFDIR) | S_IFREG;
+            let _umask_and_open_flags = request.read_u64();
+        }
+        Operation::MkNod => {
+            meta.mode = request.read_u32();
+            meta.device = request.read_u32();
+            let _umask_and_padding = request.read_u64();
+        }
+        Operation::MkDir => {
+            meta.mode = request.read_u32() | S_IFDIR;
+            let _umask = request.read_u32();
+        }
+        _ => {}
+    }
+
+    let name = request.read_name();
+    let link_target = match request.operation {
+        Operation::SymLink => Some(request.read_name()),
+        _ => None,
+    };
+    files.create(request.id, name, meta, link_target)
+}
+
 fn rename(files: &mut SimFileSystem, request: &mut FuseRequest) -> Result<(), Errno> {
     const NO_REPLACE: u64 = 1;
     const EXCHANGE: u64 = 2;
+
     let to = request.read_u64();
     // The flags are followed by four bytes of padding.
     let flags = if request.operation == Operation::Rename2 {
@@ -202,14 +236,22 @@ fn rename(files: &mut SimFileSystem, request: &mut FuseRequest) -> Result<(), Er
     } else {
         0
     };
-    let (old, new) = (request.read_name(), request.read_name());
+    let old = request.read_name();
+    let new = request.read_name();
+
     if flags & !(NO_REPLACE | EXCHANGE) != 0 {
         return Err(Errno::EINVAL);
     }
     if flags & NO_REPLACE != 0 && files.lookup(to, new).is_ok() {
         return Err(Errno::EEXIST);
     }
-    files.rename((request.id, old), (to, new), flags & EXCHANGE != 0)
+
+    let mode = if flags & EXCHANGE != 0 {
+        RenameMode::Exchange
+    } else {
+        RenameMode::Replace
+    };
+    files.rename((request.id, old), (to, new), mode)
 }
 
 /// Handles requests on the contents of a file.
@@ -219,34 +261,122 @@ fn handle_data_op(
     reply_buffer: &mut FuseReply,
 ) -> Result<(), Errno> {
     const SEEK_DATA: u32 = 3;
-    let (id, _, offset) = (request.id, request.read_u64(), request.read_u64());
+
+    let id = request.id;
+    let _handle = request.read_u64();
+    let offset = request.read_u64();
+
     match request.operation {
-        Operation::Read => files.read(id, offset, request.read_u32().into(), &mut reply_buffer.0)?,
+        Operation::Read => {
+            let length = request.read_u32();
+            files.read(id, offset, length.into(), &mut reply_buffer.0)?;
+        }
         Operation::Write => {
             let length = request.read_u32();
-            // Skip the flags and the lock owner.
-            let _ = (request.read_u32(), request.read_u64(), request.read_u64());
+            let _write_flags = request.read_u32();
+            let _lock_owner = request.read_u64();
+            let _flags_and_padding = request.read_u64();
             files.write(id, offset, &request.rest()[..length as usize])?;
             reply_buffer.push_u32s(&[length, 0]);
         }
-        Operation::FAllocate => {
-            let (length, mode) = (request.read_u64(), request.read_u32() as i32);
-            let (end, keeps_length) = (
-                offset.checked_add(length).ok_or(Errno::EFBIG)?,
-                mode & FALLOC_FL_KEEP_SIZE != 0,
-            );
-            if mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE) != 0 {
-                files.zero_range(id, offset, end, keeps_length)?;
-            } else if !keeps_length && end > files.stat(id)?.length {
-                files.set_length(id, end)?;
-            }
-        }
+        Operation::FAllocate => allocate(files, request, offset)?,
         _ => {
-            let found = files.seek_data_or_hole(id, offset, request.read_u32() == SEEK_DATA)?;
+            let whence = request.read_u32();
+            let found = match whence {
+                SEEK_DATA => files.seek_data(id, offset)?,
+                _ => files.seek_hole(id, offset)?,
+            };
             reply_buffer.push_u64s(&[found]);
         }
     }
     Ok(())
+}
+
+/// Handles fallocate(2), given a request that has been read up to and including its `offset`.
+fn allocate(files: &mut SimFileSystem, request: &mut FuseRequest, offset: u64) -> Result<(), Errno> {
+    let length = request.read_u64();
+    let mode = request.read_u32() as i32;
+    let end = offset.checked_add(length).ok_or(Errno::EFBIG)?;
+    let keeps_length = mode & FALLOC_FL_KEEP_SIZE != 0;
+
+    if mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE) != 0 {
+        let min_length = if keeps_length { 0 } else { end };
+        files.zero_range(request.id, offset..end, min_length)?;
+    } else if !keeps_length && end > files.stat(request.id)?.length {
+        files.set_length(request.id, end)?;
+    }
+    Ok(())
+}
+
+/// The body of a `SetAttr` request.
+struct AttributeUpdate {
+    /// The `FATTR_*` bits of the values that are to be set.
+    selected: u32,
+    length: u64,
+    values: FileAttributes,
+}
+
+impl AttributeUpdate {
+    /// Parses a `fuse_setattr_in`.
+    fn read(request: &mut FuseRequest) -> AttributeUpdate {
+        let selected = request.read_u32();
+        let _padding = request.read_u32();
+        let _handle = request.read_u64();
+        let length = request.read_u64();
+        let _lock_owner = request.read_u64();
+
+        // The seconds of all three times precede their nanoseconds.
+        let mut values = FileAttributes::default();
+        for time_ns in [&mut values.accessed, &mut values.modified, &mut values.changed] {
+            *time_ns = request.read_u64().saturating_mul(1_000_000_000);
+        }
+        for time_ns in [&mut values.accessed, &mut values.modified, &mut values.changed] {
+            *time_ns = time_ns.saturating_add(request.read_u32().into());
+        }
+
+        values.mode = request.read_u32();
+        let _unused = request.read_u32();
+        values.user = request.read_u32();
+        values.group = request.read_u32();
+        AttributeUpdate {
+            selected,
+            length,
+            values,
+        }
+    }
+
+    fn selects(&self, bit: u32) -> bool {
+        self.selected & bit != 0
+    }
+
+    /// Copies the selected attributes to `meta`.
+    fn apply(&self, meta: &mut FileAttributes, now: u64) {
+        if self.selects(FATTR_MODE) {
+            meta.mode = self.values.mode;
+        }
+        if self.selects(FATTR_UID) {
+            meta.user = self.values.user;
+        }
+        if self.selects(FATTR_GID) {
+            meta.group = self.values.group;
+        }
+
+        if self.selects(FATTR_ATIME_NOW) {
+            meta.accessed = now;
+        } else if self.selects(FATTR_ATIME) {
+            meta.accessed = self.values.accessed;
+        }
+        if self.selects(FATTR_MTIME_NOW) {
+            meta.modified = now;
+        } else if self.selects(FATTR_MTIME) {
+            meta.modified = self.values.modified;
+        }
+        meta.changed = if self.selects(FATTR_CTIME) {
+            self.values.changed
+        } else {
+            now
+        };
+    }
 }
 
 /// Sets the attributes that the request selects: length, owner, permissions and times.
@@ -255,45 +385,16 @@ fn set_attributes(
     request: &mut FuseRequest,
     reply_buffer: &mut FuseReply,
 ) -> Result<(), Errno> {
-    let (id, valid) = (request.id, request.read_u32());
-    let (_, _, length, _) = (
-        request.read_u32(),
-        request.read_u64(),
-        request.read_u64(),
-        request.read_u64(),
-    );
-    let seconds = [request.read_u64(), request.read_u64(), request.read_u64()];
-    let times = seconds.map(|seconds| {
-        seconds
-            .saturating_mul(1_000_000_000)
-            .saturating_add(request.read_u32().into())
-    });
-    let (mode, _, user, group) = (
-        request.read_u32(),
-        request.read_u32(),
-        request.read_u32(),
-        request.read_u32(),
-    );
-    let is_selected = |bit: u32| valid & 1 << bit != 0;
-    if is_selected(3) && files.stat(id)?.length != length {
-        files.set_length(id, length)?;
+    let id = request.id;
+    let update = AttributeUpdate::read(request);
+    if update.selects(FATTR_SIZE) && files.stat(id)?.length != update.length {
+        files.set_length(id, update.length)?;
     }
-    let (now, previous) = (files.now(), files.stat(id)?.meta);
-    let time = |value: u64, value_bit: u32, now_bit: Option<u32>, previous: u64| match () {
-        () if now_bit.is_some_and(is_selected) => now,
-        () if is_selected(value_bit) => value,
-        () => previous,
-    };
-    let meta = FileAttributes {
-        mode: if is_selected(0) { mode } else { previous.mode },
-        user: if is_selected(1) { user } else { previous.user },
-        group: if is_selected(2) { group } else { previous.group },
-        accessed: time(times[0], 4, Some(7), previous.accessed),
-        modified: time(times[1], 5, Some(8), previous.modified),
-        changed: time(times[2], 10, None, now),
-        ..previous
-    };
+
+    let mut meta = files.stat(id)?.meta;
+    update.apply(&mut meta, files.now());
     files.set_attributes(id, meta)?;
+
     reply_buffer.push_stat(&files.stat(id)?);
     Ok(())
 }

@@ -102,7 +102,9 @@ impl MountedDisk {
     /// # Errors
     /// Returns an error if `/dev/fuse` cannot be opened or this process is not allowed to mount.
     pub fn power_on(&mut self) -> io::Result<()> {
-        if let (None, DiskClient::Thread(thread_id)) = (&self.thread, self.shared.client) {
+        if self.thread.is_none()
+            && let DiskClient::Thread(thread_id) = self.shared.client
+        {
             self.thread = Some(serve_simulation::serve(&self.shared, &self.mount_point, thread_id)?);
         }
         Ok(())
@@ -152,6 +154,7 @@ fn mount_fuse(dir: &Path) -> io::Result<File> {
         .write(true)
         .open(FUSE_DEVICE)
         .map_err(|error| with_context(FUSE_DEVICE, error))?;
+
     let options = format!(
         "fd={},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other",
         device.as_raw_fd()

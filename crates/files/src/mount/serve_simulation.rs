@@ -24,16 +24,22 @@ const THREAD_NAME: &str = "schism disk";
 
 /// Mounts a disk and starts the thread that serves it until it is unmounted.
 pub(crate) fn serve(shared: &Arc<SharedDiskState>, dir: &Path, simulation_thread: u32) -> io::Result<JoinHandle<()>> {
-    let (shared, dir, (ready_sender, ready)) = (shared.clone(), dir.to_owned(), channel());
+    let shared = shared.clone();
+    let dir = dir.to_owned();
+    let (ready_sender, ready) = channel();
     let run = move || {
         let device = match unshare_file_table().and_then(|()| mount_fuse(&dir)) {
             Ok(device) => device,
-            Err(error) => return drop(ready_sender.send(Err(error))),
+            Err(error) => {
+                let _ = ready_sender.send(Err(error));
+                return;
+            }
         };
         let server = SimulationServer::new(&shared, &device);
         let _ = ready_sender.send(Ok(()));
         server.serve(Some(simulation_thread));
     };
+
     let thread = Builder::new().name(THREAD_NAME.into()).spawn(run)?;
     ready
         .recv()
@@ -53,14 +59,12 @@ pub(crate) fn serve_device(shared: &Arc<SharedDiskState>, device: File) {
 /// the FUSE device open, so its exit closes the device and unblocks those threads.
 fn unshare_file_table() -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES)?;
+
     let open: Vec<_> = fs::read_dir("/proc/thread-self/fd")?
         .filter_map(|file| Some(file.ok()?.file_name()))
         .collect();
-    for file in open
-        .iter()
-        .filter_map(|file| file.to_str()?.parse::<i32>().ok())
-        .filter(|file| *file > 2)
-    {
+    let descriptors = open.iter().filter_map(|file| file.to_str()?.parse::<i32>().ok());
+    for file in descriptors.filter(|file| *file > nix::libc::STDERR_FILENO) {
         // The descriptor that was used to list the directory is already closed.
         let _ = close(file);
     }
@@ -78,7 +82,8 @@ struct SimulationServer<'a> {
 
 impl<'a> SimulationServer<'a> {
     fn new(shared: &'a SharedDiskState, device: &'a File) -> SimulationServer<'a> {
-        let (reply_buffer, mut deferred) = (FuseReply(Vec::with_capacity(4096)), request_buffer());
+        let reply_buffer = FuseReply(Vec::with_capacity(4096));
+        let mut deferred = request_buffer();
         deferred.clear();
         SimulationServer {
             shared,
@@ -93,50 +98,60 @@ impl<'a> SimulationServer<'a> {
     fn serve(mut self, simulation_thread: Option<u32>) {
         let mut bytes = request_buffer();
         loop {
-            let length = match read(self.device, &mut bytes) {
-                Ok(length) => length,
+            match read(self.device, &mut bytes) {
+                Ok(length) => self.dispatch(&bytes[..length], simulation_thread),
                 // The request was interrupted, or a signal arrived.
-                Err(Errno::ENOENT | Errno::EINTR) => continue,
+                Err(Errno::ENOENT | Errno::EINTR) => {}
                 Err(_) => return,
-            };
-            let request = FuseRequest::new(&bytes[..length]);
-            let is_in_process = simulation_thread.is_some();
-            if is_in_process && request.is_write_back() && self.deferred.len() + length <= self.deferred.capacity() {
-                self.defer_write_back(&bytes[..length]);
-                continue;
             }
-            if request.operation.is_asynchronous() {
-                // A deferred write needs its inode. If that is never forgotten, the next power loss frees it.
-                if self.deferred.is_empty() || !request.operation.is_forget() {
-                    self.handle(&bytes[..length]);
-                }
-                continue;
-            }
-            self.apply_deferred();
-            if simulation_thread.is_some_and(|thread| thread != request.thread) {
-                match thread_name(request.thread) {
-                    Some(name) if name != THREAD_NAME => drop(self.shared.other_thread.set(name)),
-                    // A serving thread or a child process closes its copy of a descriptor, so the file is still open.
-                    _ if request.operation == Operation::Flush => {
-                        self.reply_buffer.reset();
-                        self.send_reply(request.unique, Ok(()));
-                        continue;
-                    }
-                    // The request comes from the kernel or another process.
-                    _ => {}
-                }
-            }
-            self.handle(&bytes[..length]);
         }
     }
 
+    /// Defers, skips or handles one request.
+    fn dispatch(&mut self, bytes: &[u8], simulation_thread: Option<u32>) {
+        let request = FuseRequest::new(bytes);
+        let is_in_process = simulation_thread.is_some();
+        let has_room = self.deferred.len() + bytes.len() <= self.deferred.capacity();
+        if is_in_process && request.is_write_back() && has_room {
+            self.defer_write_back(bytes);
+            return;
+        }
+
+        if request.operation.is_asynchronous() {
+            // A deferred write needs its inode. If that is never forgotten, the next power loss frees it.
+            if self.deferred.is_empty() || !request.operation.is_forget() {
+                self.handle(bytes);
+            }
+            return;
+        }
+
+        self.apply_deferred();
+        let is_from_other_thread = simulation_thread.is_some_and(|thread| thread != request.thread);
+        if is_from_other_thread {
+            match thread_name(request.thread) {
+                Some(name) if name != THREAD_NAME => {
+                    // Only the first such thread is reported.
+                    let _ = self.shared.other_thread.set(name);
+                }
+                // A serving thread or a child process closes its copy of a descriptor, so the file is still open.
+                _ if request.operation == Operation::Flush => {
+                    self.reply_buffer.reset();
+                    self.send_reply(request.unique, Ok(()));
+                    return;
+                }
+                // The request comes from the kernel or another process.
+                _ => {}
+            }
+        }
+
+        self.handle(bytes);
+    }
+
     fn send_reply(&mut self, unique: u64, result: Result<(), Errno>) {
+        let errno = result.err().map_or(0, |error| error as i32);
+        let reply = self.reply_buffer.finish(unique, errno);
         // This fails if the request was interrupted.
-        let _ = write(
-            self.device,
-            self.reply_buffer
-                .finish(unique, result.map_or_else(|error| error as i32, |()| 0)),
-        );
+        let _ = write(self.device, reply);
     }
 
     /// Acknowledges a write-back of a shared mapping, and defers applying the write.
@@ -168,6 +183,7 @@ impl<'a> SimulationServer<'a> {
             );
             rest = &rest[length..];
         }
+
         self.deferred = deferred;
         self.deferred.clear();
     }
@@ -175,6 +191,7 @@ impl<'a> SimulationServer<'a> {
     fn handle(&mut self, bytes: &[u8]) {
         let mut request = FuseRequest::new(bytes);
         self.reply_buffer.reset();
+
         let mut files = lock(&self.shared.files);
         // Give each modification its own timestamp. Reads do not advance the time, because their number depends on the
         // kernel's caches.
@@ -183,6 +200,7 @@ impl<'a> SimulationServer<'a> {
         }
         let served = self.server.serve(&mut files, &mut request, &mut self.reply_buffer);
         drop(files);
+
         if !request.operation.is_forget() {
             self.send_reply(request.unique, served);
         }

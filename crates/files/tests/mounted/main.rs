@@ -14,7 +14,8 @@ const NOW_NS: u64 = 1_000_000_000_000;
 /// Runs `command` and returns its standard output.
 fn stdout_of(command: &mut Command) -> String {
     let Output { status, stdout, stderr } = command.output().unwrap();
-    let [stdout, stderr] = [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let stdout = String::from_utf8_lossy(&stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&stderr);
     assert!(status.success(), "{command:?}: {stdout}{stderr}");
     stdout
 }
@@ -24,6 +25,7 @@ fn in_namespace(test: impl FnOnce()) {
     if std::env::var_os(INSIDE_VAR).is_some() {
         return test();
     }
+
     let mut command = Command::new("unshare");
     command
         .args(["--user", "--map-root-user", "--mount"])
@@ -45,13 +47,16 @@ fn across_power_loss(crash_model: CrashModel, before: &str, after: &str) -> Stri
                 .arg(format!("cd {} && {script}", dir.path().display())),
         )
     };
+
     let mut disk = MountedDisk::new(dir.path(), crash_model, CAPACITY_BYTES, DiskClient::current_thread()).unwrap();
     disk.file_system().set_time(NOW_NS);
     shell(before);
+
     disk.flush();
     disk.unmount();
     disk.file_system().lose_power(0);
     disk.power_on().unwrap();
+
     shell(after)
 }
 

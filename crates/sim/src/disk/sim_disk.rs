@@ -294,7 +294,7 @@ impl DiskFile {
         let needs_space = |content: &Content| {
             let first_hole = written
                 .as_ref()
-                .and_then(|range| content.seek_data_or_hole(range.start, false));
+                .and_then(|range| content.next_hole(range.start));
             end > content.length() || first_hole.is_some_and(|hole| hole < end)
         };
         if faults.full && needs_space(&lock(&self.disk.state).content) {
