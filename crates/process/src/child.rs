@@ -10,9 +10,15 @@ use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// Sends the signal with this name, such as `TERM`, to a program unless it has ended. If the flag is set, the processes
-/// that the program has started get it too.
-pub(crate) type SignalSender = Box<dyn Fn(&str, bool)>;
+/// Sends the signal with this name, such as `TERM`, to a program unless it has ended.
+pub(crate) type SignalSender = Box<dyn Fn(&str, SignalScope)>;
+
+/// The processes that get a signal.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum SignalScope {
+    Program,
+    WithDescendants,
+}
 
 /// A program that runs on a simulated host.
 pub struct Child {
@@ -36,27 +42,26 @@ pub(crate) struct ChildEnds {
 
 impl Child {
     pub(crate) fn new(host: &Host, program: String, is_piped: bool) -> (Child, ChildEnds) {
-        let ((stdin_reader, stdin_writer), (stdout_reader, stdout_writer)) = (pipe(), pipe());
-        let (output, (sender, status)) = (Rc::new(Output::new(host, program)), watch::channel(None));
-        let stdout = is_piped.then_some(stdout_writer);
+        let (stdin_reader, stdin_writer) = pipe();
+        let (stdout_reader, stdout_writer) = pipe();
+        let (sender, status) = watch::channel(None);
+        let output = Rc::new(Output::new(host, program));
+
         let ends = ChildEnds {
             stdin: stdin_reader,
-            stdout,
+            stdout: is_piped.then_some(stdout_writer),
             output: output.clone(),
             status: sender,
         };
-        let (stdin, stdout) = (is_piped.then_some(stdin_writer), is_piped.then_some(stdout_reader));
-        (
-            Child {
-                stdin,
-                stdout,
-                host: host.clone(),
-                output,
-                status,
-                send_signal: Box::new(|_, _| {}),
-            },
-            ends,
-        )
+        let child = Child {
+            stdin: is_piped.then_some(stdin_writer),
+            stdout: is_piped.then_some(stdout_reader),
+            host: host.clone(),
+            output,
+            status,
+            send_signal: Box::new(|_, _| {}),
+        };
+        (child, ends)
     }
 
     /// Waits for the program to exit. This never completes if the program could not be simulated.
@@ -76,12 +81,12 @@ impl Child {
 
     /// Sends the signal with this name, such as `STOP`, to the program but not to the processes that it has started.
     pub fn signal(&self, name: &str) {
-        (self.send_signal)(name, false);
+        (self.send_signal)(name, SignalScope::Program);
     }
 
     /// Kills the program and all processes that it has started.
     pub fn kill_all(&self) {
-        (self.send_signal)("KILL", true);
+        (self.send_signal)("KILL", SignalScope::WithDescendants);
     }
 
     /// Returns the last 64 KiB of the program's standard error and, unless it is piped, its standard output.
@@ -108,39 +113,46 @@ impl Child {
     /// # Panics
     /// Panics if the host is not a node.
     pub async fn supervise(&self, expected_exits: &[i32], stop_signal: &str) -> ! {
-        let is_expected = |status: &ExitStatus| status.code().is_some_and(|code| expected_exits.contains(&code));
-        let descendant = async {
-            let mut failures = self.output.failed_descendants.subscribe();
-            loop {
-                if let Some(failure) = failures.borrow().iter().find(|(status, _)| !is_expected(status)) {
-                    return failure.clone();
-                }
-                failures.changed().await.expect("`self` holds the sender");
-            }
-        };
         let mut stop = self.host.handle_stop();
-        let signal = async {
+        let forward_stop = async {
             stop.requested().await;
             self.signal(stop_signal);
             std::future::pending::<(ExitStatus, ExitReason)>().await
         };
         let (status, reason) = tokio::select! {
             biased;
-            failure = descendant => failure,
+            failure = self.descendant_failure(expected_exits) => failure,
             status = self.wait() => (status, exit_reason(&self.output.program.borrow(), status, &self.output())),
-            ended = signal => ended,
+            never = forward_stop => never,
         };
-        if stop.is_requested() && !is_crash(status) && (is_orderly_exit(status) || status.code().is_none()) {
+
+        let ended_by_harmless_signal = status.code().is_none() && !is_crash(status);
+        if stop.is_requested() && (is_orderly_exit(status) || ended_by_harmless_signal) {
             stop.finish();
             std::future::pending::<()>().await;
         }
-        if is_orderly_exit(status) || is_expected(&status) {
-            self.host.end_process(reason, is_expected(&status))
+
+        let is_expected = has_exit_code(status, expected_exits);
+        if is_orderly_exit(status) || is_expected {
+            self.host.end_process(reason, is_expected)
         }
+
         self.host
             .sim_state()
             .report_program_panic(self.host.id(), reason.to_string());
         std::future::pending().await
+    }
+
+    /// Waits until a descendant fails other than with one of `expected_exits`.
+    async fn descendant_failure(&self, expected_exits: &[i32]) -> (ExitStatus, ExitReason) {
+        let is_unexpected = |status: &ExitStatus| !has_exit_code(*status, expected_exits);
+        let mut failures = self.output.failed_descendants.subscribe();
+        loop {
+            if let Some(failure) = failures.borrow().iter().find(|(status, _)| is_unexpected(status)) {
+                return failure.clone();
+            }
+            failures.changed().await.expect("`self` holds the sender");
+        }
     }
 
     /// Waits until the program prints the message of a Rust panic, and then fails the run. This detects a panic in a
@@ -149,9 +161,14 @@ impl Child {
         self.output.panicked.notified().await;
         // Let the thread print the rest of its message.
         tokio::time::sleep(Duration::from_millis(1)).await;
-        self.host.sim_state().report_program_panic(
-            self.host.id(),
-            describe_event(&self.output.program.borrow(), "printed a panic message", &self.output()).to_string(),
-        );
+
+        let reason = describe_event(&self.output.program.borrow(), "printed a panic message", &self.output());
+        self.host
+            .sim_state()
+            .report_program_panic(self.host.id(), reason.to_string());
     }
+}
+
+fn has_exit_code(status: ExitStatus, codes: &[i32]) -> bool {
+    status.code().is_some_and(|code| codes.contains(&code))
 }

@@ -118,47 +118,57 @@ impl Command {
             project_dir: self.project_dir.clone(),
             links: Vec::new(),
         };
-        let args = self
-            .args
-            .iter()
-            .map(|arg| real_path(&self.current_dir.join(arg), self.project_dir.as_deref()));
-        let named = args
-            .chain(is_script(program).then(|| program.to_owned()))
-            .filter(|path| path.is_file());
-        let named_files = named.filter_map(|path| path.canonicalize().ok()).collect();
-        let (program, path) = paths.locate(program, &self.args, index);
-        let home = self
-            .home_dir
-            .as_ref()
-            .map_or(DATA_DIR.into(), |dir| paths.link("home", dir))
-            .display()
-            .to_string();
-        let translate = |arg: &String| match paths.in_project(Path::new(arg)).filter(|_| Path::new(arg).is_file()) {
-            Some(fixed) => fixed.display().to_string(),
-            None => arg.clone(),
+        let named_files = self.named_files(program);
+        let location = paths.locate(program, &self.args, index);
+
+        let mut args = vec![location.program.display().to_string()];
+        args.extend(self.args.iter().map(|arg| paths.translate_argument(arg)));
+
+        let home = match &self.home_dir {
+            Some(dir) => paths.link("home", dir),
+            None => DATA_DIR.into(),
         };
-        let mut env = BTreeMap::from([
-            ("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS_FILE),
-            ("GOMAXPROCS", "1"),
-            ("HOME", &home),
-            ("PATH", &path),
-            ("TMPDIR", TEMP_DIR),
-            ("TZ", "UTC"),
-        ]);
-        env.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+        let current_dir = match paths.in_project(&self.current_dir) {
+            Some(fixed) if self.current_dir != Path::new(DATA_DIR) => fixed,
+            _ => self.current_dir.clone(),
+        };
+
         ResolvedCommand {
-            args: [program.display().to_string()]
-                .into_iter()
-                .chain(self.args.iter().map(translate))
-                .collect(),
-            env: env.iter().map(|(name, value)| format!("{name}={value}")).collect(),
-            current_dir: (paths
-                .in_project(&self.current_dir)
-                .filter(|_| self.current_dir != Path::new(DATA_DIR)))
-            .unwrap_or_else(|| self.current_dir.clone()),
+            args,
+            env: self.environment(&home.to_string_lossy(), &location.search_path()),
+            current_dir,
             paths,
             named_files,
             files: &self.files,
         }
+    }
+
+    /// Returns the real paths of the files that the arguments name, and of `program` if it is a script.
+    fn named_files(&self, program: &Path) -> Vec<PathBuf> {
+        let mut candidates: Vec<PathBuf> = self
+            .args
+            .iter()
+            .map(|arg| real_path(&self.current_dir.join(arg), self.project_dir.as_deref()))
+            .collect();
+        if is_script(program) {
+            candidates.push(program.to_owned());
+        }
+
+        let files = candidates.iter().filter(|path| path.is_file());
+        files.filter_map(|path| path.canonicalize().ok()).collect()
+    }
+
+    /// Returns the variables of the command and the defaults, as `NAME=value`.
+    fn environment(&self, home: &str, search_path: &str) -> Vec<String> {
+        let mut env = BTreeMap::from([
+            ("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS_FILE),
+            ("GOMAXPROCS", "1"),
+            ("HOME", home),
+            ("PATH", search_path),
+            ("TMPDIR", TEMP_DIR),
+            ("TZ", "UTC"),
+        ]);
+        env.extend(self.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+        env.iter().map(|(name, value)| format!("{name}={value}")).collect()
     }
 }

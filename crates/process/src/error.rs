@@ -52,13 +52,15 @@ pub(crate) fn cannot<E: Into<io::Error>>(action: &'static str) -> impl FnOnce(E)
 
 /// Ends the run because `program` cannot be simulated.
 pub(crate) fn abort_run(host: &Host, program: &str, error: &ProcessError) {
-    let (name, seconds) = (host.name(), host.scenario_ns() as f64 / 1e9);
+    let name = host.name();
+    let seconds = host.scenario_ns() as f64 / 1e9;
     let cause = match error {
         ProcessError::UnsupportedPlatform | ProcessError::NotFound | ProcessError::Environment(_) => {
             AbortCause::MissingRequirement
         }
         _ => AbortCause::SimulatorLimit,
     };
+
     host.sim_state().abort(
         cause,
         format!("cannot simulate `{program}` on {name} at {seconds:.3} s: {error}"),

@@ -83,11 +83,9 @@ pub fn last_lines(output: &str) -> String {
             return trace[..trace.len().min(REPORTED_LINES)].join("\n");
         }
     }
+
     let last = &lines[lines.len().saturating_sub(REPORTED_LINES)..];
-    let traceback = lines.iter().rposition(|line| *line == PYTHON_TRACEBACK);
-    let frames = traceback.map(|start| lines[start + 1..].iter().skip_while(|line| line.starts_with(' ')));
-    let is_final_traceback = frames.is_some_and(|after_frames| after_frames.count() == 1);
-    let cause = if is_final_traceback {
+    let cause = if ends_with_traceback(&lines) {
         Some(PYTHON_TRACEBACK)
     } else {
         error_line(output)
@@ -96,6 +94,15 @@ pub fn last_lines(output: &str) -> String {
         Some(error) => format!("{error}\n...\n{}", last.join("\n")),
         None => last.join("\n"),
     }
+}
+
+/// Returns `true` if only the line with the exception follows the frames of the last Python traceback.
+fn ends_with_traceback(lines: &[&str]) -> bool {
+    let Some(start) = lines.iter().rposition(|line| *line == PYTHON_TRACEBACK) else {
+        return false;
+    };
+    let after_frames = lines[start + 1..].iter().skip_while(|line| line.starts_with(' '));
+    after_frames.count() == 1
 }
 
 /// Returns the line of a program's output that most likely explains its failure. Ignores indented lines, which belong to

@@ -15,6 +15,25 @@ pub const PROJECT_DIR: &str = "/dev/host/_/_/_/_/project";
 /// The directories that follow the program's own in `$PATH`.
 const SYSTEM_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/// Where a program sees itself.
+pub(crate) struct ProgramLocation {
+    /// The path by which to start the program.
+    pub program: PathBuf,
+    first_in_path: PathBuf,
+}
+
+impl ProgramLocation {
+    fn in_own_dir(program: PathBuf) -> ProgramLocation {
+        let first_in_path = program.parent().unwrap_or(&program).to_owned();
+        ProgramLocation { program, first_in_path }
+    }
+
+    /// Returns the value of `$PATH`.
+    pub(crate) fn search_path(&self) -> String {
+        format!("{}:{SYSTEM_PATH}", self.first_in_path.display())
+    }
+}
+
 /// The paths that one command sees.
 pub(crate) struct FixedPaths {
     /// The real path of [`PROJECT_DIR`].
@@ -27,13 +46,20 @@ impl FixedPaths {
     /// Returns the fixed path of a file in the project directory.
     pub(crate) fn in_project(&self, real: &Path) -> Option<PathBuf> {
         let relative = real.strip_prefix(self.project_dir.as_ref()?).ok()?;
-        let is_inside = !relative.components().any(|part| part == Component::ParentDir);
-        is_inside.then(|| {
-            Path::new(PROJECT_DIR)
-                .components()
-                .chain(relative.components())
-                .collect()
-        })
+        if relative.components().any(|part| part == Component::ParentDir) {
+            return None;
+        }
+        let components = Path::new(PROJECT_DIR).components().chain(relative.components());
+        Some(components.collect())
+    }
+
+    /// Replaces an argument that names a file of the project with the fixed path of that file.
+    pub(crate) fn translate_argument(&self, arg: &str) -> String {
+        let path = Path::new(arg);
+        match self.in_project(path) {
+            Some(fixed) if path.is_file() => fixed.display().to_string(),
+            _ => arg.to_owned(),
+        }
     }
 
     /// Adds a link to `target`, and returns its path.
@@ -43,41 +69,38 @@ impl FixedPaths {
         path
     }
 
-    /// Returns the path by which to start `program`, which is the host's program number `index`, and its `$PATH`.
-    pub(crate) fn locate(&mut self, program: &Path, args: &[String], index: usize) -> (PathBuf, String) {
-        let (dir, name) = (
-            program.parent().unwrap_or(program),
-            program.file_name().unwrap_or_default(),
-        );
-        let with_path = |program: PathBuf, dir: &Path| (program, format!("{}:{SYSTEM_PATH}", dir.display()));
-        let in_own_dir = |program: PathBuf| with_path(program.clone(), program.parent().unwrap_or(&program));
+    /// Chooses where `program`, which is the host's program number `index`, sees itself, and adds the links for that.
+    pub(crate) fn locate(&mut self, program: &Path, args: &[String], index: usize) -> ProgramLocation {
         if let Some(program) = self.in_project(program) {
-            return in_own_dir(program);
+            return ProgramLocation::in_own_dir(program);
         }
         // Scripts often compute other paths from their own, in ways that a link would break.
         if is_script(program) {
-            return in_own_dir(program.to_owned());
+            return ProgramLocation::in_own_dir(program.to_owned());
         }
+
+        let name = program.file_name().unwrap_or_default();
+        let dir = program.parent().unwrap_or(program);
         let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_owned());
+
         // Python finds its library and its virtual environment by removing components from its path.
-        if let Some(prefix) = dir
-            .parent()
-            .filter(|_| dir.ends_with("bin") && name.to_string_lossy().starts_with("python"))
-        {
-            return in_own_dir(self.link(&format!("{index}/prefix"), prefix).join("bin").join(name));
+        let is_python = dir.ends_with("bin") && name.to_string_lossy().starts_with("python");
+        if is_python && let Some(prefix) = dir.parent() {
+            let fixed_prefix = self.link(&format!("{index}/prefix"), prefix);
+            return ProgramLocation::in_own_dir(fixed_prefix.join("bin").join(name));
         }
+
         // The scripts in a system directory must keep their real paths too, so its link in `$PATH` leads elsewhere.
         let is_system_dir = SYSTEM_PATH.split(':').any(|system| dir == Path::new(system));
-        let first_in_path = if is_system_dir {
-            wrapped_program_dir(args)
+        let searched_dir = if is_system_dir {
+            wrapped_program_dir(args).unwrap_or_else(|| "/dev/null".into())
         } else {
-            Some(dir.clone())
+            dir.clone()
         };
-        let link = self.link(
-            &format!("{index}/path"),
-            first_in_path.as_deref().unwrap_or(Path::new("/dev/null")),
-        );
-        with_path(self.link(&format!("{index}/bin"), &dir).join(name), &link)
+
+        let first_in_path = self.link(&format!("{index}/path"), &searched_dir);
+        let program = self.link(&format!("{index}/bin"), &dir).join(name);
+        ProgramLocation { program, first_in_path }
     }
 }
 
@@ -88,22 +111,32 @@ fn wrapped_program_dir(args: &[String]) -> Option<PathBuf> {
         .iter()
         .flat_map(|arg| arg.split([' ', '\n', '(', ';']))
         .filter(|word| !word.contains('/'));
-    let mut found =
-        words.filter(|word| which::which_in_global(word, Some(SYSTEM_PATH)).is_ok_and(|mut all| all.next().is_none()));
-    found.find_map(|word| Some(std::path::absolute(which::which(word).ok()?).ok()?.parent()?.to_owned()))
+    words
+        .filter(|word| is_absent_from_system_path(word))
+        .find_map(program_dir)
+}
+
+fn is_absent_from_system_path(name: &str) -> bool {
+    which::which_in_global(name, Some(SYSTEM_PATH)).is_ok_and(|mut found| found.next().is_none())
+}
+
+/// Returns the directory of the caller's `$PATH` that contains the program `name`.
+fn program_dir(name: &str) -> Option<PathBuf> {
+    let found = which::which(name).ok()?;
+    let absolute = std::path::absolute(found).ok()?;
+    absolute.parent().map(Path::to_owned)
 }
 
 pub(crate) fn is_script(program: &Path) -> bool {
     let mut magic = [0; 2];
-    std::fs::File::open(program)
-        .and_then(|mut file| file.read_exact(&mut magic))
-        .is_ok()
-        && magic == *b"#!"
+    let read = std::fs::File::open(program).and_then(|mut file| file.read_exact(&mut magic));
+    read.is_ok() && magic == *b"#!"
 }
 
 /// Returns the real path of a file that a program sees at `path`, given the real project directory.
 pub(crate) fn real_path(path: &Path, project_dir: Option<&Path>) -> PathBuf {
-    project_dir
-        .zip(path.strip_prefix(PROJECT_DIR).ok())
-        .map_or_else(|| path.to_owned(), |(dir, file)| dir.join(file))
+    match (project_dir, path.strip_prefix(PROJECT_DIR)) {
+        (Some(dir), Ok(relative)) => dir.join(relative),
+        _ => path.to_owned(),
+    }
 }

@@ -66,17 +66,15 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn new(host: &Host, program: String) -> Output {
-        let (tail, partial_line, stack_traces, panicked, failed_descendants) = Default::default();
-        let (start_ns, host, program) = (host.now_ns(), host.clone(), program.into());
         Output {
-            host,
-            program,
-            tail,
-            partial_line,
-            start_ns,
-            stack_traces,
-            panicked,
-            failed_descendants,
+            host: host.clone(),
+            program: RefCell::new(program),
+            tail: OutputTail::default(),
+            partial_line: RefCell::default(),
+            start_ns: host.now_ns(),
+            stack_traces: Cell::new(0),
+            panicked: Notify::new(),
+            failed_descendants: watch::Sender::default(),
         }
     }
 
@@ -85,7 +83,8 @@ impl Output {
     pub(crate) fn on_descendant_exit(&self, program: &str, status: ExitStatus, stack_trace_ns: Option<u64>) {
         let follows_trace = stack_trace_ns
             .is_some_and(|ns| ns >= self.start_ns + STARTUP_NS && self.host.now_ns() < ns + STACK_TRACE_NS);
-        if is_crash(status) || follows_trace && status.code().is_some_and(|code| code != 0) {
+        let has_error_code = status.code().is_some_and(|code| code != 0);
+        if is_crash(status) || (follows_trace && has_error_code) {
             let description = exit_reason(program, status, &self.tail.to_string());
             self.failed_descendants
                 .send_modify(|failures| failures.push((status, description)));
@@ -97,26 +96,33 @@ impl Output {
         tail.extend(bytes);
         let excess = tail.len().saturating_sub(TAIL_BYTES);
         tail.drain(..excess);
+
         let mut pending = self.partial_line.borrow_mut();
         pending.extend(bytes);
         let Some(newline) = bytes.iter().rposition(|byte| *byte == b'\n') else {
             return;
         };
+
         let end = pending.len() - bytes.len() + newline + 1;
         for line in String::from_utf8_lossy(&pending[..end]).lines() {
-            if line.starts_with("thread '") && line.contains(" panicked at ") {
-                self.panicked.notify_one();
-            }
-            if has_stack_trace(line) {
-                self.stack_traces.update(|count| count + 1);
-            }
-            self.host
-                .sim_state()
-                .record_output(self.host.id(), None, line.to_owned());
-            if LOG_LEVEL.is_some() || output_attribution::is_enabled() {
-                log(&self.host, line);
-            }
+            self.handle_line(line);
         }
         pending.drain(..end);
+    }
+
+    fn handle_line(&self, line: &str) {
+        if line.starts_with("thread '") && line.contains(" panicked at ") {
+            self.panicked.notify_one();
+        }
+        if has_stack_trace(line) {
+            self.stack_traces.update(|count| count + 1);
+        }
+
+        self.host
+            .sim_state()
+            .record_output(self.host.id(), None, line.to_owned());
+        if LOG_LEVEL.is_some() || output_attribution::is_enabled() {
+            log(&self.host, line);
+        }
     }
 }

@@ -6,13 +6,20 @@ use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The number of unread bytes at which writes block, as in a Linux pipe.
 pub(crate) const CAPACITY_BYTES: usize = 64 << 10;
 /// The largest write that is never split (`PIPE_BUF`).
 const ATOMIC_WRITE_BYTES: usize = 4096;
+
+/// Whether a read removes the bytes that it returns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReadMode {
+    Consume,
+    Peek,
+}
 
 /// The state that the two ends share.
 #[derive(Default)]
@@ -45,19 +52,21 @@ impl Pipe {
         self.unread_bytes() >= CAPACITY_BYTES
     }
 
-    /// Returns up to `max_bytes`, and removes them unless `peeks` is set. An empty result is the end of the stream.
-    pub(crate) fn read(&self, max_bytes: usize, peeks: bool) -> Result<Vec<u8>, ErrorKind> {
+    /// Returns up to `max_bytes`. An empty result is the end of the stream.
+    pub(crate) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Vec<u8>, ErrorKind> {
         let was_full = self.is_full();
         let mut bytes = self.bytes.borrow_mut();
         if bytes.is_empty() && max_bytes > 0 {
-            return match self.is_write_closed.get() {
-                true => Ok(Vec::new()),
-                false => Err(ErrorKind::WouldBlock),
+            return if self.is_write_closed.get() {
+                Ok(Vec::new())
+            } else {
+                Err(ErrorKind::WouldBlock)
             };
         }
+
         let length = max_bytes.min(bytes.len());
         let read = bytes.make_contiguous()[..length].to_vec();
-        if !peeks {
+        if mode == ReadMode::Consume {
             bytes.drain(..length);
             if was_full {
                 self.writers.notify();
@@ -74,9 +83,9 @@ impl Pipe {
         if self.is_full() {
             return Err(ErrorKind::WouldBlock);
         }
-        let length = bytes
-            .len()
-            .min((CAPACITY_BYTES - self.unread_bytes()).max(ATOMIC_WRITE_BYTES));
+
+        let room = (CAPACITY_BYTES - self.unread_bytes()).max(ATOMIC_WRITE_BYTES);
+        let length = bytes.len().min(room);
         self.bytes.borrow_mut().extend(&bytes[..length]);
         self.readers.notify();
         Ok(length)
@@ -84,7 +93,8 @@ impl Pipe {
 
     /// Ends the stream.
     pub(crate) fn close_write(&self) {
-        if !self.is_write_closed.replace(true) {
+        let was_closed = self.is_write_closed.replace(true);
+        if !was_closed {
             self.readers.notify();
         }
     }
@@ -114,8 +124,10 @@ fn poll_result<T>(result: Result<T, ErrorKind>, queue: &WaitQueue, context: &Con
 
 impl AsyncRead for PipeReader {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let result = self.0.read(buffer.remaining(), false);
-        poll_result(result.map(|bytes| buffer.put_slice(&bytes)), &self.0.readers, context)
+        let result = self.0.read(buffer.remaining(), ReadMode::Consume);
+        let bytes = ready!(poll_result(result, &self.0.readers, context))?;
+        buffer.put_slice(&bytes);
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -52,33 +52,44 @@ impl Placeholders {
     /// # Errors
     /// Returns an error for the first name that has no value, or that has one but lacks the closing brace.
     pub fn expand(&self, text: &str) -> Result<String, PlaceholderError> {
-        let (mut expanded, mut rest) = (String::new(), text);
+        let mut expanded = String::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
-            let Some((name, after)) = after.split_once('}').filter(|(name, _)| Placeholders::is_name(name)) else {
-                self.check_closed(before, after)?;
-                expanded.extend([before, "{"]);
-                rest = after.strip_prefix('{').unwrap_or(after);
-                continue;
-            };
-            let unknown = || PlaceholderError::Unknown {
-                name: name.to_owned(),
-                known: self.0.keys().cloned().collect(),
-            };
-            expanded.extend([before, self.0.get(name).ok_or_else(unknown)?]);
-            rest = after;
+            expanded.push_str(before);
+            match after.split_once('}') {
+                Some((name, after_name)) if Placeholders::is_name(name) => {
+                    expanded.push_str(self.value(name)?);
+                    rest = after_name;
+                }
+                _ => {
+                    self.check_closed(before, after)?;
+                    expanded.push('{');
+                    rest = after.strip_prefix('{').unwrap_or(after);
+                }
+            }
         }
         Ok(expanded + rest)
     }
 
+    fn value(&self, name: &str) -> Result<&String, PlaceholderError> {
+        self.0.get(name).ok_or_else(|| PlaceholderError::Unknown {
+            name: name.to_owned(),
+            known: self.0.keys().cloned().collect(),
+        })
+    }
+
     /// Checks a brace between `before` and `after` that is not part of a placeholder.
     fn check_closed(&self, before: &str, after: &str) -> Result<(), PlaceholderError> {
-        let (name, rest) = after.split_at(after.find(|c| !is_name_char(c)).unwrap_or(after.len()));
+        let name_length = after.find(|c| !is_name_char(c)).unwrap_or(after.len());
+        let (name, rest) = after.split_at(name_length);
+
         // Shells, YAML and format strings have their own uses for a brace that a name follows.
         let is_closed = rest.split(['{', '\n']).next().is_some_and(|line| line.contains('}'));
-        match self.0.contains_key(name) && !is_closed && !before.ends_with('$') && !rest.starts_with(": ") {
-            true => Err(PlaceholderError::Unclosed(name.to_owned())),
-            false => Ok(()),
+        let has_other_use = is_closed || before.ends_with('$') || rest.starts_with(": ");
+        if self.0.contains_key(name) && !has_other_use {
+            return Err(PlaceholderError::Unclosed(name.to_owned()));
         }
+        Ok(())
     }
 }
 

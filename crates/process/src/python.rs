@@ -18,24 +18,29 @@ const NAMES: [&str; 3] = ["python3", "python", "py"];
 /// are tried.
 pub fn resolve_interpreter(program: PathBuf) -> PathBuf {
     static KNOWN: Mutex<BTreeMap<PathBuf, PathBuf>> = Mutex::new(BTreeMap::new());
-    if !program
-        .file_name()
-        .is_some_and(|name| NAMES.iter().any(|known| name == *known))
-    {
+
+    let name = program.file_name().unwrap_or_default();
+    if !NAMES.iter().any(|known| name == *known) {
         return program;
     }
-    let resolve = |python: &PathBuf| {
-        let others = NAMES
-            .iter()
-            .map(Path::new)
-            .filter(|name| python.components().count() == 1 && name != python);
-        [python.as_path()]
-            .into_iter()
-            .chain(others)
-            .find_map(query)
-            .unwrap_or_else(|| python.clone())
-    };
-    lock(&KNOWN).entry(program).or_insert_with_key(resolve).clone()
+
+    lock(&KNOWN)
+        .entry(program)
+        .or_insert_with_key(|python| find_interpreter(python))
+        .clone()
+}
+
+fn find_interpreter(python: &Path) -> PathBuf {
+    let mut candidates = vec![python];
+    let has_directory = python.components().count() > 1;
+    if !has_directory {
+        candidates.extend(NAMES.iter().map(Path::new).filter(|name| *name != python));
+    }
+
+    candidates
+        .into_iter()
+        .find_map(query)
+        .unwrap_or_else(|| python.to_owned())
 }
 
 fn query(python: &Path) -> Option<PathBuf> {

@@ -1,5 +1,6 @@
 //! Starts commands.
 
+use crate::child::{ChildEnds, SignalSender};
 use crate::error::abort_run;
 use crate::exit_description::file_name;
 use crate::fixed_paths::real_path;
@@ -14,12 +15,14 @@ use std::path::PathBuf;
 struct StartedPrograms(RefCell<Vec<(PathBuf, Vec<String>)>>);
 
 impl StartedPrograms {
-    fn index_of(&self, program: &(PathBuf, Vec<String>)) -> usize {
+    /// Adds a program unless it is known, and returns its index.
+    fn add(&self, program: (PathBuf, Vec<String>)) -> usize {
         let mut programs = self.0.borrow_mut();
-        programs.iter().position(|known| known == program).unwrap_or_else(|| {
-            programs.push(program.clone());
-            programs.len() - 1
-        })
+        if let Some(index) = programs.iter().position(|known| *known == program) {
+            return index;
+        }
+        programs.push(program);
+        programs.len() - 1
     }
 }
 
@@ -48,19 +51,18 @@ impl Command {
     /// Panics if called outside a task of `host`.
     pub fn spawn(&self, host: &Host) -> Child {
         let (mut child, ends) = Child::new(host, file_name(&self.program), self.is_piped);
-        let index = |path: &PathBuf| {
-            host.run_local::<StartedPrograms>()
-                .index_of(&(path.clone(), self.args.clone()))
-        };
-        let resolve = |path: PathBuf| self.resolve(&path, index(&path));
-        match self
-            .find_program()
-            .and_then(|path| linux::spawn(host, &resolve(path), ends))
-        {
+        match self.start(host, ends) {
             Ok(sender) => child.send_signal = sender,
             Err(error) => abort_run(host, &self.program.to_string_lossy(), &error),
         }
         child
+    }
+
+    fn start(&self, host: &Host, ends: ChildEnds) -> Result<SignalSender, ProcessError> {
+        let path = self.find_program()?;
+        let started = host.run_local::<StartedPrograms>();
+        let index = started.add((path.clone(), self.args.clone()));
+        linux::spawn(host, &self.resolve(&path, index), ends)
     }
 
     fn find_program(&self) -> Result<PathBuf, ProcessError> {

@@ -36,7 +36,9 @@ impl WaitQueue {
         let wakers = std::mem::take(&mut waiters.wakers);
         // If epoll instances contain each other, a waker notifies this queue again.
         drop(waiters);
-        wakers.into_iter().for_each(Waker::wake);
+        for waker in wakers {
+            waker.wake();
+        }
     }
 }
 

@@ -34,23 +34,19 @@ impl AssertionFile {
 
     /// Records the lines that have been written since the last call.
     pub(super) fn drain(&self, host: &Host) -> Result<(), ProcessError> {
-        let written = fs::read(&self.path).and_then(|written| fs::write(&self.path, []).and(Ok(written)));
+        let written = fs::read(&self.path).map_err(cannot("read the assertions"))?;
+        fs::write(&self.path, []).map_err(cannot("read the assertions"))?;
+
         let mut pending = self.partial_line.borrow_mut();
         // A writer that does not append leaves a hole where its earlier lines were.
-        pending.extend(
-            written
-                .map_err(cannot("read the assertions"))?
-                .into_iter()
-                .filter(|byte| *byte != 0),
-        );
+        pending.extend(written.into_iter().filter(|byte| *byte != 0));
+
         let end = pending
             .iter()
             .rposition(|byte| *byte == b'\n')
             .map_or(0, |newline| newline + 1);
-        for line in String::from_utf8_lossy(&pending[..end])
-            .lines()
-            .filter(|line| !line.is_empty())
-        {
+        let complete_lines = String::from_utf8_lossy(&pending[..end]);
+        for line in complete_lines.lines().filter(|line| !line.is_empty()) {
             host.sim_state().record_sdk_line(host.id(), line);
         }
         pending.drain(..end);

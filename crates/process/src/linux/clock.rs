@@ -23,6 +23,8 @@ pub(super) const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// The range of the monotonic time at the start of a run, and at the first program after a reboot, in milliseconds.
 const FIRST_UPTIME_MS: Range<u64> = 1_000_000..1_000_000_000;
 const REBOOT_UPTIME_MS: Range<u64> = 5000..15_000;
+/// The key of the random choice of the uptime: "boot" in ASCII.
+const UPTIME_KEY: u64 = 0x626f_6f74;
 /// The resolution of the simulator's timers.
 const TICK_NS: u64 = 1_000_000;
 /// The number of readings after which a frozen clock advances again, because a thread is waiting for it in a loop.
@@ -42,6 +44,30 @@ pub(super) struct Deadline {
     pub is_wall_time: bool,
 }
 
+impl Deadline {
+    /// Returns the deadline at which the clock with this ID shows `ns`.
+    pub(super) fn on_clock(clock_id: i32, ns: u64) -> Deadline {
+        Deadline {
+            ns,
+            is_wall_time: is_wall_clock(clock_id),
+        }
+    }
+}
+
+/// Returns the random monotonic time at which a host's first program after a boot starts.
+fn initial_uptime_ms(host: &Host) -> u64 {
+    let reboots = host.reboot_count();
+    let Range { start, end } = if reboots == 0 {
+        FIRST_UPTIME_MS
+    } else {
+        REBOOT_UPTIME_MS
+    };
+
+    let keys = [UPTIME_KEY, host.id().0.into(), reboots.into()];
+    let random = rng::hash(host.sim_state().seed(), &keys);
+    start + rng::scale_below(random, end - start)
+}
+
 /// The clocks of a host. All times are in nanoseconds.
 pub(super) struct Clock {
     host: Host,
@@ -56,18 +82,8 @@ impl Clock {
         let mut file = File::create_new(path)?;
         file.write_all(&CLOCK_CODE)?;
         file.set_len(2 * PAGE_BYTES as u64)?;
-        let (reboots, seed) = (host.reboot_count(), host.sim_state().seed());
-        let Range { start, end } = if reboots == 0 {
-            FIRST_UPTIME_MS
-        } else {
-            REBOOT_UPTIME_MS
-        };
-        let uptime_ms = start
-            + rng::scale_below(
-                rng::hash(seed, &[0x626f_6f74, host.id().0.into(), reboots.into()]),
-                end - start,
-            );
-        let origin = (uptime_ms * 1_000_000).wrapping_sub(host.local_ns());
+
+        let origin = (initial_uptime_ms(host) * 1_000_000).wrapping_sub(host.local_ns());
         Ok(Clock {
             host: host.clone(),
             origin,
@@ -81,7 +97,7 @@ impl Clock {
 
     /// Returns the monotonic time.
     pub(super) fn now(&self) -> u64 {
-        self.page.words()[0].load(Relaxed).max(self.tick_start())
+        self.page.clock().now_ns.load(Relaxed).max(self.tick_start())
     }
 
     /// Returns the difference between the clock with this ID and the monotonic clock.
@@ -89,6 +105,7 @@ impl Clock {
         if !is_wall_clock(clock_id) {
             return 0;
         }
+
         // `Host::wall_ns` cannot be earlier than the start of the run.
         let step_ns = self
             .host
@@ -99,6 +116,10 @@ impl Clock {
             .saturating_add_signed(step_ns)
     }
 
+    fn wall_offset(&self) -> u64 {
+        self.offset(nix::libc::CLOCK_REALTIME)
+    }
+
     /// Returns the time of the clock with this ID.
     pub(super) fn read(&self, clock_id: i32) -> u64 {
         self.now() + self.offset(clock_id)
@@ -106,23 +127,24 @@ impl Clock {
 
     /// Updates the shared memory before a thread runs.
     pub(super) fn publish(&self) {
-        let [now, yield_at, wall_offset, _] = self.page.words();
-        now.store(self.now(), Relaxed);
-        yield_at.store(self.now() + TICK_NS, Relaxed);
-        wall_offset.store(self.offset(nix::libc::CLOCK_REALTIME), Relaxed);
+        let shared = self.page.clock();
+        shared.now_ns.store(self.now(), Relaxed);
+        shared.yield_at_ns.store(self.now() + TICK_NS, Relaxed);
+        shared.wall_offset_ns.store(self.wall_offset(), Relaxed);
     }
 
     /// Stops the clock until time is next spent. Python reads it in each import, and their number depends on the
     /// machine.
     pub(super) fn freeze(&self) {
-        self.page.words()[3].store(MAX_FROZEN_READINGS, Relaxed);
+        self.page.clock().frozen_readings.store(MAX_FROZEN_READINGS, Relaxed);
     }
 
     /// Accounts for time that a thread has spent running.
     pub(super) async fn spend(&self, duration_ns: u64) {
         let now = self.now() + duration_ns;
-        self.page.words()[0].store(now, Relaxed);
-        self.page.words()[3].store(0, Relaxed);
+        self.page.clock().now_ns.store(now, Relaxed);
+        self.page.clock().frozen_readings.store(0, Relaxed);
+
         while self.now() >= self.tick_start() + TICK_NS {
             self.host.sleep(Duration::from_nanos(TICK_NS)).await;
         }
@@ -137,11 +159,11 @@ impl Clock {
 
     /// Returns the monotonic time of a deadline, if the wall clock does not step.
     pub(super) fn resolve(&self, Deadline { ns, is_wall_time }: Deadline) -> u64 {
-        ns.saturating_sub(if is_wall_time {
-            self.offset(nix::libc::CLOCK_REALTIME)
+        if is_wall_time {
+            ns.saturating_sub(self.wall_offset())
         } else {
-            0
-        })
+            ns
+        }
     }
 
     pub(super) async fn sleep_until(&self, deadline: Deadline) {
@@ -172,21 +194,25 @@ impl Timer {
         on_expiry: impl Fn(u64) + 'static,
     ) -> Timer {
         let next = Rc::new(Cell::new(Some(deadline)));
-        let (task_clock, task_next) = (clock.clone(), next.clone());
+
+        let task_clock = clock.clone();
+        let task_next = next.clone();
         let task = clock.host.spawn(async move {
             while let Some(deadline) = task_next.get() {
                 task_clock.sleep_until(deadline).await;
-                let expiries = 1
-                    + (task_clock.now() - task_clock.resolve(deadline))
-                        .checked_div(interval_ns)
-                        .unwrap_or(0);
-                task_next.set((interval_ns > 0).then(|| Deadline {
+
+                let lateness_ns = task_clock.now() - task_clock.resolve(deadline);
+                let missed = lateness_ns.checked_div(interval_ns).unwrap_or(0);
+                let expiries = 1 + missed;
+                let repeats = interval_ns > 0;
+                task_next.set(repeats.then(|| Deadline {
                     ns: deadline.ns + expiries * interval_ns,
                     ..deadline
                 }));
                 on_expiry(expiries);
             }
         });
+
         Timer {
             next,
             interval_ns,
@@ -197,12 +223,13 @@ impl Timer {
     /// Also calls `on_step` whenever the wall clock is set.
     pub(super) fn watch_steps(&mut self, clock: &Rc<Clock>, on_step: impl Fn() + 'static) {
         let task_clock = clock.clone();
-        let offset = move |clock: &Clock| clock.offset(nix::libc::CLOCK_REALTIME);
-        let mut known = offset(clock);
+        let mut known = clock.wall_offset();
         let task = clock.host.spawn(async move {
             loop {
                 task_clock.host.clock_step().await;
-                if std::mem::replace(&mut known, offset(&task_clock)) != known {
+                let offset = task_clock.wall_offset();
+                if offset != known {
+                    known = offset;
                     on_step();
                 }
             }
@@ -212,17 +239,21 @@ impl Timer {
 
     /// Returns the interval and the time until the next expiry, which is 0 only if there is none.
     pub(super) fn setting(&self, clock: &Clock) -> [u64; 2] {
-        [
-            self.interval_ns,
-            self.next
-                .get()
-                .map_or(0, |next| clock.resolve(next).saturating_sub(clock.now()).max(1000)),
-        ]
+        // A shorter time would become 0 in a `struct timeval`.
+        const MIN_REMAINING_NS: u64 = 1000;
+
+        let remaining_ns = match self.next.get() {
+            Some(next) => clock.resolve(next).saturating_sub(clock.now()).max(MIN_REMAINING_NS),
+            None => 0,
+        };
+        [self.interval_ns, remaining_ns]
     }
 }
 
 impl Drop for Timer {
     fn drop(&mut self) {
-        self.tasks.iter().for_each(AbortHandle::abort);
+        for task in &self.tasks {
+            task.abort();
+        }
     }
 }

@@ -43,13 +43,18 @@ impl Counter {
     }
 
     pub(super) fn read(&self, max_bytes: usize) -> Result<Vec<u8>, Errno> {
-        let amount = match self.value.get() {
-            _ if max_bytes < size_of::<u64>() => return Err(Errno::EINVAL),
-            _ if self.is_cancelled.take() => return Err(Errno::ECANCELED),
-            0 => return Err(Errno::EAGAIN),
-            _ if self.is_semaphore => 1,
-            value => value,
-        };
+        if max_bytes < size_of::<u64>() {
+            return Err(Errno::EINVAL);
+        }
+        let was_cancelled = self.is_cancelled.take();
+        if was_cancelled {
+            return Err(Errno::ECANCELED);
+        }
+        if self.value.get() == 0 {
+            return Err(Errno::EAGAIN);
+        }
+
+        let amount = if self.is_semaphore { 1 } else { self.value.get() };
         self.value.set(self.value.get() - amount);
         Ok(amount.to_ne_bytes().to_vec())
     }

@@ -26,8 +26,30 @@ pub(super) const PATCHED_CPUID: [u8; 2] = [0xf4, 0xa2];
 pub(super) static IS_NEEDED: LazyLock<bool> =
     LazyLock::new(|| std::env::var_os("SCHISM_PATCH_CPUID").is_some() || !raw::can_trap_cpuid());
 
-/// The device, inode and modification time of a file.
-type FileVersion = (u64, u64, i64, i64);
+/// Identifies the contents of a file.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct FileVersion {
+    device: u64,
+    inode: u64,
+    modified_s: i64,
+    modified_subsec_ns: i64,
+}
+
+/// A private, executable mapping of a file.
+struct CodeMapping<'a> {
+    addresses: Range<u64>,
+    /// The offset in the file that is mapped at the first address.
+    offset: u64,
+    path: &'a str,
+}
+
+impl CodeMapping<'_> {
+    /// Returns the address at which an offset of the file is mapped, if any.
+    fn address_of(&self, offset: u64) -> Option<u64> {
+        let address = self.addresses.start + offset.checked_sub(self.offset)?;
+        self.addresses.contains(&address).then_some(address)
+    }
+}
 
 /// The results of [`find_instructions`].
 static SCANNED_FILES: Mutex<BTreeMap<FileVersion, Option<Vec<u64>>>> = Mutex::new(BTreeMap::new());
@@ -36,39 +58,58 @@ static SCANNED_FILES: Mutex<BTreeMap<FileVersion, Option<Vec<u64>>>> = Mutex::ne
 /// could not be searched.
 pub(super) fn apply(tracee: Tracee, address: Option<u64>) -> Result<bool, ProcessError> {
     let maps = std::fs::read(tracee.proc_path("maps")).map_err(cannot("read the mappings of a process"))?;
+
     let mut is_complete = true;
-    for (range, first_offset, path) in String::from_utf8_lossy(&maps).lines().filter_map(parse_code_mapping) {
-        if address.is_some_and(|address| !range.contains(&address)) {
+    for mapping in String::from_utf8_lossy(&maps).lines().filter_map(parse_code_mapping) {
+        if address.is_some_and(|address| !mapping.addresses.contains(&address)) {
             continue;
         }
-        let offsets = find_in_file(&tracee.proc_path(&format!("root{path}")));
-        is_complete &= offsets.is_some();
-        let addresses = offsets
-            .iter()
-            .flatten()
-            .filter_map(|offset| Some(range.start + offset.checked_sub(first_offset)?));
-        for address in addresses.filter(|address| range.contains(address)) {
-            // An aligned word does not extend beyond the mapping.
-            let mut word = tracee.read_code(address & !7)?.to_le_bytes();
-            word[address as usize % 8] = PATCHED_CPUID[0];
-            tracee.write_code(address & !7, u64::from_le_bytes(word))?;
+        let Some(offsets) = find_in_file(&tracee.proc_path(&format!("root{}", mapping.path))) else {
+            is_complete = false;
+            continue;
+        };
+        for address in offsets.into_iter().filter_map(|offset| mapping.address_of(offset)) {
+            patch_instruction(tracee, address)?;
         }
     }
     Ok(is_complete)
 }
 
-/// Parses a line of `/proc/PID/maps` into the addresses, offset and path of a private, executable mapping of a file.
-fn parse_code_mapping(line: &str) -> Option<(Range<u64>, u64, &str)> {
+fn patch_instruction(tracee: Tracee, address: u64) -> Result<(), ProcessError> {
+    // An aligned word does not extend beyond the mapping.
+    let aligned = address & !7;
+    let mut word = tracee.read_code(aligned)?.to_le_bytes();
+    word[address as usize % 8] = PATCHED_CPUID[0];
+    tracee.write_code(aligned, u64::from_le_bytes(word))
+}
+
+/// Parses a line of `/proc/PID/maps`. Returns `None` for other kinds of mapping.
+fn parse_code_mapping(line: &str) -> Option<CodeMapping<'_>> {
     let hex = |text| u64::from_str_radix(text, 16).ok();
     let mut fields = line.split(' ');
     let (start, end) = fields.next()?.split_once('-')?;
-    fields.next().filter(|permissions| permissions.ends_with("xp"))?;
-    Some((hex(start)?..hex(end)?, hex(fields.next()?)?, &line[line.find('/')?..]))
+    let permissions = fields.next()?;
+    let offset = fields.next()?;
+    if !permissions.ends_with("xp") {
+        return None;
+    }
+
+    Some(CodeMapping {
+        addresses: hex(start)?..hex(end)?,
+        offset: hex(offset)?,
+        path: &line[line.find('/')?..],
+    })
 }
 
 fn find_in_file(path: &Path) -> Option<Vec<u64>> {
     let metadata = path.metadata().ok()?;
-    let version = (metadata.dev(), metadata.ino(), metadata.mtime(), metadata.mtime_nsec());
+    let version = FileVersion {
+        device: metadata.dev(),
+        inode: metadata.ino(),
+        modified_s: metadata.mtime(),
+        modified_subsec_ns: metadata.mtime_nsec(),
+    };
+
     let mut files = SCANNED_FILES.lock().ok()?;
     files
         .entry(version)
@@ -79,22 +120,29 @@ fn find_in_file(path: &Path) -> Option<Vec<u64>> {
 /// Returns the offsets of the `cpuid` instructions in an ELF file, or `None` if its functions are unknown.
 fn find_instructions(file: &[u8]) -> Option<Vec<u64>> {
     let elf = ElfBytes::<LittleEndian>::minimal_parse(file).ok()?;
-    let functions = match (unwind_table_functions(&elf), go_functions(&elf)) {
-        (None, None) => return None,
-        (listed, go) => listed.into_iter().chain(go).flatten(),
-    };
+    let listed = unwind_table_functions(&elf);
+    let go = go_functions(&elf);
+    if listed.is_none() && go.is_none() {
+        return None;
+    }
+    let mut functions = listed.unwrap_or_default();
+    functions.extend(go.unwrap_or_default());
+
     let mut offsets = Vec::new();
     for function in functions {
         let code = file.get(function.clone())?;
-        if code.windows(2).any(|bytes| bytes == CPUID) {
-            let instructions = Decoder::with_ip(64, code, function.start as u64, DecoderOptions::NONE).into_iter();
+        if !code.windows(CPUID.len()).any(|bytes| bytes == CPUID) {
+            continue;
+        }
+
+        for instruction in Decoder::with_ip(64, code, function.start as u64, DecoderOptions::NONE) {
             // What follows an invalid instruction may be data, which must not be changed.
-            let valid = instructions.take_while(|found| !found.is_invalid());
-            offsets.extend(
-                valid
-                    .filter(|found| found.code() == Code::Cpuid && found.len() == 2)
-                    .map(|found| found.ip()),
-            );
+            if instruction.is_invalid() {
+                break;
+            }
+            if instruction.code() == Code::Cpuid && instruction.len() == CPUID.len() {
+                offsets.push(instruction.ip());
+            }
         }
     }
     Some(offsets)
@@ -107,10 +155,14 @@ fn unwind_table_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usiz
         .iter()
         .filter(|segment| segment.p_type == elf::abi::PT_LOAD)
         .collect();
+
     let header = elf.section_header_by_name(".eh_frame").ok()??;
-    let table = EhFrame::new(elf.section_data(&header).ok()?.0, gimli::LittleEndian);
+    let (section, _) = elf.section_data(&header).ok()?;
+    let table = EhFrame::new(section, gimli::LittleEndian);
     let bases = BaseAddresses::default().set_eh_frame(header.sh_addr);
-    let (mut entries, mut functions) = (table.entries(&bases), Vec::new());
+    let mut entries = table.entries(&bases);
+
+    let mut functions = Vec::new();
     while let Some(entry) = entries.next().ok()? {
         let CieOrFde::Fde(entry) = entry else { continue };
         let function = entry.parse(EhFrame::cie_from_offset).ok()?;
@@ -118,8 +170,10 @@ fn unwind_table_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usiz
         let segment = segments
             .iter()
             .find(|segment| start.wrapping_sub(segment.p_vaddr) < segment.p_filesz);
-        let offset = segment.map(|segment| (segment.p_offset + (start - segment.p_vaddr)) as usize);
-        functions.extend(offset.map(|offset| offset..offset + function.len() as usize));
+        if let Some(segment) = segment {
+            let offset = (segment.p_offset + (start - segment.p_vaddr)) as usize;
+            functions.push(offset..offset + function.len() as usize);
+        }
     }
     Some(functions)
 }
@@ -130,16 +184,21 @@ fn go_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usize>>> {
     // Only short assembly functions use the instruction, but one may follow another without padding.
     const MAX_DISTANCE_BYTES: usize = 1024;
     const INT3: u8 = 0xcc;
+
     let section = |name| elf.section_header_by_name(name).ok().flatten();
-    let header = section(".go.buildinfo")
-        .or(section(".gopclntab"))
-        .and(section(".text"))?;
-    let (code, offset) = (elf.section_data(&header).ok()?.0, header.sh_offset as usize);
-    let function = |found: usize| {
-        let mut starts = (found.saturating_sub(MAX_DISTANCE_BYTES)..=found).rev();
-        let start = starts.find(|start| (offset + start).is_multiple_of(16) && code[..*start].ends_with(&[INT3]))?;
-        Some(offset + start..offset + found + CPUID.len())
-    };
+    let is_go = section(".go.buildinfo").is_some() || section(".gopclntab").is_some();
+    if !is_go {
+        return None;
+    }
+    let header = section(".text")?;
+    let (code, _) = elf.section_data(&header).ok()?;
+    let offset = header.sh_offset as usize;
+
+    let is_function_start = |at: &usize| (offset + at).is_multiple_of(16) && code[..*at].ends_with(&[INT3]);
     let candidates = code.windows(2).enumerate().filter(|(_, bytes)| *bytes == CPUID);
-    Some(candidates.filter_map(|(found, _)| function(found)).collect())
+    let functions = candidates.filter_map(|(found, _)| {
+        let start = (found.saturating_sub(MAX_DISTANCE_BYTES)..=found).rfind(is_function_start)?;
+        Some(offset + start..offset + found + CPUID.len())
+    });
+    Some(functions.collect())
 }

@@ -13,11 +13,11 @@ use super::tcp::TcpSocket;
 use super::udp::UdpSocket;
 use super::unix::{self, UnixSocket};
 use crate::output::Output;
-use crate::pipe::{PipeReader, PipeWriter};
+use crate::pipe::{PipeReader, PipeWriter, ReadMode};
 use nix::errno::Errno;
-use nix::libc::{AF_INET, SOCK_STREAM};
+use nix::libc::{AF_INET, O_NONBLOCK, SOCK_STREAM};
 use nix::poll::PollFlags;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::SocketAddr;
@@ -53,6 +53,13 @@ pub(super) struct OpenFile {
     pub options: RefCell<BTreeMap<OptionKey, Vec<u8>>>,
 }
 
+impl OpenFile {
+    /// Returns the value to which the program has set a socket option.
+    pub(super) fn option(&self, key: OptionKey) -> Option<Ref<'_, Vec<u8>>> {
+        Ref::filter_map(self.options.borrow(), |options| options.get(&key)).ok()
+    }
+}
+
 /// The kinds of simulated file.
 pub(super) enum Object {
     PipeReader(PipeReader),
@@ -76,10 +83,11 @@ pub(super) enum Object {
 }
 
 impl Descriptor {
-    pub(super) fn new(object: Object, is_nonblocking: bool) -> Descriptor {
+    /// Opens a simulated file with the flags of open(2).
+    pub(super) fn new(object: Object, flags: i32) -> Descriptor {
         Descriptor::Simulated(Rc::new(OpenFile {
             object,
-            is_nonblocking: is_nonblocking.into(),
+            is_nonblocking: Cell::new(flags & O_NONBLOCK != 0),
             options: RefCell::default(),
         }))
     }
@@ -101,13 +109,13 @@ pub(super) fn encode_address(address: SocketAddr) -> Vec<u8> {
 
 impl Object {
     /// Reads without blocking. A datagram is returned whole.
-    pub(super) fn read(&self, max_bytes: usize, peeks: bool) -> Result<Message, Errno> {
+    pub(super) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Message, Errno> {
         let bytes = match self {
-            Object::PipeReader(PipeReader(pipe)) => pipe.read(max_bytes, peeks).map_err(to_errno),
-            Object::Unix(socket) | Object::Netlink(socket) => return socket.read(max_bytes, peeks),
-            Object::Tcp(socket) => socket.read(max_bytes, peeks),
+            Object::PipeReader(PipeReader(pipe)) => pipe.read(max_bytes, mode).map_err(to_errno),
+            Object::Unix(socket) | Object::Netlink(socket) => return socket.read(max_bytes, mode),
+            Object::Tcp(socket) => socket.read(max_bytes, mode),
             Object::Udp(socket) => {
-                let (bytes, sender) = socket.borrow_mut().receive(peeks)?;
+                let (bytes, sender) = socket.borrow_mut().receive(mode)?;
                 return Ok(Message {
                     sender: encode_address(sender),
                     ..bytes.into()
@@ -147,7 +155,9 @@ impl Object {
             Object::Tcp(socket) => socket.with_stream(|stream| stream.unread_bytes()).unwrap_or(0),
             Object::PipeWriter(PipeWriter(pipe)) => pipe.unread_bytes(),
             Object::EventFd(_) | Object::TimerFd { .. } => 0,
-            _ => self.read(usize::MAX, true).map_or(0, |message| message.bytes.len()),
+            _ => self
+                .read(usize::MAX, ReadMode::Peek)
+                .map_or(0, |message| message.bytes.len()),
         }
     }
 

@@ -58,18 +58,39 @@ impl Wake for Candidate {
 }
 
 impl Entry {
+    /// Creates an entry that has not been added yet.
+    fn new(fd: i32, file: Weak<dyn Pollable>, waiters: Arc<WaitQueue>) -> Entry {
+        let candidate = Arc::new(Candidate {
+            is_marked: AtomicBool::new(false),
+            waiters,
+        });
+        Entry {
+            fd,
+            file,
+            event: None,
+            is_disabled: false,
+            candidate,
+        }
+    }
+
     /// Returns the event to report, if any. The entry stays marked only if there is one.
     fn poll(&self) -> Option<Event> {
         let is_marked = &self.candidate.is_marked;
-        let [interest, data @ ..] = self.event.filter(|_| is_marked.load(Relaxed) && !self.is_disabled)?;
+        let [interest, data_low, data_high] = self.event?;
+        if self.is_disabled || !is_marked.load(Relaxed) {
+            return None;
+        }
+
         is_marked.store(false, Relaxed);
         let waker = Waker::from(self.candidate.clone());
-        let events = self
-            .file
-            .upgrade()?
-            .poll_for(PollFlags::from_bits_retain(interest as i16), &waker);
-        is_marked.fetch_or(!events.is_empty(), Relaxed);
-        (!events.is_empty()).then_some([events.bits() as u32, data[0], data[1]])
+        let file = self.file.upgrade()?;
+        let events = file.poll_for(PollFlags::from_bits_retain(interest as i16), &waker);
+        if events.is_empty() {
+            return None;
+        }
+
+        is_marked.store(true, Relaxed);
+        Some([events.bits() as u32, data_low, data_high])
     }
 
     fn has_flag(&self, flag: i32) -> bool {
@@ -80,25 +101,19 @@ impl Entry {
 impl Epoll {
     /// Adds, modifies or removes an entry. See epoll_ctl(2).
     pub(super) fn control(&self, operation: i32, fd: i32, file: Rc<dyn Pollable>, event: Event) -> Result<(), Errno> {
-        let (mut entries, file) = (self.entries.borrow_mut(), Rc::downgrade(&file));
+        let mut entries = self.entries.borrow_mut();
         entries.retain(|entry| entry.file.strong_count() > 0);
-        let index = entries
-            .iter()
-            .position(|entry| entry.fd == fd && entry.file.ptr_eq(&file))
-            .unwrap_or_else(|| {
-                let candidate = Arc::new(Candidate {
-                    is_marked: AtomicBool::new(false),
-                    waiters: self.waiters.clone(),
-                });
-                entries.push(Entry {
-                    fd,
-                    file,
-                    event: None,
-                    is_disabled: false,
-                    candidate,
-                });
+
+        let file = Rc::downgrade(&file);
+        let is_same = |entry: &Entry| entry.fd == fd && entry.file.ptr_eq(&file);
+        let index = match entries.iter().position(is_same) {
+            Some(index) => index,
+            None => {
+                entries.push(Entry::new(fd, file, self.waiters.clone()));
                 entries.len() - 1
-            });
+            }
+        };
+
         let entry = &mut entries[index];
         entry.event = match (operation, entry.event) {
             (EPOLL_CTL_ADD, None) | (EPOLL_CTL_MOD, Some(_)) => Some(event),
@@ -115,7 +130,9 @@ impl Epoll {
     /// Returns up to `limit` events, and wakes `waker` when there may be more.
     pub(super) fn take_events(&self, limit: usize, waker: &Waker) -> Vec<Event> {
         self.waiters.register(waker);
-        let (mut entries, mut events) = (self.entries.borrow_mut(), Vec::new());
+
+        let mut entries = self.entries.borrow_mut();
+        let mut events = Vec::new();
         for index in 0..entries.len() {
             let entry = &mut entries[index];
             let Some(event) = entry.poll() else { continue };

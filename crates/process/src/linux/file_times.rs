@@ -1,6 +1,7 @@
 //! Replaces the parts of a file's status that differ between runs.
 
 use super::clock::NANOS_PER_SECOND;
+use super::process::Credentials;
 use nix::libc::{S_IFDIR, S_IFMT};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -18,11 +19,14 @@ const GROUP: usize = 4;
 const BLOCK_SIZE: usize = 7;
 const ACCESSED: usize = 9;
 const MODIFIED: usize = 11;
+const CHANGED: usize = 13;
 
 /// Returns the status of a pipe or socket with this file type.
 pub(super) fn special_file(file_type: u32) -> Stat {
     let mut stat = Stat::default();
-    (stat[LINKS], stat[MODE], stat[BLOCK_SIZE]) = (1, u64::from(file_type | 0o600), 4096);
+    stat[LINKS] = 1;
+    stat[MODE] = u64::from(file_type | 0o600);
+    stat[BLOCK_SIZE] = 4096;
     stat
 }
 
@@ -46,15 +50,13 @@ pub(super) struct FileTimes {
 impl FileTimes {
     /// Creates the table from the metadata of the sandbox's writable directory.
     pub(super) fn new(root: &Metadata, initial_ns: u64) -> FileTimes {
-        let (disk_device, modified_ns, devices) = Default::default();
-        let real_start = [root.atime() as u64, root.atime_nsec() as u64];
         FileTimes {
             device: root.dev(),
-            disk_device,
-            real_start,
+            disk_device: Cell::default(),
+            real_start: [root.atime() as u64, root.atime_nsec() as u64],
             initial_ns,
-            modified_ns,
-            devices,
+            modified_ns: RefCell::default(),
+            devices: RefCell::default(),
         }
     }
 
@@ -72,35 +74,50 @@ impl FileTimes {
     }
 
     /// Makes a status the same in every run. The times of access and of the last change become that of modification.
-    /// `owner` is the user and group to which writable files appear to belong, if not to their real ones.
-    pub(super) fn normalize(&self, stat: &mut Stat, owner: Option<[u32; 2]>) {
+    /// If `owner` is set, writable files appear to belong to its effective user and group.
+    pub(super) fn normalize(&self, stat: &mut Stat, owner: Option<Credentials>) {
         let is_writable = stat[DEVICE] == self.device || Some(stat[DEVICE]) == self.disk_device.get();
-        if let Some([user, group]) = owner.filter(|_| is_writable) {
-            (stat[MODE], stat[GROUP]) = (u64::from(user) << 32 | u64::from(stat[MODE] as u32), group.into());
+        let mode = stat[MODE] as u32;
+        if is_writable && let Some(owner) = owner {
+            stat[MODE] = (u64::from(owner.user.effective) << 32) | u64::from(mode);
+            stat[GROUP] = owner.group.effective.into();
         }
+
         let mut modified = [stat[MODIFIED], stat[MODIFIED + 1]];
         // Any new file changes the time of its directory, and Python then lists the directory again at the next import.
-        let is_machine_directory = stat[MODE] as u32 & S_IFMT == S_IFDIR && !is_writable;
-        if is_machine_directory || modified >= self.real_start {
-            let written = self
-                .modified_ns
-                .borrow()
-                .get(&stat[INODE])
-                .copied()
-                .filter(|_| stat[DEVICE] == self.device);
-            let wall_ns = written.unwrap_or(self.initial_ns);
+        let is_machine_directory = mode & S_IFMT == S_IFDIR && !is_writable;
+        let is_stamped_by_real_clock = modified >= self.real_start;
+        if is_machine_directory || is_stamped_by_real_clock {
+            let wall_ns = self.written_ns(stat).unwrap_or(self.initial_ns);
             modified = [wall_ns / NANOS_PER_SECOND, wall_ns % NANOS_PER_SECOND];
         }
-        stat[ACCESSED..][..6].copy_from_slice([modified; 3].as_flattened());
-        // The kernel assigns new numbers to each sandbox, and the number of the machine's file systems varies.
-        stat[DEVICE] = match stat[DEVICE] {
-            device if device == self.device => 1,
-            device if Some(device) == self.disk_device.get() => 2,
-            device => {
-                let mut devices = self.devices.borrow_mut();
-                let next = 3 + devices.len() as u64;
-                *devices.entry(device).or_insert(next)
-            }
-        };
+        for time in [ACCESSED, MODIFIED, CHANGED] {
+            stat[time..time + 2].copy_from_slice(&modified);
+        }
+
+        stat[DEVICE] = self.stable_device_number(stat[DEVICE]);
+    }
+
+    /// Returns the time at which a program last wrote a file in the sandbox's memory.
+    fn written_ns(&self, stat: &Stat) -> Option<u64> {
+        if stat[DEVICE] != self.device {
+            return None;
+        }
+        self.modified_ns.borrow().get(&stat[INODE]).copied()
+    }
+
+    /// Returns the number under which programs see a device. The kernel assigns new numbers to each sandbox, and the
+    /// number of the machine's file systems varies.
+    fn stable_device_number(&self, device: u64) -> u64 {
+        if device == self.device {
+            return 1;
+        }
+        if Some(device) == self.disk_device.get() {
+            return 2;
+        }
+
+        let mut devices = self.devices.borrow_mut();
+        let next = 3 + devices.len() as u64;
+        *devices.entry(device).or_insert(next)
     }
 }

@@ -23,7 +23,8 @@ pub(super) struct Futexes(RefCell<Vec<(Futex, Weak<WaitQueue>)>>);
 impl Futexes {
     /// Adds a waiter. It is notified when it is woken, and stops waiting when it is dropped.
     pub(super) fn add_waiter(&self, futex: Futex) -> Rc<WaitQueue> {
-        let (mut waiters, waiter) = (self.0.borrow_mut(), Rc::default());
+        let waiter = Rc::default();
+        let mut waiters = self.0.borrow_mut();
         waiters.retain(|(_, waiter)| waiter.strong_count() > 0);
         waiters.push((futex, Rc::downgrade(&waiter)));
         waiter
@@ -36,7 +37,7 @@ impl Futexes {
             self.wake_if(u64::MAX, |other| other.is_shared && other.process != futex.process);
         }
         self.wake_if(limit, |other| {
-            (other.process, other.address) == (futex.process, futex.address) && other.bitset & futex.bitset != 0
+            other.process == futex.process && other.address == futex.address && other.bitset & futex.bitset != 0
         })
     }
 
@@ -49,7 +50,12 @@ impl Futexes {
     fn wake_if(&self, limit: u64, is_selected: impl Fn(&Futex) -> bool) -> u64 {
         let mut waiters = self.0.borrow_mut();
         let selected = waiters.extract_if(.., |(futex, _)| is_selected(futex));
-        let woken = selected.filter_map(|(_, waiter)| waiter.upgrade()).take(limit as usize);
-        woken.map(|waiter| waiter.notify()).count() as u64
+
+        let mut woken = 0;
+        for waiter in selected.filter_map(|(_, waiter)| waiter.upgrade()).take(limit as usize) {
+            waiter.notify();
+            woken += 1;
+        }
+        woken
     }
 }

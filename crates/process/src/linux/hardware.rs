@@ -30,7 +30,8 @@ pub(super) const RESOURCE_LIMITS: ResourceLimits = {
 
 /// Returns the limit that the kernel enforces. It is lower than the one that programs see if the user's is lower.
 pub(super) fn enforced_limit(resource: Resource) -> u64 {
-    RESOURCE_LIMITS[resource as usize][1].min(getrlimit(resource).maximum.unwrap_or(RLIM_INFINITY))
+    let [_, hard_limit] = RESOURCE_LIMITS[resource as usize];
+    hard_limit.min(getrlimit(resource).maximum.unwrap_or(RLIM_INFINITY))
 }
 
 /// The feature flags in ECX of leaf 1, EBX of leaf 7 and ECX of leaf 0x8000_0001: those of x86-64-v3, and AES and
@@ -50,7 +51,9 @@ pub(super) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
     // The real processor executes `xsave`, so the area must hold the state of any, including the tiles of AMX.
     const XSAVE_BYTES: u32 = 11_008;
     const BRAND: [u8; 48] = *b"Simulated x86-64-v3 processor                  \0";
+    // "AuthenticAMD", in EBX, EDX and ECX.
     let with_vendor = |max_leaf| [max_leaf, 0x6874_7541, 0x444d_4163, 0x6974_6e65];
+
     match (leaf, subleaf) {
         (0, _) => with_vendor(0xd),
         (1, _) => [0x0080_0f12, 0x800, FEATURES[0], 0x078b_fbff],
@@ -78,6 +81,7 @@ pub(super) static REAL_MACHINE: LazyLock<BTreeMap<String, String>> = LazyLock::n
         .trim_matches(['\0', ' '])
         .to_owned();
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+
     let properties = [
         ("schism", env!("CARGO_PKG_VERSION").to_owned()),
         ("kernel", kernel.trim_end().to_owned()),

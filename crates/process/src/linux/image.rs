@@ -18,6 +18,9 @@ use syscalls::Sysno;
 
 /// The code segment of 64-bit programs.
 const USER_CODE_SEGMENT: u64 = 0x33;
+/// The encodings of the instructions that read the time stamp counter.
+const RDTSC: [u8; 2] = [0x0f, 0x31];
+const RDTSCP: [u8; 3] = [0x0f, 0x01, 0xf9];
 
 /// Prepares a process that is at [`Stop::Exec`](super::tracee::Stop::Exec).
 pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), ProcessError> {
@@ -25,17 +28,35 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), Proc
     if tracee.registers()?.cs != USER_CODE_SEGMENT {
         return Err(ProcessError::Unsupported("32-bit programs".into()));
     }
+
     let auxv = std::fs::read(tracee.proc_path("auxv")).map_err(cannot("read the auxiliary vector"))?;
-    let mut entries = auxv.chunks_exact(16).map(bytemuck::pod_read_unaligned::<[u64; 2]>);
-    let random_address = entries
-        .clone()
-        .find(|[key, _]| *key == libc::AT_RANDOM)
-        .map_or(0, |[_, value]| value);
+    let random_address = auxiliary_value(&auxv, libc::AT_RANDOM).unwrap_or(0);
     tracee
         .write_optional(random_address, random_bytes)
         .map_err(cannot("seed a program"))?;
 
     let injector = Injector::new(tracee)?;
+    let clock_code = map_clock(&injector)?;
+    if !*cpuid_patch::IS_NEEDED {
+        injector.call("trap `cpuid`", Sysno::arch_prctl, &[Int(ARCH_SET_CPUID.into()), Int(0)])?;
+    }
+    injector.restore()?;
+
+    // A program without a vDSO makes system calls instead.
+    match auxiliary_value(&auxv, libc::AT_SYSINFO_EHDR) {
+        Some(vdso) => redirect_vdso(tracee, vdso, clock_code),
+        None => Ok(()),
+    }
+}
+
+/// Returns the value of an entry of the auxiliary vector. See getauxval(3).
+fn auxiliary_value(auxv: &[u8], wanted: u64) -> Option<u64> {
+    let mut entries = auxv.chunks_exact(16).map(bytemuck::pod_read_unaligned::<[u64; 2]>);
+    entries.find(|[key, _]| *key == wanted).map(|[_, value]| value)
+}
+
+/// Maps the code and the data of the clock into the process, and returns their address.
+fn map_clock(injector: &Injector) -> Result<u64, ProcessError> {
     let call = |syscall, args: &[Arg]| injector.call("map the simulated clock", syscall, args);
     let fd = call(Sysno::open, &[Str(CLOCK_FILE), Int(libc::O_RDWR.into())])?;
     let protection = libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC;
@@ -44,38 +65,40 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), Proc
         &[0, 2 * PAGE_BYTES as i64, protection.into(), libc::MAP_SHARED.into(), fd].map(Int),
     )?;
     call(Sysno::close, &[Int(fd)])?;
-    if !*cpuid_patch::IS_NEEDED {
-        injector.call("trap `cpuid`", Sysno::arch_prctl, &[Int(ARCH_SET_CPUID.into()), Int(0)])?;
-    }
-    injector.restore()?;
+    Ok(code as u64)
+}
 
-    // A program without a vDSO makes system calls instead.
-    let Some([_, vdso]) = entries.find(|[key, _]| *key == libc::AT_SYSINFO_EHDR) else {
-        return Ok(());
-    };
+/// Overwrites the start of each function of the vDSO with a jump to its replacement in `clock_code`.
+fn redirect_vdso(tracee: Tracee, vdso: u64, clock_code: u64) -> Result<(), ProcessError> {
+    const JUMP_OPCODE: u64 = 0xe9;
+    const JUMP_BYTES: u64 = 5;
+
     for (function, offset) in find_vdso_functions(tracee, vdso).map_err(cannot("parse the vDSO"))? {
-        const JUMP_OPCODE: u64 = 0xe9;
-        const JUMP_BYTES: u64 = 5;
-        let distance = (code as u64 + offset).wrapping_sub(function + JUMP_BYTES) as u32;
-        let following = tracee.read_code(function)? & u64::MAX << (8 * JUMP_BYTES);
-        tracee.write_code(function, JUMP_OPCODE | u64::from(distance) << 8 | following)?;
+        let distance = (clock_code + offset).wrapping_sub(function + JUMP_BYTES) as u32;
+        let jump = JUMP_OPCODE | (u64::from(distance) << 8);
+        let following = tracee.read_code(function)? & (u64::MAX << (8 * JUMP_BYTES));
+        tracee.write_code(function, jump | following)?;
     }
     Ok(())
 }
 
 /// Returns the address of each function to replace in the vDSO at `base`, and the offset of its replacement.
 fn find_vdso_functions(tracee: Tracee, base: u64) -> io::Result<Vec<(u64, u64)>> {
-    // The image ends with the section headers. These are the offsets of `e_shoff` and `e_shnum`.
-    let length = tracee.read::<u64>(base + 40)? as usize + 64 * usize::from(tracee.read::<u16>(base + 60)?);
-    let image = tracee.read_slice::<u8>(base, length)?;
+    const E_SHOFF: u64 = 40;
+    const E_SHNUM: u64 = 60;
+    const SECTION_HEADER_BYTES: usize = 64;
+
+    // The image ends with the section headers.
+    let headers_offset = tracee.read::<u64>(base + E_SHOFF)? as usize;
+    let header_count = usize::from(tracee.read::<u16>(base + E_SHNUM)?);
+    let image = tracee.read_slice::<u8>(base, headers_offset + header_count * SECTION_HEADER_BYTES)?;
+
     let table = ElfBytes::<LittleEndian>::minimal_parse(&image).and_then(|elf| elf.dynamic_symbol_table());
     let (symbols, names) = table.ok().flatten().ok_or(io::ErrorKind::InvalidData)?;
     let functions = symbols.iter().filter_map(|symbol| {
         let name = names.get(symbol.st_name as usize).ok()?;
-        VDSO_FUNCTIONS
-            .iter()
-            .find(|(known, _)| *known == name)
-            .map(|(_, offset)| (base + symbol.st_value, *offset))
+        let (_, offset) = VDSO_FUNCTIONS.iter().find(|(known, _)| *known == name)?;
+        Some((base + symbol.st_value, *offset))
     });
     Ok(functions.collect())
 }
@@ -93,44 +116,42 @@ pub(super) fn emulate_instruction(tracee: Tracee, now_ns: u64) -> Result<Option<
     if tracee.signal_code()? != libc::SI_KERNEL {
         return Ok(None);
     }
-    let registers = tracee.registers()?;
-    let with_time = user_regs_struct {
-        rax: now_ns & 0xffff_ffff,
-        rdx: now_ns >> 32,
-        ..registers
+    let mut registers = tracee.registers()?;
+    let Ok(code) = tracee.read::<[u8; 3]>(registers.rip) else {
+        return Ok(None);
     };
-    let (instruction, emulated) = match tracee.read::<[u8; 3]>(registers.rip) {
-        Ok([0x0f, 0x31, _]) => (
-            Instruction::Rdtsc,
-            user_regs_struct {
-                rip: registers.rip + 2,
-                ..with_time
-            },
-        ),
-        // rdtscp
-        Ok([0x0f, 0x01, 0xf9]) => (
-            Instruction::Rdtsc,
-            user_regs_struct {
-                rip: registers.rip + 3,
-                rcx: 0,
-                ..with_time
-            },
-        ),
-        Ok([first, second, _]) if [CPUID, PATCHED_CPUID].contains(&[first, second]) => {
-            let [rax, rbx, rcx, rdx] = hardware::cpuid(registers.rax as u32, registers.rcx as u32).map(u64::from);
-            (
-                Instruction::Cpuid,
-                user_regs_struct {
-                    rip: registers.rip + 2,
-                    rax,
-                    rbx,
-                    rcx,
-                    rdx,
-                    ..registers
-                },
-            )
-        }
-        _ => return Ok(None),
+
+    let instruction = if code.starts_with(&RDTSC) {
+        set_time_stamp(&mut registers, now_ns);
+        registers.rip += RDTSC.len() as u64;
+        Instruction::Rdtsc
+    } else if code == RDTSCP {
+        set_time_stamp(&mut registers, now_ns);
+        // The ID of the CPU.
+        registers.rcx = 0;
+        registers.rip += RDTSCP.len() as u64;
+        Instruction::Rdtsc
+    } else if code.starts_with(&CPUID) || code.starts_with(&PATCHED_CPUID) {
+        set_cpuid_result(&mut registers);
+        registers.rip += CPUID.len() as u64;
+        Instruction::Cpuid
+    } else {
+        return Ok(None);
     };
-    tracee.set_registers(emulated).map(|()| Some(instruction))
+
+    tracee.set_registers(registers)?;
+    Ok(Some(instruction))
+}
+
+fn set_time_stamp(registers: &mut user_regs_struct, now_ns: u64) {
+    registers.rax = now_ns & 0xffff_ffff;
+    registers.rdx = now_ns >> 32;
+}
+
+fn set_cpuid_result(registers: &mut user_regs_struct) {
+    let [eax, ebx, ecx, edx] = hardware::cpuid(registers.rax as u32, registers.rcx as u32);
+    registers.rax = eax.into();
+    registers.rbx = ebx.into();
+    registers.rcx = ecx.into();
+    registers.rdx = edx.into();
 }

@@ -46,7 +46,8 @@ impl<T> Incoming<T> {
         if self.first.is_none() {
             let waker = Waker::from(self.waiters.clone());
             if let Poll::Ready(item) = self.arrival.as_mut().poll(&mut Context::from_waker(&waker)) {
-                (self.first, self.arrival) = (Some(item.map_err(|error| to_errno(error.kind()))), (self.receive)());
+                self.first = Some(item.map_err(|error| to_errno(error.kind())));
+                self.arrival = (self.receive)();
             }
         }
         self.first.as_ref()
@@ -65,9 +66,11 @@ impl<T> Incoming<T> {
     /// Returns whether an item has arrived, and wakes `waker` when that may have changed.
     pub(super) fn poll(&mut self, waker: &Waker) -> PollFlags {
         self.waiters.register(waker);
-        self.peek().map_or(PollFlags::empty(), |item| {
-            if item.is_ok() { READABLE } else { PollFlags::POLLERR }
-        })
+        match self.peek() {
+            Some(Ok(_)) => READABLE,
+            Some(Err(_)) => PollFlags::POLLERR,
+            None => PollFlags::empty(),
+        }
     }
 }
 

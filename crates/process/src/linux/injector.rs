@@ -14,7 +14,7 @@ use syscalls::Sysno;
 /// The `syscall` instruction.
 const SYSCALL: u64 = 0x05_0f;
 /// The memory below the stack pointer that a function may use, in bytes.
-const RED_ZONE_BYTES: u64 = 128;
+pub(super) const RED_ZONE_BYTES: u64 = 128;
 
 /// An argument of an injected system call.
 #[derive(Clone, Copy)]
@@ -79,16 +79,20 @@ impl Injector {
     /// returns 0 at [`Stop::Exec`].
     pub(super) fn run(&self, syscall: Sysno, args: &[Arg]) -> io::Result<(u64, Option<Tracee>)> {
         let mut free = self.scratch_end;
-        let args: Vec<u64> = args
-            .iter()
-            .map(|arg| self.place(*arg, &mut free))
-            .collect::<Result<_, _>>()?;
+        let mut values = Vec::new();
+        for arg in args {
+            let value = self.place(*arg, &mut free)?;
+            values.push(value);
+        }
         let registers = user_regs_struct {
             orig_rax: NO_SYSCALL,
-            ..with_syscall(self.original_registers, syscall, &args)
+            ..with_syscall(self.original_registers, syscall, &values)
         };
         self.tracee.set_registers(registers).map_err(io::Error::other)?;
-        let (mut child, mut boundaries) = (None, 0);
+
+        // The thread stops when the call begins, and again when it ends.
+        let mut boundaries = 0;
+        let mut child = None;
         while boundaries < 2 {
             match self.tracee.finish_syscall().map_err(io::Error::other)? {
                 Stop::SyscallBoundary => boundaries += 1,
@@ -98,10 +102,9 @@ impl Injector {
                 Stop::Syscall | Stop::Signal(_) => {}
             }
         }
-        Ok((
-            syscall_result(self.tracee.registers().map_err(io::Error::other)?.rax)?,
-            child,
-        ))
+
+        let registers = self.tracee.registers().map_err(io::Error::other)?;
+        Ok((syscall_result(registers.rax)?, child))
     }
 
     /// Copies the data of `arg` to the memory below `free`, and returns the value of its register.
@@ -111,11 +114,16 @@ impl Injector {
             Arg::Str(text) => self.place(Arg::Bytes(&[text.as_bytes(), &[0]].concat()), free),
             Arg::Bytes(bytes) => {
                 *free = (*free - bytes.len() as u64) & !15;
-                self.tracee.write_slice(*free, bytes).map(|()| *free)
+                self.tracee.write_slice(*free, bytes)?;
+                Ok(*free)
             }
             Arg::Strings(texts) => {
-                let pointers = texts.iter().map(|text| self.place(Arg::Str(text), free)).chain([Ok(0)]);
-                let pointers: Vec<u64> = pointers.collect::<Result<_, _>>()?;
+                let mut pointers = Vec::new();
+                for text in texts {
+                    let pointer = self.place(Arg::Str(text), free)?;
+                    pointers.push(pointer);
+                }
+                pointers.push(0);
                 self.place(Arg::Bytes(bytemuck::cast_slice(&pointers)), free)
             }
         }

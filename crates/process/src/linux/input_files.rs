@@ -3,6 +3,7 @@
 //! If in doubt, a file is not part of the system, because only a change of the system can count as a fix.
 
 use super::machine::Machine;
+use super::process::Process;
 use crate::exit_description::file_name;
 use crate::fixed_paths::{FIXED_ROOT, PROJECT_TREE, real_path};
 use std::path::Path;
@@ -19,17 +20,38 @@ pub(super) fn is_machine_path(path: &Path) -> bool {
     path.starts_with(FIXED_ROOT) || !["/dev", "/proc", "/sys"].iter().any(|dir| path.starts_with(dir))
 }
 
+fn is_generated(path: &Path) -> bool {
+    path.iter().any(|part| {
+        GENERATED
+            .iter()
+            .any(|name| part.as_encoded_bytes().starts_with(name.as_bytes()))
+    })
+}
+
+fn is_interpreter(path: &Path) -> bool {
+    let name = file_name(path);
+    let without_version = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    INTERPRETERS.contains(&without_version)
+}
+
+/// The part that a file plays in a run.
+pub(super) enum InputKind {
+    SystemUnderTest,
+    Other,
+}
+
 impl Machine {
     /// Records a file that a program has opened as `path`. `resolved` is that path without symbolic links.
     pub(super) fn record_file(&self, path: &Path, resolved: &Path) {
         let project_dir = self.sandbox.project_dir().filter(|dir| dir.parent().is_some());
         let is_in_project = project_dir.is_some_and(|dir| path.starts_with(PROJECT_TREE) || resolved.starts_with(dir));
-        let is_generated = resolved.iter().any(|part| {
-            GENERATED
-                .iter()
-                .any(|name| part.as_encoded_bytes().starts_with(name.as_bytes()))
-        });
-        self.record_input(resolved, is_in_project && !is_generated);
+        let kind = if is_in_project && !is_generated(resolved) {
+            InputKind::SystemUnderTest
+        } else {
+            InputKind::Other
+        };
+        self.record_input(resolved, kind);
+
         // Python reads the bytecode of a module instead of its source, unless that has changed.
         if let Some(cache) = resolved.parent().filter(|dir| dir.ends_with("__pycache__")) {
             let source = format!("{}.py", file_name(resolved).split('.').next().unwrap_or_default());
@@ -37,25 +59,29 @@ impl Machine {
         }
     }
 
-    /// Records an executable. `is_main` is whether it runs in the process that a command has started.
-    pub(super) fn record_executable(&self, path: &Path, is_main: bool) {
-        match INTERPRETERS.contains(&file_name(path).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.')) {
-            false if !is_main => self.record_file(path, path),
-            is_interpreter => self.record_input(path, !is_interpreter),
+    /// Records the executable that `process` has loaded.
+    pub(super) fn record_executable(&self, path: &Path, process: &Process) {
+        if is_interpreter(path) {
+            self.record_input(path, InputKind::Other);
+        } else if process.is_started_by_command() {
+            self.record_input(path, InputKind::SystemUnderTest);
+        } else {
+            self.record_file(path, path);
         }
     }
 
-    pub(super) fn record_input(&self, path: &Path, is_system: bool) {
-        if is_machine_path(path) {
-            let path = real_path(path, self.sandbox.project_dir());
-            self.host.sim_state().with_inputs(|inputs| {
-                if is_system {
-                    &mut inputs.programs
-                } else {
-                    &mut inputs.files
-                }
-                .insert(path);
-            });
+    pub(super) fn record_input(&self, path: &Path, kind: InputKind) {
+        if !is_machine_path(path) {
+            return;
         }
+
+        let path = real_path(path, self.sandbox.project_dir());
+        self.host.sim_state().with_inputs(|inputs| {
+            let paths = match kind {
+                InputKind::SystemUnderTest => &mut inputs.programs,
+                InputKind::Other => &mut inputs.files,
+            };
+            paths.insert(path);
+        });
     }
 }

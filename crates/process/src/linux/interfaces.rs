@@ -24,14 +24,14 @@ struct Interface {
     prefix_bits: u8,
 }
 
-/// Returns the index and the address of the interface on which a packet arrives.
-pub(super) fn receiving_interface(host: HostId, is_loopback: bool) -> (u32, Ipv4Addr) {
-    let Interface { index, address, .. } = interfaces(host)[usize::from(!is_loopback)];
-    (index, address)
+/// Returns the index and the address of the interface on which a packet from `sender` arrives.
+pub(super) fn receiving_interface(host: HostId, sender: Ipv4Addr) -> (u32, Ipv4Addr) {
+    let [loopback, ethernet] = interfaces(host);
+    let interface = if sender.is_loopback() { loopback } else { ethernet };
+    (interface.index, interface.address)
 }
 
 fn interfaces(host: HostId) -> [Interface; 2] {
-    let [high, low] = host.0.to_be_bytes();
     let loopback = Interface {
         index: 1,
         name: "lo",
@@ -42,6 +42,8 @@ fn interfaces(host: HostId) -> [Interface; 2] {
         address: Ipv4Addr::LOCALHOST,
         prefix_bits: 8,
     };
+
+    let [high, low] = host.0.to_be_bytes();
     let ethernet = Interface {
         index: 2,
         name: "eth0",
@@ -93,14 +95,11 @@ impl Interface {
             self.index.to_ne_bytes(),
         ]
         .concat();
-        let [address, local] = [libc::IFA_ADDRESS, libc::IFA_LOCAL].map(|kind| attribute(kind, &self.address.octets()));
-        [
-            header,
-            address,
-            local,
-            attribute(libc::IFA_LABEL, format!("{}\0", self.name).as_bytes()),
-        ]
-        .concat()
+
+        let address = attribute(libc::IFA_ADDRESS, &self.address.octets());
+        let local = attribute(libc::IFA_LOCAL, &self.address.octets());
+        let label = attribute(libc::IFA_LABEL, format!("{}\0", self.name).as_bytes());
+        [header, address, local, label].concat()
     }
 
     /// Returns a `struct ifreq` with this name and `value`.
@@ -116,29 +115,41 @@ fn socket_address(address: Ipv4Addr) -> Vec<u8> {
     [(AF_INET as u32).to_ne_bytes(), address.octets()].concat()
 }
 
+/// Returns one part of the response to the netlink request with the number `sequence`.
+fn netlink_message(kind: u16, sequence: u32, body: &[u8]) -> Vec<u8> {
+    let kind_and_flags = u32::from(kind) | (libc::NLM_F_MULTI as u32) << 16;
+    let header = [
+        (HEADER_BYTES + body.len()) as u32,
+        kind_and_flags,
+        sequence,
+        NETLINK_PORT,
+    ];
+    [bytemuck::cast_slice(&header), body].concat()
+}
+
 /// Returns the response to a netlink request, or `None` unless it lists the links or the addresses.
 pub(super) fn respond(host: HostId, request: &[u8]) -> Option<Vec<u8>> {
-    let [_, kind_and_flags, sequence, _] =
-        bytemuck::try_pod_read_unaligned::<[u32; 4]>(request.get(..HEADER_BYTES)?).ok()?;
-    let message = |kind: u16, body: &[u8]| {
-        let kind_and_flags = u32::from(kind) | (libc::NLM_F_MULTI as u32) << 16;
-        let header = [
-            (HEADER_BYTES + body.len()) as u32,
-            kind_and_flags,
-            sequence,
-            NETLINK_PORT,
-        ];
-        [bytemuck::cast_slice(&header), body].concat()
-    };
-    let (interfaces, family) = (interfaces(host), i32::from(*request.get(HEADER_BYTES)?));
-    let entries = match kind_and_flags as u16 {
-        _ if (kind_and_flags >> 16) as i32 & libc::NLM_F_DUMP == 0 => return None,
-        libc::RTM_GETLINK => interfaces.map(|interface| message(libc::RTM_NEWLINK, &interface.describe_link())),
-        libc::RTM_GETADDR if family == libc::AF_INET6 => Default::default(),
-        libc::RTM_GETADDR => interfaces.map(|interface| message(libc::RTM_NEWADDR, &interface.describe_address())),
-        _ => return None,
-    };
-    Some([entries.concat(), message(libc::NLMSG_DONE as u16, &[0; 4])].concat())
+    let header = request.get(..HEADER_BYTES)?;
+    let family = i32::from(*request.get(HEADER_BYTES)?);
+    let [_, kind_and_flags, sequence, _] = bytemuck::pod_read_unaligned::<[u32; 4]>(header);
+    let kind = kind_and_flags as u16;
+    let flags = (kind_and_flags >> 16) as i32;
+    if flags & libc::NLM_F_DUMP == 0 {
+        return None;
+    }
+
+    let mut response = Vec::new();
+    for interface in interfaces(host) {
+        let message = match kind {
+            libc::RTM_GETLINK => netlink_message(libc::RTM_NEWLINK, sequence, &interface.describe_link()),
+            libc::RTM_GETADDR if family == libc::AF_INET6 => continue,
+            libc::RTM_GETADDR => netlink_message(libc::RTM_NEWADDR, sequence, &interface.describe_address()),
+            _ => return None,
+        };
+        response.extend(message);
+    }
+    response.extend(netlink_message(libc::NLMSG_DONE as u16, sequence, &[0; 4]));
+    Some(response)
 }
 
 /// Returns the result of `SIOCGIFCONF`.
@@ -153,7 +164,8 @@ pub(super) fn query(host: HostId, ioctl: u64, request: [u8; REQUEST_BYTES]) -> R
         _ => request.starts_with(format!("{}\0", interface.name).as_bytes()),
     };
     let interface = interfaces(host).into_iter().find(is_selected).ok_or(Errno::ENODEV)?;
-    Ok(interface.request(&match ioctl {
+
+    let value = match ioctl {
         libc::SIOCGIFNAME | libc::SIOCGIFINDEX => interface.index.to_ne_bytes().to_vec(),
         libc::SIOCGIFFLAGS => interface.flags.to_ne_bytes().to_vec(),
         libc::SIOCGIFMTU => interface.mtu.to_ne_bytes().to_vec(),
@@ -162,5 +174,6 @@ pub(super) fn query(host: HostId, ioctl: u64, request: [u8; REQUEST_BYTES]) -> R
         libc::SIOCGIFBRDADDR => socket_address(interface.address | !interface.netmask()),
         libc::SIOCGIFHWADDR => [&interface.hardware_type.to_ne_bytes()[..], &interface.hardware_address].concat(),
         _ => return Err(Errno::EINVAL),
-    }))
+    };
+    Ok(interface.request(&value))
 }

@@ -8,16 +8,17 @@ use super::file_times::FileTimes;
 use super::futex::Futexes;
 use super::hardware::REAL_MACHINE;
 use super::image;
+use super::input_files::InputKind;
 use super::process::Process;
 use super::sandbox::{Sandbox, WRITABLE_ROOT, diagnose};
 use super::signals::SignalState;
-use super::tracee::{Tracee, signal_bit};
+use super::tracee::Tracee;
 use crate::child::ChildEnds;
 use crate::command::ResolvedCommand;
 use crate::error::cannot;
 use crate::exit_description::file_name;
 use crate::{DATA_DIR, ProcessError};
-use nix::libc::{CLOCK_REALTIME, SIGCONT, SIGKILL, SIGSTOP};
+use nix::libc::{CLOCK_REALTIME, SIGCONT, SIGKILL, SIGSTOP, STDERR_FILENO, STDIN_FILENO, STDOUT_FILENO};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use rand::Rng;
@@ -41,20 +42,42 @@ struct InstalledFiles(RefCell<BTreeSet<(u32, String)>>);
 /// removes an operation, the decisions at other times therefore stay as they were.
 struct TimedRandom {
     seed: u64,
-    /// The last millisecond in which a number was taken, and the count of those numbers.
-    position: Cell<[u64; 2]>,
+    /// The last millisecond in which a number was taken.
+    last_ms: Cell<u64>,
+    /// The position of the last number within that millisecond.
+    count: Cell<u64>,
 }
 
 impl TimedRandom {
-    fn next(&self, host: &Host) -> u64 {
-        let ([last_ms, count], now_ms) = (self.position.get(), host.now_ns() / 1_000_000);
-        self.position.set(if now_ms > last_ms {
-            [now_ms, 0]
-        } else {
-            [last_ms, count + 1]
-        });
-        rng::hash(self.seed, &self.position.get())
+    fn new(host: &Host, stream: u64) -> TimedRandom {
+        let keys = [stream, host.id().0.into(), host.reboot_count().into()];
+        TimedRandom {
+            seed: rng::hash(host.sim_state().seed(), &keys),
+            last_ms: Cell::new(0),
+            count: Cell::new(0),
+        }
     }
+
+    fn next(&self, host: &Host) -> u64 {
+        let now_ms = host.now_ns() / 1_000_000;
+        if now_ms > self.last_ms.get() {
+            self.last_ms.set(now_ms);
+            self.count.set(0);
+        } else {
+            self.count.update(|count| count + 1);
+        }
+        rng::hash(self.seed, &[self.last_ms.get(), self.count.get()])
+    }
+}
+
+/// Returns the contents of `/etc/hosts`, which lists all simulated hosts.
+fn hosts_file(host: &Host) -> String {
+    let sim_state = host.sim_state();
+    let ids = (1..).map(HostId).take_while(|id| sim_state.has_host(*id));
+    let hosts: String = ids
+        .map(|id| format!("{} {}\n", host_address(id), sim_state.host_name(id)))
+        .collect();
+    format!("127.0.0.1 localhost\n{hosts}")
 }
 
 /// The simulated kernel of a host.
@@ -81,26 +104,17 @@ pub(super) struct Machine {
 
 impl Machine {
     pub(super) fn new(host: &Host) -> Result<Machine, ProcessError> {
-        let sim_state = host.sim_state();
-        let ids = (1..).map(HostId).take_while(|id| sim_state.has_host(*id));
-        let hosts: String = ids
-            .map(|id| format!("{} {}\n", host_address(id), sim_state.host_name(id)))
-            .collect();
-        let sandbox = Sandbox::new(host.name(), &format!("127.0.0.1 localhost\n{hosts}"))?;
+        let sandbox = Sandbox::new(host.name(), &hosts_file(host))?;
         let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
         let root = sandbox
             .outside_path(WRITABLE_ROOT)
             .metadata()
             .map_err(cannot("access a sandbox"))?;
         let file_times = FileTimes::new(&root, clock.read(CLOCK_REALTIME));
-        let stream = |purpose: u64| TimedRandom {
-            seed: rng::hash(
-                sim_state.seed(),
-                &[purpose, host.id().0.into(), host.reboot_count().into()],
-            ),
-            position: Cell::default(),
-        };
+
+        let sim_state = host.sim_state();
         sim_state.with_inputs(|inputs| inputs.machine.clone_from(&REAL_MACHINE));
+
         Ok(Machine {
             host: host.clone(),
             clock: Rc::new(clock),
@@ -111,8 +125,8 @@ impl Machine {
             unix_sockets: RefCell::default(),
             exit_count: Cell::new(0),
             processes: RefCell::default(),
-            scheduling: stream(0),
-            entropy: stream(1),
+            scheduling: TimedRandom::new(host, 0),
+            entropy: TimedRandom::new(host, 1),
             assertions: AssertionFile::new(&sandbox)?,
             sandbox,
         })
@@ -136,54 +150,66 @@ impl Machine {
     ) -> Result<Rc<Process>, ProcessError> {
         // A new mount has none of the pages that the kernel cached before a power loss.
         if self.has_simulated_disk && self.processes.borrow().is_empty() {
-            let explain = |error| diagnose().explain(format!("cannot mount the simulated disk: {error}"));
-            self.host.serve_data_dir(
-                self.sandbox
-                    .mount_fuse()
-                    .map_err(explain)
-                    .map_err(ProcessError::Environment)?,
-            );
-            self.file_times
-                .set_disk_device(self.sandbox.data_device().map_err(cannot("find the simulated disk"))?);
+            self.mount_disk()?;
         }
         for (name, contents) in command.files {
-            let path = Path::new(DATA_DIR).join(name).display().to_string();
-            let installed = self.host.run_local::<InstalledFiles>();
-            let is_new = installed
-                .0
-                .borrow_mut()
-                .insert((self.host.disk_wipe_count(), path.clone()));
-            if (is_new || !path.starts_with(DATA_DIR)) && !self.sandbox.has_file(&path) {
-                self.host
-                    .install_in_data_dir(|| self.sandbox.create_file(&path, contents.as_bytes()))?;
-            }
+            self.install_file(name, contents)?;
         }
         self.sandbox
             .provide(&command.paths)
             .map_err(cannot("create the fixed paths of a program"))?;
-        command
-            .named_files
-            .iter()
-            .for_each(|path| self.record_input(path, true));
-        let ChildEnds {
-            stdin,
-            stdout,
-            output,
-            status,
-        } = ends;
-        let stdout = stdout.map_or_else(|| Object::Output(output.clone()), Object::PipeWriter);
-        let streams = [Object::PipeReader(stdin), stdout, Object::Output(output.clone())];
-        let descriptors = (0..)
-            .zip(streams.map(|object| Descriptor::new(object, false)))
-            .collect();
-        let process = Process {
-            status: Some(status),
-            ..Process::new(self.sandbox.exec(command)?, descriptors, output)
+        for path in &command.named_files {
+            self.record_input(path, InputKind::SystemUnderTest);
+        }
+
+        let stdout = match ends.stdout {
+            Some(pipe) => Object::PipeWriter(pipe),
+            None => Object::Output(ends.output.clone()),
         };
-        let process = self.add_process(process);
-        self.on_exec(&process)
-            .inspect_err(|_| self.end_process(&process, None))?;
+        let descriptors = BTreeMap::from([
+            (STDIN_FILENO, Descriptor::new(Object::PipeReader(ends.stdin), 0)),
+            (STDOUT_FILENO, Descriptor::new(stdout, 0)),
+            (STDERR_FILENO, Descriptor::new(Object::Output(ends.output.clone()), 0)),
+        ]);
+
+        let leader = self.sandbox.exec(command)?;
+        let process = self.add_process(Process {
+            status: Some(ends.status),
+            ..Process::new(leader, descriptors, ends.output)
+        });
+        if let Err(error) = self.on_exec(&process) {
+            self.end_process(&process, None);
+            return Err(error);
+        }
         Ok(process)
+    }
+
+    fn mount_disk(&self) -> Result<(), ProcessError> {
+        let fuse_device = self.sandbox.mount_fuse().map_err(|error| {
+            ProcessError::Environment(diagnose().explain(format!("cannot mount the simulated disk: {error}")))
+        })?;
+        self.host.serve_data_dir(fuse_device);
+
+        let device_number = self.sandbox.data_device().map_err(cannot("find the simulated disk"))?;
+        self.file_times.set_disk_device(device_number);
+        Ok(())
+    }
+
+    /// Creates a file as [`Command::file`](crate::Command::file) describes.
+    fn install_file(&self, name: &str, contents: &str) -> Result<(), ProcessError> {
+        let path = Path::new(DATA_DIR).join(name).display().to_string();
+        let installed = self.host.run_local::<InstalledFiles>();
+        let is_new = installed
+            .0
+            .borrow_mut()
+            .insert((self.host.disk_wipe_count(), path.clone()));
+
+        let was_installed_on_this_disk = !is_new && path.starts_with(DATA_DIR);
+        if was_installed_on_this_disk || self.sandbox.has_file(&path) {
+            return Ok(());
+        }
+        self.host
+            .install_in_data_dir(|| self.sandbox.create_file(&path, contents.as_bytes()))
     }
 
     pub(super) fn add_process(&self, process: Process) -> Rc<Process> {
@@ -199,33 +225,30 @@ impl Machine {
             .proc_path("exe")
             .read_link()
             .map_err(cannot("identify a program"))?;
-        self.record_executable(&program, process.status.is_some());
-        let is_replacement = !process.program.replace(program.display().to_string()).is_empty();
-        if is_replacement && process.status.is_some() {
+        self.record_executable(&program, process);
+
+        // The output of a wrapper such as `env` takes the name of the program that replaces it.
+        let previous_program = process.program.replace(program.display().to_string());
+        if !previous_program.is_empty() && process.is_started_by_command() {
             process.output.program.replace(file_name(&program));
         }
-        process
-            .descriptors
-            .borrow_mut()
-            .retain(|fd, _| tracee.has_descriptor(*fd));
-        process.fault_action.take();
-        process.timers.take();
-        process.aio_contexts.take();
-        process.is_independent.set(true);
+
+        process.reset_after_exec();
         self.signals.events.notify();
+
         let mut random_bytes = [0; 16];
         self.fill_random(&mut random_bytes);
         image::prepare(tracee, random_bytes)?;
         if *cpuid_patch::IS_NEEDED {
-            self.patch_cpuid(tracee, None)
-        } else {
-            Ok(())
+            self.patch_cpuid(tracee, None)?;
         }
+        Ok(())
     }
 
     /// Calls [`cpuid_patch::apply`], and records for the report if the program could still find `rdrand`.
     pub(super) fn patch_cpuid(&self, tracee: Tracee, address: Option<u64>) -> Result<(), ProcessError> {
-        if !cpuid_patch::apply(tracee, address)? && std::arch::is_x86_feature_detected!("rdrand") {
+        let is_complete = cpuid_patch::apply(tracee, address)?;
+        if !is_complete && std::arch::is_x86_feature_detected!("rdrand") {
             self.host
                 .sim_state()
                 .with_limits(|limits| limits.has_hardware_randomness = true);
@@ -236,39 +259,18 @@ impl Machine {
     /// Kills a process unless it has ended, and waits until it is gone. `wait_status` is `None` if the simulator ends
     /// the process, which its [`Child`](crate::Child) then does not learn.
     pub(super) fn end_process(&self, process: &Rc<Process>, wait_status: Option<i32>) {
-        let Some(index) = self
-            .processes
-            .borrow()
-            .iter()
-            .position(|known| Rc::ptr_eq(known, process))
-        else {
+        let is_this = |known: &Rc<Process>| Rc::ptr_eq(known, process);
+        let Some(index) = self.processes.borrow().iter().position(is_this) else {
             return;
         };
         self.processes.borrow_mut().remove(index);
-        process.leader.kill(Signal::SIGKILL);
-        // The kernel reports the death of the first thread only after those of the others.
-        for (thread, task) in process.threads.take() {
-            task.abort();
-            if thread != process.leader {
-                thread.reap();
-            }
-        }
-        process.leader.reap();
+
+        process.kill_and_reap();
         self.sandbox.reap_orphans();
-        process.descriptors.take();
-        process.alarm.take();
-        process.timers.take();
-        process.is_independent.set(true);
-        match (&process.status, wait_status.map(ExitStatus::from_raw)) {
-            (Some(sender), status) => drop(sender.send_replace(status)),
-            (None, Some(status)) => {
-                let program = file_name(&*process.program.borrow());
-                process
-                    .output
-                    .on_descendant_exit(&program, status, process.stack_trace_ns.get());
-            }
-            (None, None) => {}
-        }
+
+        process.release_resources();
+        process.report_exit(wait_status.map(ExitStatus::from_raw));
+
         self.exit_count.set(self.exit_count.get() + 1);
         self.futexes.wake_shared();
         self.signals.events.notify();
@@ -281,13 +283,13 @@ impl Machine {
         match signal {
             SIGKILL => self.end_killed_processes(),
             // A stopped thread never takes the signal, so it stays pending until the kernel discards it for a `SIGCONT`.
-            SIGSTOP | SIGCONT => self.processes.borrow().iter().for_each(|process| {
-                let has_signal =
-                    |thread: Tracee| thread.signals().is_ok_and(|set| set.pending & signal_bit(SIGSTOP) != 0);
-                process
-                    .is_stopped
-                    .set(process.threads.borrow().iter().any(|(thread, _)| has_signal(*thread)));
-            }),
+            SIGSTOP | SIGCONT => {
+                for process in self.processes.borrow().iter() {
+                    let threads = process.threads.borrow();
+                    let is_stopped = threads.iter().any(|(thread, _)| thread.has_pending(SIGSTOP));
+                    process.is_stopped.set(is_stopped);
+                }
+            }
             _ => {}
         }
     }
@@ -296,11 +298,7 @@ impl Machine {
     fn end_killed_processes(&self) {
         let processes = self.processes.borrow().clone();
         for process in processes {
-            if process
-                .leader
-                .signals()
-                .is_ok_and(|signals| signals.pending & signal_bit(SIGKILL) != 0)
-            {
+            if process.leader.has_pending(SIGKILL) {
                 self.end_process(&process, Some(SIGKILL));
             }
         }
@@ -312,7 +310,7 @@ impl HostPrograms for Machine {
         let describe = |process: &Rc<Process>| {
             let name = file_name(&*process.program.borrow());
             let is_piped = process
-                .file(1)
+                .file(STDOUT_FILENO)
                 .is_some_and(|stdout| matches!(stdout.object, Object::PipeWriter(_)));
             let is_auxiliary = is_piped || ["sh", "bash", "dash"].contains(&name.as_str());
             ProcessInfo {
@@ -336,14 +334,13 @@ impl HostPrograms for Machine {
     fn detach(&self, pid: i32) {
         // A debugger that this thread starts would inherit them.
         super::raw::remove_traps();
-        for process in self
-            .processes
-            .borrow()
-            .iter()
-            .filter(|process| process.leader.0.as_raw() == pid)
-        {
+
+        let processes = self.processes.borrow();
+        for process in processes.iter().filter(|process| process.leader.0.as_raw() == pid) {
             process.leader.kill(Signal::SIGSTOP);
-            process.threads.borrow().iter().for_each(|(thread, _)| thread.detach());
+            for (thread, _) in process.threads.borrow().iter() {
+                thread.detach();
+            }
         }
     }
 

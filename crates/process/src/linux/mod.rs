@@ -49,8 +49,9 @@ mod unix;
 mod watchdog;
 
 use crate::ProcessError;
-use crate::child::{ChildEnds, SignalSender};
+use crate::child::{ChildEnds, SignalScope, SignalSender};
 use crate::command::ResolvedCommand;
+use crate::output::Output;
 use machine::Machine;
 use sandbox::Sandbox;
 use schism_sim::host::Host;
@@ -73,23 +74,40 @@ type BootedMachine = RefCell<Option<(u32, Rc<Machine>)>>;
 /// also creates its machine.
 pub(crate) fn spawn(host: &Host, command: &ResolvedCommand, ends: ChildEnds) -> Result<SignalSender, ProcessError> {
     host.run_local::<CpuPin>();
-    let (slot, reboots) = (host.run_local::<BootedMachine>(), host.reboot_count());
+    let machine = boot(host)?;
+    let process = machine.start_program(command, ends)?;
+    syscalls::start_thread(&machine, &process, process.leader);
+
+    let machine = Rc::downgrade(&machine);
+    let output = process.output.clone();
+    Ok(Box::new(move |signal, scope| {
+        if let Some(machine) = machine.upgrade() {
+            signal_program(&machine, &output, signal, scope);
+        }
+    }))
+}
+
+/// Returns the machine of `host`, which is new if no program has started since the last reboot.
+fn boot(host: &Host) -> Result<Rc<Machine>, ProcessError> {
+    let slot = host.run_local::<BootedMachine>();
+    let reboots = host.reboot_count();
     let machine = match slot.take().filter(|(boot, _)| *boot == reboots) {
         Some((_, machine)) => machine,
         None => Rc::new(Machine::new(host)?),
     };
+
     slot.replace(Some((reboots, machine.clone())));
     host.set_programs(Rc::downgrade(&machine) as _);
-    let process = machine.start_program(command, ends)?;
-    syscalls::start_thread(&machine, &process, process.leader);
-    let (machine, output) = (Rc::downgrade(&machine), process.output.clone());
-    Ok(Box::new(move |signal, includes_descendants| {
-        let Some(machine) = machine.upgrade() else { return };
-        let mut targets = machine.processes.borrow().clone();
-        // Only the process of a command has a status, and its descendants share its output.
-        targets.retain(|known| Rc::ptr_eq(&output, &known.output) && (includes_descendants || known.status.is_some()));
-        targets
-            .iter()
-            .for_each(|target| _ = machine.send_signal(target.leader.0.as_raw(), signal));
-    }))
+    Ok(machine)
+}
+
+/// Sends a signal to the program that writes to `output`. Its descendants share that output.
+fn signal_program(machine: &Machine, output: &Rc<Output>, signal: &str, scope: SignalScope) {
+    let processes = machine.processes.borrow().clone();
+    for process in &processes {
+        let is_in_scope = process.is_started_by_command() || scope == SignalScope::WithDescendants;
+        if is_in_scope && Rc::ptr_eq(output, &process.output) {
+            machine.send_signal(process.leader.0.as_raw(), signal);
+        }
+    }
 }

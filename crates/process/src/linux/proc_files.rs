@@ -10,7 +10,9 @@ use std::io::Read;
 /// The number of bytes that are read from a real file, which is several times the size of the largest.
 const MAX_FILE_BYTES: usize = 8192;
 /// The size of the address space and of the resident memory of every process, in pages.
-const PROCESS_PAGES: [u64; 2] = [1 << 16, 1 << 12];
+const ADDRESS_SPACE_PAGES: u64 = 1 << 16;
+const RESIDENT_PAGES: u64 = 1 << 12;
+const PAGE_KIB: u64 = 4;
 /// The fields of `/proc/PID/stat` that are the same in every run, counting from 1: IDs, the number of threads, addresses
 /// and signals.
 const STABLE_STAT_FIELDS: [std::ops::RangeInclusive<usize>; 6] = [4..=8, 20..=20, 26..=28, 32..=34, 38..=38, 45..=51];
@@ -21,13 +23,11 @@ const STABLE_STATUS_LINES: [&str; 10] = [
 
 /// Returns the contents of the file at `path` in `/proc` for `thread` of `process`, if the simulator provides it.
 pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tracee) -> Option<String> {
-    let describe_cpu =
-        |id| format!("processor\t: {id}\nphysical id\t: 0\ncore id\t\t: {id}\ncpu cores\t: {CPU_COUNT}\n\n");
-    let (total_kib, free_kib, uptime) = (
-        MEMORY_BYTES >> 10,
-        MEMORY_BYTES >> 11,
-        clock.now() / (NANOS_PER_SECOND / 100),
-    );
+    let total_kib = MEMORY_BYTES / 1024;
+    let free_kib = total_kib / 2;
+    // In hundredths of a second.
+    let uptime = clock.now() / (NANOS_PER_SECOND / 100);
+
     Some(match path {
         "cpuinfo" => (0..CPU_COUNT).map(describe_cpu).collect(),
         "meminfo" => format!("MemTotal: {total_kib} kB\nMemFree: {free_kib} kB\nMemAvailable: {free_kib} kB\n"),
@@ -45,30 +45,38 @@ pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tra
         }
         "sys/kernel/pid_max" => "4194304\n".to_owned(),
         "sys/net/core/somaxconn" => "4096\n".to_owned(),
-        _ => {
-            let (directory, name) = path.rsplit_once('/')?;
-            let describe = match name {
-                "stat" => describe_stat,
-                "statm" => |_: &str| Some(format!("{} {} 0 0 0 0 0\n", PROCESS_PAGES[0], PROCESS_PAGES[1])),
-                "status" => describe_status,
-                _ => return None,
-            };
-            let own_id = if directory.contains("self") {
-                process.sandbox_id()?
-            } else {
-                0
-            };
-            let directory = match directory {
-                "thread-self" => format!("{own_id}/task/{}", thread.sandbox_id().ok()?),
-                _ => directory.replacen("self", &own_id.to_string(), 1),
-            };
-            // One read returns the whole file. Redis opens its `stat` ten times per second.
-            let mut file = File::open(thread.proc_path(&format!("root/proc/{directory}/{name}"))).ok()?;
-            let mut buffer = [0; MAX_FILE_BYTES];
-            let length = file.read(&mut buffer).ok()?;
-            describe(str::from_utf8(&buffer[..length]).ok()?)?
-        }
+        _ => process_file(path, process, thread)?,
     })
+}
+
+fn describe_cpu(id: u32) -> String {
+    format!("processor\t: {id}\nphysical id\t: 0\ncore id\t\t: {id}\ncpu cores\t: {CPU_COUNT}\n\n")
+}
+
+/// Reads a real file that describes a process or thread, such as `self/stat`, and replaces the parts that vary.
+fn process_file(path: &str, process: &Process, thread: Tracee) -> Option<String> {
+    let (directory, name) = path.rsplit_once('/')?;
+    let describe = match name {
+        "stat" => describe_stat,
+        "statm" => |_: &str| Some(format!("{ADDRESS_SPACE_PAGES} {RESIDENT_PAGES} 0 0 0 0 0\n")),
+        "status" => describe_status,
+        _ => return None,
+    };
+
+    // The simulator opens the file, so `self` must be replaced with the ID of the program.
+    let directory = if directory == "thread-self" {
+        format!("{}/task/{}", process.sandbox_id()?, thread.sandbox_id().ok()?)
+    } else if directory.contains("self") {
+        directory.replacen("self", &process.sandbox_id()?.to_string(), 1)
+    } else {
+        directory.to_owned()
+    };
+
+    // One read returns the whole file. Redis opens its `stat` ten times per second.
+    let mut file = File::open(thread.proc_path(&format!("root/proc/{directory}/{name}"))).ok()?;
+    let mut buffer = [0; MAX_FILE_BYTES];
+    let length = file.read(&mut buffer).ok()?;
+    describe(str::from_utf8(&buffer[..length]).ok()?)
 }
 
 /// Returns the state that stands for the real one. Every traced thread is stopped.
@@ -81,29 +89,34 @@ fn state(real: &str) -> &'static str {
 }
 
 fn describe_stat(real: &str) -> Option<String> {
-    let (name, fields) = real.rsplit_once(") ")?;
-    let (address_space, resident) = ((PROCESS_PAGES[0] << 12).to_string(), PROCESS_PAGES[1].to_string());
-    let field = |(number, value)| match number {
-        3 => &state(value)[..1],
-        23 => &address_space,
-        24 => &resident,
+    const STATE: usize = 3;
+    const PRIORITY: usize = 18;
+    const ADDRESS_SPACE_BYTES: usize = 23;
+    const RESIDENT: usize = 24;
+
+    let address_space = (ADDRESS_SPACE_PAGES * PAGE_KIB * 1024).to_string();
+    let resident = RESIDENT_PAGES.to_string();
+    let stabilize = |(number, value)| match number {
+        STATE => &state(value)[..1],
+        ADDRESS_SPACE_BYTES => &address_space,
+        RESIDENT => &resident,
         // The simulator's own priority does not count.
-        18 => "20",
+        PRIORITY => "20",
         _ if STABLE_STAT_FIELDS.iter().any(|fields| fields.contains(&number)) => value,
         _ => "0",
     };
-    Some(format!(
-        "{name}) {}\n",
-        Vec::from_iter((3..).zip(fields.split_ascii_whitespace()).map(field)).join(" ")
-    ))
+
+    let (name, fields) = real.rsplit_once(") ")?;
+    let fields: Vec<&str> = (STATE..).zip(fields.split_ascii_whitespace()).map(stabilize).collect();
+    Some(format!("{name}) {}\n", fields.join(" ")))
 }
 
 fn describe_status(real: &str) -> Option<String> {
     let line = |line: &str| match line.split_once(":\t")? {
         ("State", value) => Some(format!("State:\t{}\n", state(value))),
         (name @ ("Uid" | "Gid"), _) => Some(format!("{name}:\t0\t0\t0\t0\n")),
-        (name @ ("VmPeak" | "VmSize"), _) => Some(format!("{name}:\t{} kB\n", PROCESS_PAGES[0] * 4)),
-        (name @ ("VmHWM" | "VmRSS"), _) => Some(format!("{name}:\t{} kB\n", PROCESS_PAGES[1] * 4)),
+        (name @ ("VmPeak" | "VmSize"), _) => Some(format!("{name}:\t{} kB\n", ADDRESS_SPACE_PAGES * PAGE_KIB)),
+        (name @ ("VmHWM" | "VmRSS"), _) => Some(format!("{name}:\t{} kB\n", RESIDENT_PAGES * PAGE_KIB)),
         (name, _) => STABLE_STATUS_LINES.contains(&name).then(|| format!("{line}\n")),
     };
     Some(real.lines().filter_map(line).collect())

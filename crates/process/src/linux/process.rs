@@ -5,8 +5,10 @@ use super::descriptor::{Descriptor, OpenFile};
 use super::hardware::{RESOURCE_LIMITS, ResourceLimits};
 use super::signals::SignalTimer;
 use super::tracee::Tracee;
+use crate::exit_description::file_name;
 use crate::output::Output;
 use crate::wait_queue::WaitQueue;
+use nix::sys::signal::Signal;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::process::ExitStatus;
@@ -20,6 +22,20 @@ pub(super) struct AioContext {
     /// The `struct io_event` of each request that has completed.
     pub events: RefCell<VecDeque<[u64; 4]>>,
     pub waiters: WaitQueue,
+}
+
+/// The user IDs or the group IDs of a process. See credentials(7).
+#[derive(Clone, Copy, Default)]
+pub(super) struct Ids {
+    pub real: u32,
+    pub effective: u32,
+    pub saved: u32,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Credentials {
+    pub user: Ids,
+    pub group: Ids,
 }
 
 /// A process of a host.
@@ -42,8 +58,8 @@ pub(super) struct Process {
     pub limits: Cell<ResourceLimits>,
     /// The contexts of asynchronous I/O, by ID.
     pub aio_contexts: RefCell<BTreeMap<u64, Rc<AioContext>>>,
-    /// The real, effective and saved IDs of the user and of the group, once the process or an ancestor has set any.
-    pub credentials: Cell<Option<[[u32; 3]; 2]>>,
+    /// The IDs of the user and of the group, once the process or an ancestor has set any.
+    pub credentials: Cell<Option<Credentials>>,
     /// Whether `SIGSTOP` has stopped the process.
     pub is_stopped: Cell<bool>,
     /// Whether the process has loaded a program or has ended. After `vfork`, its parent waits for this.
@@ -90,6 +106,60 @@ impl Process {
         }
     }
 
+    /// Returns `false` if another process has created this one.
+    pub(super) fn is_started_by_command(&self) -> bool {
+        self.status.is_some()
+    }
+
+    /// Returns the position of a thread in [`Process::threads`], unless it has exited.
+    pub(super) fn thread_index(&self, tracee: Tracee) -> Option<usize> {
+        self.threads.borrow().iter().position(|(thread, _)| *thread == tracee)
+    }
+
+    /// Discards what execve(2) does not preserve, including the descriptors that the kernel has closed.
+    pub(super) fn reset_after_exec(&self) {
+        self.descriptors
+            .borrow_mut()
+            .retain(|fd, _| self.leader.has_descriptor(*fd));
+        self.fault_action.take();
+        self.timers.take();
+        self.aio_contexts.take();
+        self.is_independent.set(true);
+    }
+
+    /// Kills all threads, cancels their tasks and waits until they are gone.
+    pub(super) fn kill_and_reap(&self) {
+        self.leader.kill(Signal::SIGKILL);
+
+        // The kernel reports the death of the first thread only after those of the others.
+        for (thread, task) in self.threads.take() {
+            task.abort();
+            if thread != self.leader {
+                thread.reap();
+            }
+        }
+        self.leader.reap();
+    }
+
+    /// Closes the files and cancels the timers of a process that has ended.
+    pub(super) fn release_resources(&self) {
+        self.descriptors.take();
+        self.alarm.take();
+        self.timers.take();
+        self.is_independent.set(true);
+    }
+
+    /// Tells the [`Child`](crate::Child) of this process, or of its ancestor, that it has ended.
+    pub(super) fn report_exit(&self, status: Option<ExitStatus>) {
+        if let Some(sender) = &self.status {
+            sender.send_replace(status);
+        } else if let Some(status) = status {
+            let program = file_name(&*self.program.borrow());
+            self.output
+                .on_descendant_exit(&program, status, self.stack_trace_ns.get());
+        }
+    }
+
     /// Returns the ID that the process has in the sandbox.
     pub(super) fn sandbox_id(&self) -> Option<u32> {
         *self.sandbox_id.get_or_init(|| self.leader.sandbox_id().ok())
@@ -112,6 +182,8 @@ impl Process {
     pub(super) fn set_descriptor(&self, fd: i32, descriptor: Option<Descriptor>) {
         let mut descriptors = self.descriptors.borrow_mut();
         descriptors.remove(&fd);
-        descriptors.extend(descriptor.map(|descriptor| (fd, descriptor)));
+        if let Some(descriptor) = descriptor {
+            descriptors.insert(fd, descriptor);
+        }
     }
 }

@@ -29,9 +29,20 @@ pub(super) const VDSO_FUNCTIONS: [(&str, u64); 5] = [
     ("__vdso_getrandom", 208),
 ];
 
-// This code is only data here. Each traced process maps a copy, followed by a page with four 64-bit words: the
-// monotonic time in nanoseconds, the time at which a thread must yield, the offset of the wall clock, and the number of
-// readings that take no time.
+/// The state of a host's clocks, in the layout that [`CLOCK_CODE`] expects.
+#[repr(C)]
+pub(super) struct SharedClock {
+    /// The monotonic time.
+    pub now_ns: AtomicU64,
+    /// The time at which the running thread must yield.
+    pub yield_at_ns: AtomicU64,
+    /// The difference between the wall clock and the monotonic clock.
+    pub wall_offset_ns: AtomicU64,
+    /// The number of further readings that take no time.
+    pub frozen_readings: AtomicU64,
+}
+
+// This code is only data here. Each traced process maps a copy, followed by a page that starts with a `SharedClock`.
 std::arch::global_asm!(
     ".pushsection .rodata.schism_clock_code, \"a\"",
     ".globl schism_clock_code",
@@ -98,8 +109,8 @@ impl SharedPage {
         unsafe { mmap(None, length, protection, MapFlags::MAP_SHARED, file, offset) }.map(SharedPage)
     }
 
-    /// Returns the first words of the page.
-    pub(super) fn words(&self) -> &[AtomicU64; 4] {
+    /// Returns the start of the page.
+    pub(super) fn clock(&self) -> &SharedClock {
         // SAFETY: The page is aligned and stays mapped while `self` is borrowed. Atomics are valid for any bytes, and
         // may be changed by other processes.
         unsafe { self.0.cast().as_ref() }
@@ -124,13 +135,19 @@ pub(super) fn trace_from_start(command: &mut Command) {
     unsafe { command.pre_exec(request_tracing) };
 }
 
-/// Resumes a stopped tracee, until its next system call begins or ends if `stops_at_syscall` is set. A `signal` other
-/// than 0 is delivered. nix cannot do this for real-time signals.
-pub(super) fn resume(tracee: Pid, stops_at_syscall: bool, signal: i32) -> Result<(), Errno> {
-    let request = if stops_at_syscall {
-        libc::PTRACE_SYSCALL
-    } else {
-        libc::PTRACE_CONT
+/// How far a resumed tracee runs.
+pub(super) enum RunUntil {
+    /// The next signal or traced event.
+    Event,
+    /// Also the next beginning or end of a system call.
+    SyscallBoundary,
+}
+
+/// Resumes a stopped tracee. A `signal` other than 0 is delivered. nix cannot do this for real-time signals.
+pub(super) fn resume(tracee: Pid, until: RunUntil, signal: i32) -> Result<(), Errno> {
+    let request = match until {
+        RunUntil::Event => libc::PTRACE_CONT,
+        RunUntil::SyscallBoundary => libc::PTRACE_SYSCALL,
     } as c_uint;
     // SAFETY: These two requests access no memory of this process.
     Errno::result(unsafe { libc::syscall(libc::SYS_ptrace, request, tracee.as_raw(), 0usize, signal as usize) })
@@ -145,7 +162,9 @@ pub(super) fn signal_thread(thread: Pid, signal: i32) {
 
 /// Sends a signal with this `siginfo_t` to another process, or to one of its threads. See rt_sigqueueinfo(2).
 pub(super) fn queue_signal(process: Pid, thread: Option<Pid>, info: &[i32; 32]) {
-    let (process, signal, info) = (process.as_raw(), info[0], info.as_ptr());
+    let process = process.as_raw();
+    let signal = info[0];
+    let info = info.as_ptr();
     match thread {
         // SAFETY: The kernel reads the 128 bytes of `info`, and writes nothing.
         Some(thread) => unsafe { libc::syscall(libc::SYS_rt_tgsigqueueinfo, process, thread.as_raw(), signal, info) },
@@ -186,13 +205,16 @@ pub(super) fn match_tracee_traps() {
         // SAFETY: The handler is async-signal-safe, and passes all other faults to the previous one.
         unsafe { sigaction(Signal::SIGSEGV, &action) }
     };
-    if PREVIOUS_HANDLER.get_or_init(install).is_ok() {
-        if !TRAPS_RDTSC.get() {
-            trap_rdtsc(true);
-        }
-        if !TRAPS_CPUID.get() {
-            trap_cpuid(true);
-        }
+    let installation = PREVIOUS_HANDLER.get_or_init(install);
+    if installation.is_err() {
+        return;
+    }
+
+    if !TRAPS_RDTSC.get() {
+        trap_rdtsc(true);
+    }
+    if !TRAPS_CPUID.get() {
+        trap_cpuid(true);
     }
 }
 
@@ -231,11 +253,9 @@ extern "C" fn on_fault(signal: i32, info: *mut libc::siginfo_t, context: *mut c_
     if control_cpuid(ARCH_GET_CPUID, false) == 0 {
         return trap_cpuid(false);
     }
-    match PREVIOUS_HANDLER
-        .get()
-        .and_then(|action| action.as_ref().ok())
-        .map(SigAction::handler)
-    {
+
+    let previous = PREVIOUS_HANDLER.get().and_then(|action| action.as_ref().ok());
+    match previous.map(SigAction::handler) {
         Some(SigHandler::SigAction(handler)) => handler(signal, info, context),
         Some(SigHandler::Handler(handler)) => handler(signal),
         // SAFETY: The default action runs no code of this process.

@@ -8,7 +8,7 @@
 use super::hardware::{CPU_COUNT, enforced_limit};
 use super::injector::Arg::{Bytes, Int, Str, Strings};
 use super::injector::{Arg, Injector};
-use super::tracee::{Tracee, signal_bit};
+use super::tracee::{MAX_SIGNAL, SIGNAL_SET_BYTES, Tracee, signal_bit};
 use super::{raw, seccomp};
 use crate::command::{ResolvedCommand, TEMP_DIR};
 use crate::error::cannot;
@@ -71,23 +71,29 @@ impl Sandbox {
             init: start_init()?,
             project_dir: OnceCell::new(),
         };
-        let (protection, flags) = (
-            libc::PROT_READ | libc::PROT_WRITE,
-            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
-        );
-        let args = [0, SCRATCH_BYTES, protection.into(), flags.into(), -1].map(Int);
-        sandbox.init.scratch_end = (sandbox.init.call("allocate memory", Sysno::mmap, &args)? + SCRATCH_BYTES) as u64;
+        sandbox.allocate_scratch_memory()?;
         sandbox.map_user().map_err(cannot("become root in a user namespace"))?;
         sandbox.mount_file_systems(hosts)?;
         sandbox.reset_inherited_state(host_name)?;
+
         // `sendfile` and Unix sockets need this later, and would pass its error on to the program.
         sandbox
             .init
             .tracee
             .copy_descriptor(0)
             .map_err(cannot("copy a file descriptor"))?;
+
         sandbox.install_filter()?;
         Ok(sandbox)
+    }
+
+    fn allocate_scratch_memory(&mut self) -> Result<(), ProcessError> {
+        let protection = libc::PROT_READ | libc::PROT_WRITE;
+        let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
+        let args = [0, SCRATCH_BYTES, protection.into(), flags.into(), -1].map(Int);
+        let start = self.init.call("allocate memory", Sysno::mmap, &args)?;
+        self.init.scratch_end = (start + SCRATCH_BYTES) as u64;
+        Ok(())
     }
 
     /// Returns the path by which the simulator can access a file of the sandbox that is not in the data directory.
@@ -115,42 +121,46 @@ impl Sandbox {
         // A program that wrote outside the sandbox, as Python does with its bytecode cache, would change the next run.
         self.change_mounts("/", libc::MOUNT_ATTR_RDONLY | libc::MOUNT_ATTR_NODEV, 0)
             .map_err(cannot("make files read-only"))?;
-        let mount_all = || {
-            self.mount_dev()?;
-            self.mount("tmpfs", WRITABLE_ROOT, 0, "size=4g,nr_inodes=1m")?;
-            self.mount("tmpfs", FIXED_ROOT, 0, "size=64m")?;
-            self.mount_sys()?;
-            self.mount(
-                "proc",
-                "/proc",
-                libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC,
-                "subset=pid",
-            )?;
-            [DATA_DIR, TEMP_DIR]
-                .into_iter()
-                .try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
-            for (name, contents) in [("hosts", hosts), ("nsswitch.conf", "hosts: files\n")] {
-                let (source, target) = (format!("{WRITABLE_ROOT}/.{name}"), format!("/etc/{name}"));
-                if Path::new(&target).exists() {
-                    fs::write(self.outside_path(&source), contents)?;
-                    self.mount(&source, &target, libc::MS_BIND, "")?;
-                }
+        self.mount_own_file_systems(hosts)
+            .map_err(cannot("mount the file systems of a host"))
+    }
+
+    /// Mounts the file systems and files that hide those of the machine.
+    fn mount_own_file_systems(&self, hosts: &str) -> io::Result<()> {
+        self.mount_dev()?;
+        self.mount("tmpfs", WRITABLE_ROOT, 0, "size=4g,nr_inodes=1m")?;
+        self.mount("tmpfs", FIXED_ROOT, 0, "size=64m")?;
+        self.mount_sys()?;
+        self.mount(
+            "proc",
+            "/proc",
+            libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOEXEC,
+            "subset=pid",
+        )?;
+
+        fs::create_dir(self.outside_path(DATA_DIR))?;
+        fs::create_dir(self.outside_path(TEMP_DIR))?;
+
+        for (name, contents) in [("hosts", hosts), ("nsswitch.conf", "hosts: files\n")] {
+            let source = format!("{WRITABLE_ROOT}/.{name}");
+            let target = format!("/etc/{name}");
+            if Path::new(&target).exists() {
+                fs::write(self.outside_path(&source), contents)?;
+                self.mount(&source, &target, libc::MS_BIND, "")?;
             }
-            Ok::<_, io::Error>(())
-        };
-        mount_all().map_err(cannot("mount the file systems of a host"))
+        }
+        Ok(())
     }
 
     /// Sets and clears attributes of the mounts at and below `path`. See mount_setattr(2).
     fn change_mounts(&self, path: &str, set: u64, clear: u64) -> io::Result<()> {
         let attributes = [set, clear, 0, 0];
-        let attributes = Bytes(bytemuck::cast_slice(&attributes));
         let args = [
             Int(libc::AT_FDCWD.into()),
             Str(path),
             Int(libc::AT_RECURSIVE.into()),
-            attributes,
-            Int(32),
+            Bytes(bytemuck::cast_slice(&attributes)),
+            Int(size_of_val(&attributes) as i64),
         ];
         self.init.run(Sysno::mount_setattr, &args).map(drop)
     }
@@ -160,18 +170,20 @@ impl Sandbox {
         // Relative paths still lead to the machine's devices after the mount.
         self.init.run(Sysno::chdir, &[Str("/dev")])?;
         self.mount("tmpfs", "/dev", 0, "size=64k,mode=755")?;
+
         for name in DEVICES.into_iter().filter(|name| Path::new("/dev").join(name).exists()) {
             let path = format!("/dev/{name}");
             self.create_file(&path, &[]).map_err(io::Error::other)?;
             self.mount(name, &path, libc::MS_BIND, "")?;
             self.change_mounts(&path, 0, libc::MOUNT_ATTR_NODEV)?;
         }
+
         for (name, target) in DEVICE_LINKS {
             symlink(target, self.outside_path("/dev").join(name))?;
         }
-        [WRITABLE_ROOT, FIXED_ROOT]
-            .into_iter()
-            .try_for_each(|dir| fs::create_dir(self.outside_path(dir)))?;
+        fs::create_dir(self.outside_path(WRITABLE_ROOT))?;
+        fs::create_dir(self.outside_path(FIXED_ROOT))?;
+
         self.change_mounts("/dev", libc::MOUNT_ATTR_RDONLY, 0)
     }
 
@@ -194,6 +206,7 @@ impl Sandbox {
         call(Sysno::setsid, &[])?;
         call(Sysno::chdir, &[Str("/")])?;
         call(Sysno::umask, &[Int(0o022)])?;
+
         call(Sysno::personality, &[Int(libc::ADDR_NO_RANDOMIZE.into())])?;
         call(
             Sysno::prctl,
@@ -201,17 +214,9 @@ impl Sandbox {
         )?;
         // Clearing huge pages would take much of a short run's time.
         call(Sysno::prctl, &[Int(libc::PR_SET_THP_DISABLE.into()), Int(1)])?;
-        call(
-            Sysno::rt_sigprocmask,
-            &[Int(libc::SIG_SETMASK.into()), Bytes(&[0; 8]), Int(0), Int(8)],
-        )?;
-        let ignored = self.init.tracee.signals()?.ignored;
-        for signal in (1..=64).filter(|signal| ignored & signal_bit(*signal) != 0) {
-            call(
-                Sysno::rt_sigaction,
-                &[Int(signal.into()), Bytes(&[0; 32]), Int(0), Int(8)],
-            )?;
-        }
+
+        self.reset_signals()?;
+
         call(Sysno::close_range, &[Int(0), Int(i32::MAX.into())])?;
         for _placeholder_of_standard_stream in 0..3 {
             call(
@@ -219,29 +224,44 @@ impl Sandbox {
                 &[Int(libc::AF_UNIX.into()), Int(libc::SOCK_STREAM.into())],
             )?;
         }
+
         for resource in [Resource::Nofile, Resource::Stack, Resource::Core] {
-            call(
-                Sysno::setrlimit,
-                &[
-                    Int(resource as i64),
-                    Bytes(bytemuck::cast_slice(&[enforced_limit(resource); 2])),
-                ],
-            )?;
+            let soft_and_hard = [enforced_limit(resource); 2];
+            let limits = Bytes(bytemuck::cast_slice(&soft_and_hard));
+            call(Sysno::setrlimit, &[Int(resource as i64), limits])?;
+        }
+        Ok(())
+    }
+
+    /// Unblocks all signals, and restores the default action of those that are ignored.
+    fn reset_signals(&self) -> Result<(), ProcessError> {
+        const EMPTY_SET: [u8; 8] = [0; 8];
+        const DEFAULT_ACTION: [u8; 32] = [0; 32];
+        let set = |syscall, selector: i32, new: &[u8]| {
+            let args = [Int(selector.into()), Bytes(new), Int(0), Int(SIGNAL_SET_BYTES)];
+            self.init.call("prepare a sandbox", syscall, &args)
+        };
+
+        set(Sysno::rt_sigprocmask, libc::SIG_SETMASK, &EMPTY_SET)?;
+
+        let ignored = self.init.tracee.signals()?.ignored;
+        for signal in (1..=MAX_SIGNAL).filter(|signal| ignored & signal_bit(*signal) != 0) {
+            set(Sysno::rt_sigaction, signal, &DEFAULT_ACTION)?;
         }
         Ok(())
     }
 
     fn install_filter(&self) -> Result<(), ProcessError> {
-        let (filter, address) = (seccomp::filter(), self.init.scratch_end - SCRATCH_BYTES as u64);
+        let filter = seccomp::filter();
+        let address = self.init.scratch_end - SCRATCH_BYTES as u64;
         self.init
             .tracee
             .write_slice(address, &filter)
             .map_err(cannot("copy the seccomp filter"))?;
+
         let program = [filter.len() as u64, address];
-        let (mode, flags) = (
-            libc::SECCOMP_SET_MODE_FILTER.into(),
-            libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as i64,
-        );
+        let mode = libc::SECCOMP_SET_MODE_FILTER.into();
+        let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW as i64;
         let args = [Int(mode), Int(flags), Bytes(bytemuck::cast_slice(&program))];
         self.init
             .call("install a seccomp filter", Sysno::seccomp, &args)
@@ -261,35 +281,50 @@ impl Sandbox {
     }
 
     fn create_fixed_paths(&self, paths: &FixedPaths) -> io::Result<()> {
-        let link = |path: &Path, target: &Path| {
-            let path = self.outside_path(&path.to_string_lossy());
-            path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            if path.symlink_metadata().is_ok() {
-                Ok(())
-            } else {
-                symlink(target, path)
-            }
-        };
-        paths.links.iter().try_for_each(|(path, target)| link(path, target))?;
-        let Some(dir) = paths.project_dir.as_ref().map(fs::canonicalize).transpose()? else {
+        for (path, target) in &paths.links {
+            self.create_link(path, target)?;
+        }
+
+        let Some(dir) = &paths.project_dir else {
             return Ok(());
         };
-        if let Some(mounted) = self.project_dir() {
-            return (mounted == dir)
-                .then_some(())
-                .ok_or_else(|| io::Error::other("a host has two project directories"));
+        let dir = fs::canonicalize(dir)?;
+        match self.project_dir() {
+            None => self.mount_project(dir),
+            Some(mounted) if mounted == dir => Ok(()),
+            Some(_) => Err(io::Error::other("a host has two project directories")),
         }
+    }
+
+    /// Creates a symbolic link and its directory, unless they exist.
+    fn create_link(&self, path: &Path, target: &Path) -> io::Result<()> {
+        let path = self.outside_path(&path.to_string_lossy());
+        if let Some(dir) = path.parent() {
+            fs::create_dir_all(dir)?;
+        }
+        if path.symlink_metadata().is_ok() {
+            Ok(())
+        } else {
+            symlink(target, path)
+        }
+    }
+
+    /// Mounts `dir` at [`PROJECT_DIR`], and links the entries of its real ancestors into the fixed ones.
+    fn mount_project(&self, dir: PathBuf) -> io::Result<()> {
         fs::create_dir_all(self.outside_path(PROJECT_DIR))?;
         self.mount(&dir.to_string_lossy(), PROJECT_DIR, libc::MS_BIND | libc::MS_REC, "")?;
+
         let ancestors = Path::new(PROJECT_DIR)
             .ancestors()
             .take_while(|fixed| *fixed != Path::new(FIXED_ROOT));
         for (fixed, real) in ancestors.zip(dir.ancestors()).skip(1) {
             // The user may not be allowed to list an ancestor.
-            for entry in fs::read_dir(real).into_iter().flatten().flatten() {
-                link(&fixed.join(entry.file_name()), &entry.path())?;
+            let Ok(entries) = fs::read_dir(real) else { continue };
+            for entry in entries.flatten() {
+                self.create_link(&fixed.join(entry.file_name()), &entry.path())?;
             }
         }
+
         self.project_dir.get_or_init(|| dir);
         Ok(())
     }
@@ -301,6 +336,7 @@ impl Sandbox {
         let (fd, _) = self
             .init
             .run(Sysno::open, &[Str("/dev/fuse"), Int(libc::O_RDWR.into())])?;
+
         let options = format!("fd={fd},rootmode=40000,user_id=0,group_id=0,default_permissions,allow_other");
         self.mount(
             "fuse",
@@ -308,6 +344,7 @@ impl Sandbox {
             libc::MS_NOSUID | libc::MS_NODEV | libc::MS_NOATIME,
             &options,
         )?;
+
         let device = self.init.tracee.copy_descriptor(fd as i32)?;
         self.init.run(Sysno::close, &[Int(fd as i64)])?;
         Ok(device)
@@ -316,12 +353,14 @@ impl Sandbox {
     /// Returns the device number of the FUSE file system. Only processes in the sandbox may `stat` its files.
     pub(super) fn data_device(&self) -> io::Result<u64> {
         let parse = |line: &str| {
-            let [_, _, device, _, DATA_DIR, ..] = Vec::from_iter(line.split(' '))[..] else {
+            let fields: Vec<&str> = line.split(' ').collect();
+            let [_, _, device, _, DATA_DIR, ..] = fields[..] else {
                 return None;
             };
             let (major, minor) = device.split_once(':')?;
             Some(libc::makedev(major.parse().ok()?, minor.parse().ok()?))
         };
+
         let mounts = fs::read(self.init.tracee.proc_path("mountinfo"))?;
         let device = String::from_utf8_lossy(&mounts).lines().rev().find_map(parse);
         device.ok_or_else(|| io::ErrorKind::NotFound.into())
@@ -371,25 +410,23 @@ impl Sandbox {
             .init
             .clone_process(libc::SIGCHLD)
             .map_err(cannot("create a process"))?;
-        let exec = || {
-            child.call(
-                "enter the working directory",
-                Sysno::chdir,
-                &[Str(&command.current_dir.to_string_lossy())],
-            )?;
-            child.call("create a process group", Sysno::setsid, &[])?;
-            let args = [Str(&command.args[0]), Strings(&command.args), Strings(&command.env)];
-            child.call("execute the program", Sysno::execve, &args)
-        };
-        exec()
-            .map(|_| child.tracee)
-            .inspect_err(|_| kill_and_reap(child.tracee))
+
+        if let Err(error) = load_program(&child, command) {
+            kill_and_reap(child.tracee);
+            return Err(error);
+        }
+        Ok(child.tracee)
     }
 
     /// Removes the zombies whose parent is the sandbox's first process.
     pub(super) fn reap_orphans(&self) {
         let args = [Int(-1), Int(0), Int((libc::WNOHANG | libc::__WALL).into())];
-        while self.init.run(Sysno::wait4, &args).is_ok_and(|(pid, _)| pid > 0) {}
+        loop {
+            let has_reaped = self.init.run(Sysno::wait4, &args).is_ok_and(|(pid, _)| pid > 0);
+            if !has_reaped {
+                return;
+            }
+        }
     }
 }
 
@@ -399,6 +436,17 @@ impl Drop for Sandbox {
         kill_and_reap(self.init.tracee);
         raw::remove_traps();
     }
+}
+
+fn load_program(child: &Injector, command: &ResolvedCommand) -> Result<(), ProcessError> {
+    child.call(
+        "enter the working directory",
+        Sysno::chdir,
+        &[Str(&command.current_dir.to_string_lossy())],
+    )?;
+    child.call("create a process group", Sysno::setsid, &[])?;
+    let args = [Str(&command.args[0]), Strings(&command.args), Strings(&command.env)];
+    child.call("execute the program", Sysno::execve, &args).map(drop)
 }
 
 fn kill_and_reap(process: Tracee) {
@@ -425,21 +473,26 @@ fn start_init() -> Result<Injector, ProcessError> {
     raw::trace_from_start(&mut command);
     let parent = command.spawn().map_err(cannot("start a traced process"))?;
     let parent = Tracee(Pid::from_raw(parent.id() as i32));
-    let clone_init = || {
-        parent.wait()?;
-        let children = Options::PTRACE_O_TRACECLONE | Options::PTRACE_O_TRACEFORK | Options::PTRACE_O_TRACEVFORK;
-        let events = Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_TRACEEXIT | Options::PTRACE_O_TRACESECCOMP;
-        let options = children | events | Options::PTRACE_O_TRACESYSGOOD | Options::PTRACE_O_EXITKILL;
-        ptrace::setoptions(parent.0, options).map_err(cannot("trace a process"))?;
-        let namespaces = libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWNET;
-        let flags = namespaces | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC | libc::CLONE_PARENT | libc::SIGCHLD;
-        Injector::new(parent)?
-            .clone_process(flags)
-            .map_err(cannot("create namespaces"))
-    };
-    let init = clone_init();
+
+    let init = clone_into_namespaces(parent);
     kill_and_reap(parent);
     init
+}
+
+/// Makes a new traced process create a sibling in new namespaces.
+fn clone_into_namespaces(parent: Tracee) -> Result<Injector, ProcessError> {
+    parent.wait()?;
+
+    let children = Options::PTRACE_O_TRACECLONE | Options::PTRACE_O_TRACEFORK | Options::PTRACE_O_TRACEVFORK;
+    let events = Options::PTRACE_O_TRACEEXEC | Options::PTRACE_O_TRACEEXIT | Options::PTRACE_O_TRACESECCOMP;
+    let options = children | events | Options::PTRACE_O_TRACESYSGOOD | Options::PTRACE_O_EXITKILL;
+    ptrace::setoptions(parent.0, options).map_err(cannot("trace a process"))?;
+
+    let namespaces = libc::CLONE_NEWUSER | libc::CLONE_NEWPID | libc::CLONE_NEWNS | libc::CLONE_NEWNET;
+    let flags = namespaces | libc::CLONE_NEWUTS | libc::CLONE_NEWIPC | libc::CLONE_PARENT | libc::SIGCHLD;
+    Injector::new(parent)?
+        .clone_process(flags)
+        .map_err(cannot("create namespaces"))
 }
 
 /// A guard that keeps this thread, and the processes that it starts, on one CPU. Only one of them runs at a time, and a
@@ -451,14 +504,20 @@ pub struct CpuPin {
 
 impl Default for CpuPin {
     fn default() -> CpuPin {
-        let pin = || {
-            let (previous, mut current) = (sched_getaffinity(Pid::from_raw(0)).ok()?, CpuSet::new());
-            current.set(sched_getcpu().ok()?).ok()?;
-            sched_setaffinity(Pid::from_raw(0), &current).ok()?;
-            (previous != current).then_some(previous)
-        };
-        CpuPin { previous: pin() }
+        CpuPin {
+            previous: pin_to_current_cpu(),
+        }
     }
+}
+
+/// Restricts this thread to the CPU on which it runs. Returns its previous CPUs if that has changed them.
+fn pin_to_current_cpu() -> Option<CpuSet> {
+    let previous = sched_getaffinity(Pid::from_raw(0)).ok()?;
+
+    let mut current = CpuSet::new();
+    current.set(sched_getcpu().ok()?).ok()?;
+    sched_setaffinity(Pid::from_raw(0), &current).ok()?;
+    (previous != current).then_some(previous)
 }
 
 impl Drop for CpuPin {

@@ -35,43 +35,59 @@ const ARCH_X86_64: u32 = 0xc000_003e;
 /// The commands of `fcntl` that the kernel executes without a stop. SQLite makes several such calls per transaction.
 const UNTRACED_FCNTL: [i32; 4] = [F_GETFD, F_SETFD, F_GETLK, F_SETLK];
 
-/// Returns the filter as an array of `sock_filter`.
-pub(super) fn filter() -> Vec<[u32; 2]> {
-    // The arguments of `load` are the offsets of `nr`, `arch`, and `args[0]` to `args[2]` in `seccomp_data`.
-    let load = |offset: u32| [BPF_LD | BPF_W | BPF_ABS, offset];
-    let skip_if_equal = |value: u32| [BPF_JMP | BPF_JEQ | 1 << 16, value];
-    let skip_unless_equal = |value: u32, skipped: u32| [BPF_JMP | BPF_JEQ | skipped << 24, value];
-    let stop = |action: u32| [BPF_RET, action];
-    let allow_if_equal = |value: u32| [skip_unless_equal(value, 1), stop(SECCOMP_RET_ALLOW)];
-    let mut program = vec![
-        load(4),
-        skip_if_equal(ARCH_X86_64),
-        stop(SECCOMP_RET_ERRNO | ENOSYS as u32),
-        load(0),
-    ];
-    // `rt_sigaction` stops a thread only if its first argument is `SIGSEGV`.
-    program.extend([
-        skip_unless_equal(rt_sigaction as u32, 4),
-        load(16),
-        skip_if_equal(SIGSEGV as u32),
-    ]);
-    program.extend([stop(SECCOMP_RET_ALLOW), stop(SECCOMP_RET_TRACE)]);
-    // `mmap` stops it only if it maps code that must be patched.
+/// A `sock_filter`. The first word holds the opcode, and the numbers of instructions to skip if a test is true or false.
+type Instruction = [u32; 2];
+
+const ALLOW: Instruction = [BPF_RET, SECCOMP_RET_ALLOW];
+const TRACE: Instruction = [BPF_RET, SECCOMP_RET_TRACE];
+const REFUSE: Instruction = [BPF_RET, SECCOMP_RET_ERRNO | ENOSYS as u32];
+const LOAD_NUMBER: Instruction = load(0);
+const LOAD_ARCH: Instruction = load(4);
+
+/// Loads the word at `offset` in `seccomp_data`.
+const fn load(offset: u32) -> Instruction {
+    [BPF_LD | BPF_W | BPF_ABS, offset]
+}
+
+fn load_argument(index: u32) -> Instruction {
+    load(16 + 8 * index)
+}
+
+fn skip_if_equal(value: u32) -> Instruction {
+    [BPF_JMP | BPF_JEQ | (1 << 16), value]
+}
+
+fn skip_if_set(bit: u32) -> Instruction {
+    [BPF_JMP | BPF_JSET | (1 << 16), bit]
+}
+
+/// Returns instructions that execute `body` if the loaded word equals `value`.
+fn if_equal(value: u32, body: &[Instruction]) -> Vec<Instruction> {
+    let skip_body = [BPF_JMP | BPF_JEQ | ((body.len() as u32) << 24), value];
+    [&[skip_body], body].concat()
+}
+
+/// Returns the program of the filter.
+pub(super) fn filter() -> Vec<Instruction> {
+    let mut program = vec![LOAD_ARCH, skip_if_equal(ARCH_X86_64), REFUSE, LOAD_NUMBER];
+
+    let trace_if_sigsegv = [load_argument(0), skip_if_equal(SIGSEGV as u32), ALLOW, TRACE];
+    program.extend(if_equal(rt_sigaction as u32, &trace_if_sigsegv));
+
     if *cpuid_patch::IS_NEEDED {
-        program.extend([
-            skip_unless_equal(mmap as u32, 4),
-            load(32),
-            [BPF_JMP | BPF_JSET | 1 << 16, PROT_EXEC as u32],
-        ]);
-        program.extend([stop(SECCOMP_RET_ALLOW), stop(SECCOMP_RET_TRACE)]);
+        let trace_if_executable = [load_argument(2), skip_if_set(PROT_EXEC as u32), ALLOW, TRACE];
+        program.extend(if_equal(mmap as u32, &trace_if_executable));
     }
-    program.extend(UNTRACED.iter().flat_map(|syscall| allow_if_equal(*syscall as u32)));
-    program.extend([skip_if_equal(fcntl as u32), stop(SECCOMP_RET_TRACE), load(24)]);
-    program.extend(
-        UNTRACED_FCNTL
-            .iter()
-            .flat_map(|command| allow_if_equal(*command as u32)),
-    );
-    program.push(stop(SECCOMP_RET_TRACE));
+
+    for syscall in UNTRACED {
+        program.extend(if_equal(*syscall as u32, &[ALLOW]));
+    }
+
+    // All other calls stop the thread, except for some commands of `fcntl`.
+    program.extend([skip_if_equal(fcntl as u32), TRACE, load_argument(1)]);
+    for command in UNTRACED_FCNTL {
+        program.extend(if_equal(command as u32, &[ALLOW]));
+    }
+    program.push(TRACE);
     program
 }

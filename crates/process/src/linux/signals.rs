@@ -58,31 +58,31 @@ pub(super) struct SignalTimer {
 impl SignalTimer {
     /// Sends the signal for `count` expiries, unless it is still pending.
     pub(super) fn expire(&self, count: u64, state: &SignalState) {
-        let Some(signals) = self
-            .thread
-            .unwrap_or(self.process)
-            .signals()
-            .ok()
-            .filter(|_| self.signal != 0)
-        else {
+        if self.signal == 0 {
+            return;
+        }
+        let Ok(signals) = self.thread.unwrap_or(self.process).signals() else {
             return;
         };
         if signals.pending & signal_bit(self.signal) != 0 {
-            return self.overruns.update(|overruns| overruns + count);
+            self.overruns.update(|overruns| overruns + count);
+            return;
         }
+
         self.overruns.set(count - 1);
-        let mut info = [0; 32];
-        info[..8].copy_from_slice(&[
-            self.signal,
-            0,
-            SI_TIMER,
-            0,
-            self.id,
-            count as i32 - 1,
-            self.value[0],
-            self.value[1],
-        ]);
+        let info = self.signal_info(count as i32 - 1);
         raw::queue_signal(self.process.0, self.thread.map(|thread| thread.0), &info);
         state.events.notify();
+    }
+
+    /// Returns the `siginfo_t` of an expiry.
+    fn signal_info(&self, overruns: i32) -> [i32; 32] {
+        let mut info = [0; 32];
+        info[0] = self.signal;
+        info[2] = SI_TIMER;
+        info[4] = self.id;
+        info[5] = overruns;
+        info[6..8].copy_from_slice(&self.value);
+        info
     }
 }

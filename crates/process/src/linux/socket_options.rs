@@ -11,6 +11,9 @@ pub(super) type OptionKey = (i32, i32);
 /// The largest buffer size that a program can request (`net.core.wmem_max`), and the smallest that it gets.
 const MAX_BUFFER_BYTES: i32 = 212_992;
 const MIN_BUFFER_BYTES: i32 = 2304;
+/// The limits of Linux on the options for keep-alive probes.
+const MAX_KEEP_ALIVE_S: i32 = 32_767;
+const MAX_KEEP_ALIVE_PROBES: i32 = 127;
 
 /// The options that are only stored. The simulator reads the two timeouts and `IP_PKTINFO`. The others select how packets
 /// are marked, routed or paced, or when a connection is accepted, which no program can observe on the simulated network.
@@ -18,18 +21,20 @@ const MIN_BUFFER_BYTES: i32 = 2304;
 const STORED: &[OptionKey] = &[
     (SOL_SOCKET, SO_RCVTIMEO), (SOL_SOCKET, SO_SNDTIMEO), (SOL_SOCKET, SO_PRIORITY), (SOL_SOCKET, SO_BROADCAST),
     (SOL_SOCKET, SO_OOBINLINE), (SOL_SOCKET, SO_DONTROUTE), (SOL_SOCKET, SO_MAX_PACING_RATE),
-    (SOL_IP, IP_PKTINFO),
-    (SOL_IP, IP_TOS), (SOL_IP, IP_TTL), (SOL_IP, IP_MTU_DISCOVER), (SOL_IP, IP_MULTICAST_ALL), (SOL_IP, IP_BIND_ADDRESS_NO_PORT),
+    (SOL_IP, IP_PKTINFO), (SOL_IP, IP_TOS), (SOL_IP, IP_TTL), (SOL_IP, IP_MTU_DISCOVER), (SOL_IP, IP_MULTICAST_ALL),
+    (SOL_IP, IP_BIND_ADDRESS_NO_PORT),
     (SOL_TCP, TCP_CONGESTION), (SOL_TCP, TCP_FASTOPEN), (SOL_TCP, TCP_DEFER_ACCEPT), (SOL_TCP, TCP_QUICKACK),
 ];
 
 /// Returns the size of a buffer for which a program has requested `bytes`.
 pub(super) fn buffer_bytes(bytes: i32) -> usize {
-    (2 * (bytes as u32).min(MAX_BUFFER_BYTES as u32) as i32).max(MIN_BUFFER_BYTES) as usize
+    let granted = (bytes as u32).min(MAX_BUFFER_BYTES as u32) as i32;
+    // Linux doubles the size to leave room for its bookkeeping.
+    (2 * granted).max(MIN_BUFFER_BYTES) as usize
 }
 
 /// Applies an option, given the first two integers of its value. Returns `false` if the simulator does not implement it.
-pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, second]: [i32; 2]) -> Result<bool, Errno> {
+pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, linger_s]: [i32; 2]) -> Result<bool, Errno> {
     let positive = |max: i32| {
         if (1..=max).contains(&value) {
             Ok(value as u32)
@@ -37,19 +42,23 @@ pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, second]: [i3
             Err(Errno::EINVAL)
         }
     };
+
     match key {
         (SOL_SOCKET, SO_KEEPALIVE) => options.keeps_alive = value != 0,
         (SOL_SOCKET, SO_REUSEADDR) => options.reuses_address = value != 0,
         (SOL_SOCKET, SO_REUSEPORT) => options.reuses_port = value != 0,
-        (SOL_SOCKET, SO_LINGER) => options.resets_on_close = value != 0 && second == 0,
+        (SOL_SOCKET, SO_LINGER) => options.resets_on_close = value != 0 && linger_s == 0,
         (SOL_SOCKET, SO_SNDBUF | SO_SNDBUFFORCE) => options.send_buffer_bytes = buffer_bytes(value),
         (SOL_SOCKET, SO_RCVBUF | SO_RCVBUFFORCE) => options.receive_buffer_bytes = buffer_bytes(value),
         (SOL_SOCKET, SO_RCVLOWAT) => return Ok(value <= 1),
+
         (SOL_TCP, TCP_NODELAY) => options.is_nodelay = value != 0,
         (SOL_TCP, TCP_CORK) => options.is_corked = value != 0,
-        (SOL_TCP, TCP_KEEPIDLE) => options.keep_alive_idle = Duration::from_secs(positive(32_767)?.into()),
-        (SOL_TCP, TCP_KEEPINTVL) => options.keep_alive_interval = Duration::from_secs(positive(32_767)?.into()),
-        (SOL_TCP, TCP_KEEPCNT) => options.keep_alive_probes = positive(127)?,
+        (SOL_TCP, TCP_KEEPIDLE) => options.keep_alive_idle = Duration::from_secs(positive(MAX_KEEP_ALIVE_S)?.into()),
+        (SOL_TCP, TCP_KEEPINTVL) => {
+            options.keep_alive_interval = Duration::from_secs(positive(MAX_KEEP_ALIVE_S)?.into())
+        }
+        (SOL_TCP, TCP_KEEPCNT) => options.keep_alive_probes = positive(MAX_KEEP_ALIVE_PROBES)?,
         (SOL_TCP, TCP_USER_TIMEOUT) if value == 0 => options.user_timeout = None,
         (SOL_TCP, TCP_USER_TIMEOUT) => options.user_timeout = Some(Duration::from_millis(positive(i32::MAX)?.into())),
         // Turning a feature off changes nothing.

@@ -2,6 +2,7 @@
 
 use super::incoming::{Incoming, UNBOUND};
 use super::readiness::{WRITABLE, socket_events, to_errno};
+use crate::pipe::ReadMode;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
@@ -14,6 +15,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Waker;
 use tokio::task::AbortHandle;
+
+// The kernel's numbers for the states of a socket.
+pub(super) const ESTABLISHED: u8 = 1;
+pub(super) const CLOSED: u8 = 7;
+pub(super) const LISTENING: u8 = 10;
 
 /// A TCP socket. The task that connects it also refers to it.
 #[derive(Default)]
@@ -39,19 +45,22 @@ impl Default for State {
     }
 }
 
-/// The task that connects a socket, and the address that the socket was bound to. Dropping this cancels the task.
-struct Attempt(AbortHandle, Option<SocketAddr>);
+/// An attempt to connect a socket. Dropping this cancels its task.
+struct Attempt {
+    task: AbortHandle,
+    bound_address: Option<SocketAddr>,
+}
 
 impl Drop for Attempt {
     fn drop(&mut self) {
-        self.0.abort();
+        self.task.abort();
     }
 }
 
 impl TcpSocket {
     fn set_state(&self, state: State) {
         self.state.replace(state);
-        self.configure(|_| ());
+        self.apply_options();
         self.waiters.notify();
     }
 
@@ -59,11 +68,14 @@ impl TcpSocket {
         self.options.get()
     }
 
-    pub(super) fn configure(&self, change: impl FnOnce(&mut TcpOptions)) {
-        let mut changed = self.options.get();
-        change(&mut changed);
-        self.options.set(changed);
-        let replace = |options: &mut TcpOptions| *options = changed;
+    pub(super) fn set_options(&self, options: TcpOptions) {
+        self.options.set(options);
+        self.apply_options();
+    }
+
+    /// Passes the options on to the socket of the simulated network.
+    fn apply_options(&self) {
+        let replace = |options: &mut TcpOptions| *options = self.options.get();
         match &mut *self.state.borrow_mut() {
             State::New(socket) => socket.configure(replace),
             State::Listening(listener, _) => listener.configure(replace),
@@ -81,16 +93,16 @@ impl TcpSocket {
 
     pub(super) fn listen(&self, backlog: u32) -> Result<(), Errno> {
         let listener = match &mut *self.state.borrow_mut() {
-            State::New(socket) => Rc::new(
-                std::mem::take(socket)
-                    .listen(backlog)
-                    .map_err(|error| to_errno(error.kind()))?,
-            ),
+            State::New(socket) => {
+                let listener = std::mem::take(socket).listen(backlog);
+                Rc::new(listener.map_err(|error| to_errno(error.kind()))?)
+            }
             State::Listening(listener, _) => {
                 return listener.set_backlog(backlog).map_err(|error| to_errno(error.kind()));
             }
             _ => return Err(Errno::EINVAL),
         };
+
         let acceptor = listener.clone();
         let incoming = Incoming::new(move || {
             let acceptor = acceptor.clone();
@@ -104,20 +116,28 @@ impl TcpSocket {
         matches!(*self.state.borrow(), State::Listening(..))
     }
 
+    pub(super) fn kernel_state(&self) -> u8 {
+        if self.peer_address().is_ok() {
+            ESTABLISHED
+        } else if self.is_listening() {
+            LISTENING
+        } else {
+            CLOSED
+        }
+    }
+
     pub(super) fn accept(&self) -> Result<(Rc<TcpSocket>, SocketAddr), Errno> {
         let State::Listening(_, incoming) = &mut *self.state.borrow_mut() else {
             return Err(Errno::EINVAL);
         };
         let (stream, peer) = incoming.take().ok_or(Errno::EAGAIN)??;
-        let (state, options) = (State::Connected(stream).into(), self.options.clone());
-        Ok((
-            Rc::new(TcpSocket {
-                state,
-                options,
-                waiters: Arc::default(),
-            }),
-            peer,
-        ))
+
+        let accepted = TcpSocket {
+            state: RefCell::new(State::Connected(stream)),
+            options: self.options.clone(),
+            waiters: Arc::default(),
+        };
+        Ok((Rc::new(accepted), peer))
     }
 
     /// Starts to connect, or reports the result of an earlier attempt. See connect(2).
@@ -128,16 +148,31 @@ impl TcpSocket {
             State::Connecting(_) => return Err(Errno::EALREADY),
             State::Connected(_) | State::Listening(..) => return Err(Errno::EISCONN),
         };
-        let socket = socket.inspect_err(|_| self.set_state(State::default()))?;
-        let (this, bound) = (Rc::downgrade(self), socket.local_addr());
+        let socket = match socket {
+            Ok(socket) => socket,
+            // Once the program has seen the failure, it can try again.
+            Err(error) => {
+                self.set_state(State::default());
+                return Err(error);
+            }
+        };
+
+        let this = Rc::downgrade(self);
+        let bound_address = socket.local_addr();
         let task = host.spawn(async move {
-            let result = socket.connect(peer).await;
-            let state = result.map_or_else(|error| State::Failed(Some(to_errno(error.kind()))), State::Connected);
+            let state = match socket.connect(peer).await {
+                Ok(stream) => State::Connected(stream),
+                Err(error) => State::Failed(Some(to_errno(error.kind()))),
+            };
             if let Some(this) = this.upgrade() {
                 this.set_state(state);
             }
         });
-        self.set_state(State::Connecting(Attempt(task.abort_handle(), bound)));
+
+        self.set_state(State::Connecting(Attempt {
+            task: task.abort_handle(),
+            bound_address,
+        }));
         Err(Errno::EINPROGRESS)
     }
 
@@ -158,13 +193,15 @@ impl TcpSocket {
         }
     }
 
-    pub(super) fn read(&self, max_bytes: usize, peeks: bool) -> Result<Vec<u8>, Errno> {
+    pub(super) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Vec<u8>, Errno> {
+        let peeks = mode == ReadMode::Peek;
         let mut bytes = Vec::new();
         let result = self.with_stream(|stream| stream.try_read(max_bytes, peeks, |piece| bytes.extend(piece)));
-        result
-            .map_err(|error| self.take_error().unwrap_or(error))?
-            .map(|()| bytes)
-            .map_err(to_errno)
+        match result {
+            Ok(Ok(())) => Ok(bytes),
+            Ok(Err(kind)) => Err(to_errno(kind)),
+            Err(not_connected) => Err(self.take_error().unwrap_or(not_connected)),
+        }
     }
 
     pub(super) fn write(&self, bytes: &[u8]) -> Result<usize, Errno> {
@@ -180,6 +217,7 @@ impl TcpSocket {
             self.set_state(State::default());
             return Ok(());
         }
+
         self.with_stream(|stream| {
             if how != nix::libc::SHUT_WR {
                 stream.shutdown_read();
@@ -194,7 +232,7 @@ impl TcpSocket {
         let address = match &*self.state.borrow() {
             State::New(socket) => socket.local_addr(),
             State::Listening(listener, _) => listener.local_addr().ok(),
-            State::Connecting(Attempt(_, bound)) => *bound,
+            State::Connecting(attempt) => attempt.bound_address,
             State::Connected(stream) => stream.local_addr().ok(),
             State::Failed(_) => None,
         };
@@ -215,18 +253,16 @@ impl TcpSocket {
             State::New(_) => WRITABLE | PollFlags::POLLHUP,
             State::Listening(_, incoming) => incoming.poll(waker),
             State::Connecting(_) => PollFlags::empty(),
-            State::Failed(error) => {
-                let has_error = error.is_some();
-                socket_events(Readiness {
-                    has_data: false,
-                    has_room: true,
-                    is_read_closed: true,
-                    is_write_closed: true,
-                    has_error,
-                })
-            }
+            State::Failed(error) => socket_events(Readiness {
+                has_data: false,
+                has_room: true,
+                is_read_closed: true,
+                is_write_closed: true,
+                has_error: error.is_some(),
+            }),
             State::Connected(stream) => {
-                socket_events(stream.with_stream(|stream| stream.poll_readiness(&self.waiters.clone().into())))
+                let wake_waiters = Waker::from(self.waiters.clone());
+                socket_events(stream.with_stream(|stream| stream.poll_readiness(&wake_waiters)))
             }
         }
     }

@@ -1,10 +1,11 @@
 //! A thread of a simulated process: its scheduling, its waits, and the system calls that it leaves to the kernel.
 
 use super::clock::Deadline;
+use super::injector::RED_ZONE_BYTES;
 use super::machine::Machine;
 use super::process::Process;
 use super::raw;
-use super::tracee::{Stop, Tracee, signal_bit, syscall_result, with_syscall};
+use super::tracee::{SIGNAL_SET_BYTES, Stop, Tracee, signal_bit, syscall_result, with_syscall};
 use crate::ProcessError;
 use nix::errno::Errno;
 use nix::libc::{SIGCHLD, SIGCONT, SIGURG, SIGWINCH, user_regs_struct};
@@ -41,6 +42,13 @@ pub(super) enum SyscallError {
     Exit(i32),
     /// The run cannot continue.
     Fatal(ProcessError),
+}
+
+impl SyscallError {
+    /// Returns `true` if only the call ends, and neither the process nor the run.
+    pub(super) fn is_reported_to_program(&self) -> bool {
+        matches!(self, SyscallError::Errno(_) | SyscallError::Restartable)
+    }
 }
 
 impl From<Errno> for SyscallError {
@@ -133,10 +141,12 @@ impl Thread {
         if self.tracee == self.process.leader && self.process.threads.borrow().len() > 1 {
             self.tracee.check_alive()?;
         }
+
         self.machine.clock.publish();
         raw::match_tracee_traps();
         self.seen_events = self.machine.signals.events.notifications();
         let stop = self.with_disk(|| self.tracee.resume(signal));
+
         // The power has failed during a disk operation.
         if self.machine.host.is_halted() {
             return pending().await;
@@ -146,24 +156,27 @@ impl Thread {
 
     /// Calls `run` with the simulated disk up to date, and then records the effects of its faults.
     pub(super) fn with_disk<T>(&self, run: impl FnOnce() -> T) -> T {
-        let Machine {
-            host,
-            has_simulated_disk: true,
-            ..
-        } = &*self.machine
-        else {
+        if !self.machine.has_simulated_disk {
             return run();
-        };
+        }
+
+        let host = &self.machine.host;
         host.begin_step(Duration::from_nanos(host.now_ns()));
         let result = run();
         host.end_step();
         result
     }
 
-    /// Calls [`Thread::schedule`] before a system call, unless that is a lookup.
-    pub(super) async fn schedule_call(&mut self, is_lookup: bool) {
-        self.lookups = if is_lookup { self.lookups + 1 } else { 0 };
-        if (1..MAX_LOOKUPS).contains(&self.lookups) {
+    /// Calls [`Thread::schedule`] before a system call that is not a lookup.
+    pub(super) async fn schedule_call(&mut self) {
+        self.lookups = 0;
+        self.schedule().await;
+    }
+
+    /// Lets a lookup take no time, unless the thread seems to be waiting for a file.
+    pub(super) async fn schedule_lookup(&mut self) {
+        self.lookups += 1;
+        if self.lookups < MAX_LOOKUPS {
             self.machine.clock.freeze()
         } else {
             self.schedule().await
@@ -173,16 +186,14 @@ impl Thread {
     /// Accounts for the time of a stop, and sometimes lets other threads run.
     pub(super) async fn schedule(&self) {
         let machine = &self.machine;
-        machine
-            .clock
-            .spend(STOP_NS.start + machine.random_below(STOP_NS.end - STOP_NS.start))
-            .await;
-        match machine.random_below(STOPS_PER_DELAY) {
-            choice if choice == 0 || self.empty_polls >= MAX_EMPTY_POLLS => {
-                machine.host.sleep(Duration::from_millis(1)).await
-            }
-            choice if choice % STOPS_PER_SWITCH == 0 => yield_now().await,
-            _ => {}
+        let duration_ns = STOP_NS.start + machine.random_below(STOP_NS.end - STOP_NS.start);
+        machine.clock.spend(duration_ns).await;
+
+        let choice = machine.random_below(STOPS_PER_DELAY);
+        if choice == 0 || self.empty_polls >= MAX_EMPTY_POLLS {
+            machine.host.sleep(Duration::from_millis(1)).await;
+        } else if choice.is_multiple_of(STOPS_PER_SWITCH) {
+            yield_now().await;
         }
     }
 
@@ -204,8 +215,9 @@ impl Thread {
         f: impl FnOnce(u64) -> Result<T, SyscallError>,
     ) -> Result<T, SyscallError> {
         // The memory below the stack pointer may belong to another thread, so its contents are restored.
-        let address = (self.tracee.registers()?.rsp - 128 - bytes.len() as u64) & !15;
+        let address = (self.tracee.registers()?.rsp - RED_ZONE_BYTES - bytes.len() as u64) & !15;
         let original = self.tracee.read_slice::<u8>(address, bytes.len())?;
+
         self.tracee.write_slice(address, bytes)?;
         let result = f(address);
         self.tracee.write_slice(address, &original)?;
@@ -222,26 +234,31 @@ impl Thread {
         wait: Wait,
         mut poll: impl FnMut(&Waker) -> Option<T>,
     ) -> Result<Option<T>, SyscallError> {
-        let (machine, mut has_waited) = (self.machine.clone(), false);
-        let mut timeout = pin!(
-            machine
-                .clock
-                .sleep_until(wait.deadline.unwrap_or(machine.clock.after(0)))
-        );
+        let machine = self.machine.clone();
+        // Without a deadline, the timeout is never polled.
+        let deadline = wait.deadline.unwrap_or(machine.clock.after(0));
+        let mut timeout = pin!(machine.clock.sleep_until(deadline));
         let mut resumption = pin!(machine.host.resumption());
+        let mut has_waited = false;
+
         poll_fn(|context| {
             // Threads that are woken together run in a random order.
-            if std::mem::replace(&mut has_waited, true) && machine.random_below(2) == 0 {
+            let lets_others_go_first = has_waited && machine.random_below(2) == 0;
+            has_waited = true;
+            if lets_others_go_first {
                 context.waker().wake_by_ref();
                 return Poll::Pending;
             }
+
             if wait.ends_after_pause && resumption.as_mut().poll(context).is_ready() {
                 return Poll::Ready(Err(Errno::EINTR.into()));
             }
+
             machine.signals.polling_thread.set(Some(self.tracee));
             if let Some(value) = poll(context.waker()) {
                 return Poll::Ready(Ok(Some(value)));
             }
+
             self.check_signals(wait, context.waker())?;
             if wait.deadline.is_none() {
                 Poll::Pending
@@ -252,6 +269,11 @@ impl Thread {
         .await
     }
 
+    /// Waits for nothing but the deadline or a signal.
+    pub(super) async fn idle(&mut self, wait: Wait) -> Result<(), SyscallError> {
+        self.block(wait, |_| None::<()>).await.map(drop)
+    }
+
     /// Returns `false` if the thread has no signal to handle.
     pub(super) fn may_have_signal(&self) -> bool {
         self.seen_events != self.machine.signals.events.notifications()
@@ -260,22 +282,30 @@ impl Thread {
     /// Returns an error if a pending signal interrupts `wait`.
     fn check_signals(&mut self, wait: Wait, waker: &Waker) -> Result<(), SyscallError> {
         let events = self.machine.signals.events.register(waker);
-        if std::mem::replace(&mut self.seen_events, events) == events && wait.mask_address == 0 {
+        let has_new_events = events != self.seen_events;
+        self.seen_events = events;
+        if !has_new_events && wait.mask_address == 0 {
             return Ok(());
         }
+
         let signals = self.tracee.signals()?;
         let blocked = self.tracee.read_optional(wait.mask_address)?.unwrap_or(signals.blocked);
-        if signals.pending & !blocked & !signals.ignored & (signals.caught | !IGNORED_BY_DEFAULT) == 0 {
+        let without_effect = signals.ignored | (IGNORED_BY_DEFAULT & !signals.caught);
+        let interrupting = signals.pending & !blocked & !without_effect;
+        if interrupting == 0 {
             return Ok(());
         }
+
         if wait.mask_address != 0 {
             // This returns at once, and makes the kernel run the handler with the mask and then restore the old one.
-            if let Err(error @ (SyscallError::Exit(_) | SyscallError::Fatal(_))) =
-                self.execute(Sysno::rt_sigsuspend, &[wait.mask_address, 8])
+            let result = self.execute(Sysno::rt_sigsuspend, &[wait.mask_address, SIGNAL_SET_BYTES as u64]);
+            if let Err(error) = result
+                && !error.is_reported_to_program()
             {
                 return Err(error);
             }
         }
+
         Err(if wait.is_restartable {
             SyscallError::Restartable
         } else {
@@ -286,12 +316,7 @@ impl Thread {
 
 impl Drop for Thread {
     fn drop(&mut self) {
-        let is_running = self
-            .process
-            .threads
-            .borrow()
-            .iter()
-            .any(|(thread, _)| *thread == self.tracee);
+        let is_running = self.process.thread_index(self.tracee).is_some();
         if is_running {
             self.machine.end_process(&self.process, None);
         }
@@ -302,9 +327,10 @@ impl Drop for Thread {
 pub(super) async fn yield_now() {
     let mut has_yielded = false;
     poll_fn(|context| {
-        if std::mem::replace(&mut has_yielded, true) {
+        if has_yielded {
             return Poll::Ready(());
         }
+        has_yielded = true;
         context.waker().wake_by_ref();
         Poll::Pending
     })

@@ -2,7 +2,8 @@
 //!
 //! A tracee is stopped at all times, except during a call of [`Tracee::resume`] or [`Tracee::finish_syscall`].
 
-use super::{raw, watchdog};
+use super::raw::{self, RunUntil};
+use super::watchdog;
 use crate::ProcessError;
 use crate::error::cannot;
 use bytemuck::Pod;
@@ -22,6 +23,11 @@ use syscalls::Sysno;
 pub(super) const NO_SYSCALL: u64 = u64::MAX;
 /// The length of the `syscall` instruction, in bytes.
 pub(super) const SYSCALL_BYTES: u64 = 2;
+/// The highest number of a signal, and the size of the kernel's set of signals.
+pub(super) const MAX_SIGNAL: i32 = 64;
+pub(super) const SIGNAL_SET_BYTES: i64 = 8;
+/// The signal with which `PTRACE_O_TRACESYSGOOD` reports the beginning or end of a system call.
+const SYSCALL_TRAP: i32 = libc::SIGTRAP | 0x80;
 
 /// The reason why a tracee stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +60,14 @@ pub(super) const fn signal_bit(signal: i32) -> u64 {
     1 << (signal - 1)
 }
 
+/// Describes memory of a tracee.
+pub(super) fn buffer(address: u64, length: usize) -> RemoteIoVec {
+    RemoteIoVec {
+        base: address as usize,
+        len: length,
+    }
+}
+
 /// A traced thread, identified by its ID outside the sandbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Tracee(pub Pid);
@@ -71,14 +85,14 @@ impl Tracee {
     /// Runs the thread until it stops. A `signal` other than 0 is delivered. Call [`Tracee::check_alive`] first if this
     /// is the first of several threads.
     pub(super) fn resume(self, signal: i32) -> Result<Stop, ProcessError> {
-        raw::resume(self.0, false, signal).map_err(trace_error)?;
+        raw::resume(self.0, RunUntil::Event, signal).map_err(trace_error)?;
         self.wait()
     }
 
     /// Runs the thread until its current system call has finished.
     pub(super) fn finish_syscall(self) -> Result<Stop, ProcessError> {
         self.check_alive()?;
-        raw::resume(self.0, true, 0).map_err(trace_error)?;
+        raw::resume(self.0, RunUntil::SyscallBoundary, 0).map_err(trace_error)?;
         self.wait()
     }
 
@@ -99,12 +113,14 @@ impl Tracee {
         if !libc::WIFSTOPPED(status) {
             return Ok(Stop::Exit(status));
         }
+
         let message = || {
             ptrace::getevent(self.0)
                 .map(|message| message as i32)
                 .map_err(trace_error)
         };
-        Ok(match status >> 16 {
+        let event = status >> 16;
+        Ok(match event {
             libc::PTRACE_EVENT_SECCOMP => Stop::Syscall,
             libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
                 let child = Tracee(Pid::from_raw(message()?));
@@ -113,7 +129,7 @@ impl Tracee {
             }
             libc::PTRACE_EVENT_EXEC => Stop::Exec,
             libc::PTRACE_EVENT_EXIT => Stop::Exit(message()?),
-            _ if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::SyscallBoundary,
+            _ if libc::WSTOPSIG(status) == SYSCALL_TRAP => Stop::SyscallBoundary,
             _ => Stop::Signal(libc::WSTOPSIG(status)),
         })
     }
@@ -134,12 +150,10 @@ impl Tracee {
     /// Ends the tracing of the thread, without executing the system call at which it has stopped.
     pub(super) fn detach(self) {
         // These fail only if the thread no longer exists.
-        let _ = self.registers().and_then(|registers| {
-            self.set_registers(user_regs_struct {
-                orig_rax: NO_SYSCALL,
-                ..registers
-            })
-        });
+        if let Ok(mut registers) = self.registers() {
+            registers.orig_rax = NO_SYSCALL;
+            let _ = self.set_registers(registers);
+        }
         let _ = ptrace::detach(self.0, None);
     }
 
@@ -147,8 +161,9 @@ impl Tracee {
     pub(super) fn reap(self) {
         loop {
             // This fails if the thread is still on its way to its last stop.
-            let _ = raw::resume(self.0, false, 0);
-            if !self.wait_status().is_ok_and(|status| libc::WIFSTOPPED(status)) {
+            let _ = raw::resume(self.0, RunUntil::Event, 0);
+            let has_stopped = self.wait_status().is_ok_and(|status| libc::WIFSTOPPED(status));
+            if !has_stopped {
                 return;
             }
         }
@@ -202,6 +217,7 @@ impl Tracee {
                 .and_then(|value| u64::from_str_radix(value.trim(), 16).ok())
                 .unwrap_or(0)
         };
+
         let pending = set("SigPnd:") | set("ShdPnd:");
         Ok(Signals {
             pending,
@@ -209,6 +225,11 @@ impl Tracee {
             ignored: set("SigIgn:"),
             caught: set("SigCgt:"),
         })
+    }
+
+    pub(super) fn has_pending(self, signal: i32) -> bool {
+        self.signals()
+            .is_ok_and(|signals| signals.pending & signal_bit(signal) != 0)
     }
 
     /// Reads a word of code, which may be write-protected or unreadable.
@@ -223,40 +244,36 @@ impl Tracee {
 
     /// Fills `bytes` from the concatenation of `buffers`.
     pub(super) fn gather(self, buffers: &[RemoteIoVec], bytes: &mut [u8]) -> Result<(), Errno> {
-        let length = bytes.len();
-        let is_read = length == 0 || process_vm_readv(self.0, &mut [IoSliceMut::new(bytes)], buffers) == Ok(length);
-        if is_read { Ok(()) } else { Err(Errno::EFAULT) }
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        match process_vm_readv(self.0, &mut [IoSliceMut::new(bytes)], buffers) {
+            Ok(length) if length == bytes.len() => Ok(()),
+            _ => Err(Errno::EFAULT),
+        }
     }
 
     /// Writes `bytes` to the concatenation of `buffers`.
     pub(super) fn scatter(self, buffers: &[RemoteIoVec], bytes: &[u8]) -> Result<(), Errno> {
-        let is_written =
-            bytes.is_empty() || process_vm_writev(self.0, &[IoSlice::new(bytes)], buffers) == Ok(bytes.len());
-        if is_written { Ok(()) } else { Err(Errno::EFAULT) }
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        match process_vm_writev(self.0, &[IoSlice::new(bytes)], buffers) {
+            Ok(length) if length == bytes.len() => Ok(()),
+            _ => Err(Errno::EFAULT),
+        }
     }
 
     pub(super) fn read_slice<T: Pod>(self, address: u64, count: usize) -> Result<Vec<T>, Errno> {
         let mut values = vec![T::zeroed(); count];
         let bytes = bytemuck::cast_slice_mut(&mut values);
-        self.gather(
-            &[RemoteIoVec {
-                base: address as usize,
-                len: bytes.len(),
-            }],
-            bytes,
-        )?;
+        self.gather(&[buffer(address, bytes.len())], bytes)?;
         Ok(values)
     }
 
     pub(super) fn write_slice<T: Pod>(self, address: u64, values: &[T]) -> Result<(), Errno> {
         let bytes = bytemuck::cast_slice(values);
-        self.scatter(
-            &[RemoteIoVec {
-                base: address as usize,
-                len: bytes.len(),
-            }],
-            bytes,
-        )
+        self.scatter(&[buffer(address, bytes.len())], bytes)
     }
 
     pub(super) fn read<T: Pod>(self, address: u64) -> Result<T, Errno> {
@@ -269,7 +286,11 @@ impl Tracee {
 
     /// Reads an optional argument, which is absent if `address` is null.
     pub(super) fn read_optional<T: Pod>(self, address: u64) -> Result<Option<T>, Errno> {
-        (address != 0).then(|| self.read(address)).transpose()
+        if address == 0 {
+            Ok(None)
+        } else {
+            self.read(address).map(Some)
+        }
     }
 
     /// Writes an optional result, unless `address` is null.
@@ -285,6 +306,7 @@ impl Tracee {
     pub(super) fn read_path(self, address: u64) -> Result<String, Errno> {
         // An aligned chunk does not extend into the next page, which may be unmapped.
         const CHUNK_BYTES: usize = 256;
+
         let mut bytes = Vec::new();
         while bytes.len() < libc::PATH_MAX as usize {
             let next = address + bytes.len() as u64;

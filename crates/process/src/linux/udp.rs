@@ -2,6 +2,7 @@
 
 use super::incoming::{Incoming, UNBOUND, complete};
 use super::readiness::WRITABLE;
+use crate::pipe::ReadMode;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::poll::PollFlags;
@@ -35,10 +36,12 @@ impl UdpSocket {
         if self.bound.is_some() {
             return Err(Errno::EINVAL);
         }
+
         let socket = Rc::new(complete(net::UdpSocket::bind(address))?);
-        self.receive_buffer_bytes
-            .into_iter()
-            .for_each(|bytes| socket.set_receive_buffer(bytes));
+        if let Some(bytes) = self.receive_buffer_bytes {
+            socket.set_receive_buffer(bytes);
+        }
+
         let receiver = socket.clone();
         let incoming = Incoming::new(move || {
             let receiver = receiver.clone();
@@ -49,6 +52,7 @@ impl UdpSocket {
                 Ok((bytes, from))
             })
         });
+
         self.bound = Some(BoundSocket { socket, incoming });
         self.early_waiters.notify();
         Ok(())
@@ -71,32 +75,39 @@ impl UdpSocket {
             return Err(Errno::EMSGSIZE);
         }
         let to = to.or(self.peer_address().ok()).ok_or(Errno::EDESTADDRREQ)?;
-        self.take_error()
-            .map_or_else(|| complete(self.socket()?.send_to(bytes, to)), Err)
+        if let Some(error) = self.take_error() {
+            return Err(error);
+        }
+
+        complete(self.socket()?.send_to(bytes, to))
     }
 
     pub(super) fn take_error(&mut self) -> Option<Errno> {
         let incoming = &mut self.bound.as_mut()?.incoming;
-        incoming.peek()?.as_ref().err()?;
+        if incoming.peek()?.is_ok() {
+            return None;
+        }
         incoming.take()?.err()
     }
 
     pub(super) fn set_receive_buffer(&mut self, bytes: usize) {
         self.receive_buffer_bytes = Some(bytes);
-        self.bound
-            .iter()
-            .for_each(|bound| bound.socket.set_receive_buffer(bytes));
+        if let Some(bound) = &self.bound {
+            bound.socket.set_receive_buffer(bytes);
+        }
     }
 
-    pub(super) fn receive(&mut self, peeks: bool) -> Result<Datagram, Errno> {
-        self.take_error().map_or(Ok(()), Err)?;
-        let incoming = &mut self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming;
-        if peeks {
-            incoming.peek().cloned()
-        } else {
-            incoming.take()
+    pub(super) fn receive(&mut self, mode: ReadMode) -> Result<Datagram, Errno> {
+        if let Some(error) = self.take_error() {
+            return Err(error);
         }
-        .unwrap_or(Err(Errno::EAGAIN))
+
+        let incoming = &mut self.bound.as_mut().ok_or(Errno::EAGAIN)?.incoming;
+        let next = match mode {
+            ReadMode::Peek => incoming.peek().cloned(),
+            ReadMode::Consume => incoming.take(),
+        };
+        next.unwrap_or(Err(Errno::EAGAIN))
     }
 
     pub(super) fn local_address(&self) -> SocketAddr {

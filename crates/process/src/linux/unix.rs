@@ -1,6 +1,7 @@
 //! Unix sockets of all three types. See unix(7). `F` is a file that a message can carry.
 
 use super::readiness::{READABLE, WRITABLE, socket_events};
+use crate::pipe::ReadMode;
 use crate::wait_queue::WaitQueue;
 use nix::errno::Errno;
 use nix::libc::{AF_UNIX, SHUT_RD, SHUT_WR, SOCK_DGRAM, SOCK_STREAM};
@@ -52,6 +53,25 @@ struct Inbox<F> {
 }
 
 impl<F> Inbox<F> {
+    fn new(owner: u32) -> Inbox<F> {
+        Inbox {
+            messages: RefCell::default(),
+            unread_bytes: Cell::new(0),
+            is_closed: Cell::new(false),
+            is_reset: Cell::new(false),
+            address: RefCell::new(UNNAMED.to_vec()),
+            owner,
+            readers: WaitQueue::default(),
+            writers: WaitQueue::default(),
+        }
+    }
+
+    fn push(&self, message: Message<F>) {
+        self.unread_bytes.update(|bytes| bytes + message.bytes.len());
+        self.messages.borrow_mut().push_back(message);
+        self.readers.notify();
+    }
+
     fn close(&self) {
         self.is_closed.set(true);
         self.readers.notify();
@@ -75,21 +95,9 @@ pub(super) struct UnixSocket<F> {
 
 impl<F: Clone> UnixSocket<F> {
     pub(super) fn new(socket_type: i32, owner: u32) -> UnixSocket<F> {
-        let (messages, unread_bytes, is_closed, is_reset, readers, writers) = Default::default();
-        let address = UNNAMED.to_vec().into();
-        let inbox = Rc::new(Inbox {
-            messages,
-            unread_bytes,
-            is_closed,
-            is_reset,
-            address,
-            owner,
-            readers,
-            writers,
-        });
         UnixSocket {
             socket_type,
-            inbox,
+            inbox: Rc::new(Inbox::new(owner)),
             peer: None.into(),
             capacity: None.into(),
             backlog: RefCell::default(),
@@ -111,21 +119,28 @@ impl<F: Clone> UnixSocket<F> {
         self.inbox.address.borrow().clone()
     }
 
-    /// Returns the address of the peer and the ID of its process.
-    pub(super) fn peer(&self) -> Result<(Vec<u8>, u32), Errno> {
+    /// Returns the ID of the peer's process.
+    pub(super) fn peer_process(&self) -> Option<u32> {
+        self.peer.borrow().as_ref().map(|peer| peer.owner)
+    }
+
+    pub(super) fn peer_address(&self) -> Result<Vec<u8>, Errno> {
         self.peer
             .borrow()
             .as_ref()
-            .map(|peer| (peer.address.borrow().clone(), peer.owner))
+            .map(|peer| peer.address.borrow().clone())
             .ok_or(Errno::ENOTCONN)
     }
 
     pub(super) fn listen(&self, backlog: u32) -> Result<(), Errno> {
-        match self.socket_type {
-            SOCK_DGRAM => return Err(Errno::EOPNOTSUPP),
-            _ if self.peer.borrow().is_some() || self.address() == UNNAMED => return Err(Errno::EINVAL),
-            _ => self.capacity.set(Some(backlog as usize + 1)),
+        if self.socket_type == SOCK_DGRAM {
+            return Err(Errno::EOPNOTSUPP);
         }
+        if self.peer.borrow().is_some() || self.address() == UNNAMED {
+            return Err(Errno::EINVAL);
+        }
+
+        self.capacity.set(Some(backlog as usize + 1));
         Ok(())
     }
 
@@ -134,15 +149,13 @@ impl<F: Clone> UnixSocket<F> {
     }
 
     pub(super) fn accept(&self) -> Result<UnixSocket<F>, Errno> {
-        self.capacity
-            .get()
-            .filter(|_| !self.inbox.is_closed.get())
-            .ok_or(Errno::EINVAL)?;
-        self.backlog
-            .borrow_mut()
-            .pop_front()
-            .inspect(|_| self.inbox.writers.notify())
-            .ok_or(Errno::EAGAIN)
+        if !self.is_listening() || self.inbox.is_closed.get() {
+            return Err(Errno::EINVAL);
+        }
+
+        let accepted = self.backlog.borrow_mut().pop_front().ok_or(Errno::EAGAIN)?;
+        self.inbox.writers.notify();
+        Ok(accepted)
     }
 
     /// Wakes `waker` when this socket may have room for another connection or datagram.
@@ -151,74 +164,107 @@ impl<F: Clone> UnixSocket<F> {
     }
 
     pub(super) fn connect(&self, to: &UnixSocket<F>) -> Result<(), Errno> {
-        match to.capacity.get() {
-            _ if to.socket_type != self.socket_type => return Err(Errno::EPROTOTYPE),
-            _ if self.socket_type == SOCK_DGRAM => drop(self.peer.replace(Some(to.inbox.clone()))),
-            _ if self.peer.borrow().is_some() => return Err(Errno::EISCONN),
-            None => return Err(Errno::ECONNREFUSED),
-            Some(capacity) if to.backlog.borrow().len() >= capacity => return Err(Errno::EAGAIN),
-            Some(_) => {
-                let accepted = UnixSocket::new(self.socket_type, to.inbox.owner);
-                accepted.set_address(to.address());
-                self.join(&accepted);
-                to.backlog.borrow_mut().push_back(accepted);
-                to.inbox.readers.notify();
-            }
+        if to.socket_type != self.socket_type {
+            return Err(Errno::EPROTOTYPE);
         }
+        if self.socket_type == SOCK_DGRAM {
+            self.peer.replace(Some(to.inbox.clone()));
+            return Ok(());
+        }
+
+        if self.peer.borrow().is_some() {
+            return Err(Errno::EISCONN);
+        }
+        let capacity = to.capacity.get().ok_or(Errno::ECONNREFUSED)?;
+        if to.backlog.borrow().len() >= capacity {
+            return Err(Errno::EAGAIN);
+        }
+
+        let accepted = UnixSocket::new(self.socket_type, to.inbox.owner);
+        accepted.set_address(to.address());
+        self.join(&accepted);
+        to.backlog.borrow_mut().push_back(accepted);
+        to.inbox.readers.notify();
         Ok(())
     }
 
     /// Queues a message for this socket.
     pub(super) fn deliver(&self, message: Message<F>) {
-        push(&self.inbox, message);
+        self.inbox.push(message);
     }
 
     /// Sends to `to`, or else to the peer. Returns the number of bytes sent.
     pub(super) fn write(&self, bytes: &[u8], files: &[F], to: Option<&UnixSocket<F>>) -> Result<usize, Errno> {
-        let peer = to
-            .map(|to| to.inbox.clone())
-            .or_else(|| self.peer.borrow().clone())
-            .ok_or(Errno::ENOTCONN)?;
+        let peer = match to {
+            Some(to) => to.inbox.clone(),
+            None => self.peer.borrow().clone().ok_or(Errno::ENOTCONN)?,
+        };
+        if peer.is_closed.get() {
+            return Err(match self.socket_type {
+                SOCK_DGRAM => Errno::ECONNREFUSED,
+                _ => Errno::EPIPE,
+            });
+        }
+        if peer.is_full() {
+            return Err(Errno::EAGAIN);
+        }
+
         let length = match self.socket_type {
-            SOCK_DGRAM if peer.is_closed.get() => return Err(Errno::ECONNREFUSED),
-            _ if peer.is_closed.get() => return Err(Errno::EPIPE),
-            _ if peer.is_full() => return Err(Errno::EAGAIN),
             SOCK_STREAM if bytes.is_empty() => return Ok(0),
             SOCK_STREAM => bytes.len().min(CAPACITY_BYTES - peer.unread_bytes.get()),
             _ if bytes.len() > CAPACITY_BYTES => return Err(Errno::EMSGSIZE),
             _ => bytes.len(),
         };
-        let sender = Some(self.address())
-            .filter(|address| *address != UNNAMED)
-            .unwrap_or_default();
-        push(
-            &peer,
-            Message {
-                bytes: bytes[..length].to_vec(),
-                files: files.to_vec(),
-                sender,
-            },
-        );
+
+        let address = self.address();
+        let sender = if address == UNNAMED { Vec::new() } else { address };
+        peer.push(Message {
+            bytes: bytes[..length].to_vec(),
+            files: files.to_vec(),
+            sender,
+        });
         Ok(length)
     }
 
     /// Reads without blocking. Unless the socket is a stream, a message is returned whole.
-    pub(super) fn read(&self, max_bytes: usize, peeks: bool) -> Result<Message<F>, Errno> {
-        let (inbox, was_full) = (&self.inbox, self.inbox.is_full());
-        let mut messages = inbox.messages.borrow_mut();
-        let Some(first) = messages.front() else {
-            return match inbox.is_closed.get() {
-                _ if inbox.is_reset.take() => Err(Errno::ECONNRESET),
-                true => Ok(Vec::new().into()),
-                false if self.socket_type != SOCK_DGRAM && self.peer.borrow().is_none() => Err(Errno::ENOTCONN),
-                false => Err(Errno::EAGAIN),
-            };
-        };
+    pub(super) fn read(&self, max_bytes: usize, mode: ReadMode) -> Result<Message<F>, Errno> {
+        if self.inbox.messages.borrow().is_empty() {
+            return self.read_empty_inbox();
+        }
+
+        let was_full = self.inbox.is_full();
+        let read = self.read_messages(max_bytes, mode);
+        if was_full {
+            self.inbox.writers.notify();
+        }
+        Ok(read)
+    }
+
+    /// Returns the end of the stream, or the reason why there is nothing to read.
+    fn read_empty_inbox(&self) -> Result<Message<F>, Errno> {
+        let was_reset = self.inbox.is_reset.take();
+        if was_reset {
+            Err(Errno::ECONNRESET)
+        } else if self.inbox.is_closed.get() {
+            Ok(Vec::new().into())
+        } else if self.socket_type != SOCK_DGRAM && self.peer.borrow().is_none() {
+            Err(Errno::ENOTCONN)
+        } else {
+            Err(Errno::EAGAIN)
+        }
+    }
+
+    /// Returns the first message of an inbox that has one. A stream instead joins its messages up to `max_bytes`.
+    fn read_messages(&self, max_bytes: usize, mode: ReadMode) -> Message<F> {
+        let is_stream = self.socket_type == SOCK_STREAM;
+        let mut messages = self.inbox.messages.borrow_mut();
         let mut read = Message {
-            sender: first.sender.clone(),
-            ..Vec::new().into()
+            bytes: Vec::new(),
+            files: Vec::new(),
+            sender: messages[0].sender.clone(),
         };
-        let (is_stream, mut whole_messages) = (self.socket_type == SOCK_STREAM, 0);
+
+        let mut emptied_messages = 0;
         for message in messages.iter_mut() {
             let length = if is_stream {
                 message.bytes.len().min(max_bytes - read.bytes.len())
@@ -227,24 +273,24 @@ impl<F: Clone> UnixSocket<F> {
             };
             read.bytes.extend(&message.bytes[..length]);
             read.files.extend(message.files.iter().cloned());
-            whole_messages += usize::from(length == message.bytes.len());
-            if !peeks {
+
+            if mode == ReadMode::Consume {
+                self.inbox.unread_bytes.update(|bytes| bytes - length);
                 message.bytes.drain(..length);
                 message.files.clear();
+                if message.bytes.is_empty() {
+                    emptied_messages += 1;
+                }
             }
+
             // A read of a stream ends after a message with files.
             if !is_stream || !read.files.is_empty() || read.bytes.len() == max_bytes {
                 break;
             }
         }
-        if !peeks {
-            messages.drain(..whole_messages);
-            inbox.unread_bytes.update(|bytes| bytes - read.bytes.len());
-        }
-        if was_full {
-            inbox.writers.notify();
-        }
-        Ok(read)
+
+        messages.drain(..emptied_messages);
+        read
     }
 
     /// Ends the streams that `how` selects. See shutdown(2).
@@ -252,49 +298,54 @@ impl<F: Clone> UnixSocket<F> {
         if how != SHUT_WR {
             self.inbox.close();
         }
-        self.peer
-            .borrow()
-            .iter()
-            .filter(|_| how != SHUT_RD && self.socket_type != SOCK_DGRAM)
-            .for_each(|peer| peer.close());
+        if how != SHUT_RD
+            && self.socket_type != SOCK_DGRAM
+            && let Some(peer) = self.peer.borrow().as_ref()
+        {
+            peer.close();
+        }
     }
 
     /// Returns the current events, and wakes `waker` when they may have changed.
     pub(super) fn poll(&self, waker: &Waker) -> PollFlags {
         self.inbox.readers.register(waker);
         let peer = self.peer.borrow();
-        match peer.as_ref() {
-            None if self.is_listening() && self.backlog.borrow().is_empty() && !self.inbox.is_closed.get() => {
-                PollFlags::empty()
+        let peer = peer.as_ref();
+
+        match peer {
+            None if self.is_listening() => {
+                let would_accept_block = self.backlog.borrow().is_empty() && !self.inbox.is_closed.get();
+                return if would_accept_block {
+                    PollFlags::empty()
+                } else {
+                    READABLE
+                };
             }
-            None if self.is_listening() => READABLE,
-            None if self.socket_type != SOCK_DGRAM => WRITABLE | PollFlags::POLLHUP,
-            peer => {
-                peer.map(|peer| peer.writers.register(waker));
-                let is_write_closed = peer.is_some_and(|peer| peer.is_closed.get());
-                socket_events(Readiness {
-                    has_data: !self.inbox.messages.borrow().is_empty(),
-                    has_room: is_write_closed || peer.is_none_or(|peer| !peer.is_full()),
-                    is_read_closed: self.inbox.is_closed.get(),
-                    is_write_closed,
-                    has_error: self.inbox.is_reset.get(),
-                })
+            None if self.socket_type != SOCK_DGRAM => return WRITABLE | PollFlags::POLLHUP,
+            None => {}
+            Some(peer) => {
+                peer.writers.register(waker);
             }
         }
-    }
-}
 
-fn push<F>(inbox: &Inbox<F>, message: Message<F>) {
-    inbox.unread_bytes.update(|bytes| bytes + message.bytes.len());
-    inbox.messages.borrow_mut().push_back(message);
-    inbox.readers.notify();
+        let is_write_closed = peer.is_some_and(|peer| peer.is_closed.get());
+        socket_events(Readiness {
+            has_data: !self.inbox.messages.borrow().is_empty(),
+            has_room: is_write_closed || peer.is_none_or(|peer| !peer.is_full()),
+            is_read_closed: self.inbox.is_closed.get(),
+            is_write_closed,
+            has_error: self.inbox.is_reset.get(),
+        })
+    }
 }
 
 impl<F> Drop for UnixSocket<F> {
     fn drop(&mut self) {
         let unread = self.inbox.messages.take();
         self.inbox.close();
-        if let Some(peer) = self.peer.get_mut().as_ref().filter(|_| self.socket_type != SOCK_DGRAM) {
+        if self.socket_type != SOCK_DGRAM
+            && let Some(peer) = self.peer.get_mut()
+        {
             peer.is_reset.set(!unread.is_empty());
             peer.close();
         }

@@ -39,9 +39,12 @@ thread_local! {
 pub(super) fn watch<T>(thread: Pid, wait: impl FnOnce() -> T) -> Result<T, ProcessError> {
     ACTIVITY.with(|shared| {
         let mut activity = lock(shared);
-        (activity.waits, activity.running) = (activity.waits + 1, Some(thread));
+        activity.waits += 1;
+        activity.running = Some(thread);
         drop(activity);
+
         let result = wait();
+
         let mut activity = lock(shared);
         activity.running = None;
         activity.error.take().map_or(Ok(result), Err)
@@ -56,8 +59,12 @@ fn start() -> Arc<Mutex<Activity>> {
     activity
 }
 
+/// Samples the running thread at intervals, and kills it if it exceeds a limit within one wait of the simulator.
 fn poll(watched: &Weak<Mutex<Activity>>) {
-    let (mut last_wait, mut first_ticks, mut slept) = (0, 0, Duration::ZERO);
+    let mut last_wait = 0;
+    let mut first_ticks = 0;
+    let mut slept = Duration::ZERO;
+
     loop {
         std::thread::sleep(POLL_INTERVAL);
         let Some(shared) = watched.upgrade() else { return };
@@ -66,15 +73,23 @@ fn poll(watched: &Weak<Mutex<Activity>>) {
         let Some((is_asleep, ticks)) = sample(thread) else {
             continue;
         };
-        if std::mem::replace(&mut last_wait, activity.waits) != activity.waits {
-            (first_ticks, slept) = (ticks, Duration::ZERO);
+
+        if activity.waits != last_wait {
+            last_wait = activity.waits;
+            first_ticks = ticks;
+            slept = Duration::ZERO;
         }
-        slept += POLL_INTERVAL * u32::from(is_asleep);
-        activity.error = match () {
-            () if ticks - first_ticks >= MAX_CPU_S * TICKS_PER_SECOND => Some(ProcessError::Spinning(MAX_CPU_S)),
-            () if slept.as_secs() >= MAX_SLEEP_S => Some(ProcessError::Blocked(MAX_SLEEP_S)),
-            () => continue,
-        };
+        if is_asleep {
+            slept += POLL_INTERVAL;
+        }
+
+        if ticks - first_ticks >= MAX_CPU_S * TICKS_PER_SECOND {
+            activity.error = Some(ProcessError::Spinning(MAX_CPU_S));
+        } else if slept.as_secs() >= MAX_SLEEP_S {
+            activity.error = Some(ProcessError::Blocked(MAX_SLEEP_S));
+        } else {
+            continue;
+        }
         // The thread may have stopped and been killed in the meantime.
         let _ = kill(thread, Signal::SIGKILL);
     }
@@ -83,7 +98,10 @@ fn poll(watched: &Weak<Mutex<Activity>>) {
 /// Returns whether `thread` is in an interruptible sleep, and its CPU time in ticks. See proc_pid_stat(5).
 fn sample(thread: Pid) -> Option<(bool, u64)> {
     let stat = std::fs::read_to_string(format!("/proc/{thread}/task/{thread}/stat")).ok()?;
-    let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-    let ticks = |index: usize| fields.get(index)?.parse::<u64>().ok();
-    Some((fields[0] == "S", ticks(11)? + ticks(12)?))
+    let (_, after_name) = stat.rsplit_once(") ")?;
+    let fields: Vec<&str> = after_name.split(' ').collect();
+
+    let user_ticks: u64 = fields.get(11)?.parse().ok()?;
+    let system_ticks: u64 = fields.get(12)?.parse().ok()?;
+    Some((fields[0] == "S", user_ticks + system_ticks))
 }

@@ -1,6 +1,7 @@
 //! Nothing outlives a run, and the simulator's process works as before.
 
 use crate::simulation::{Executable, Run, assert_passes, descendants, rerun, rerun_argument, stdout};
+use nix::libc::{SIGABRT, SIGKILL};
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -10,7 +11,13 @@ use std::time::Duration;
 /// Waits for something that the kernel or a thread does in the background.
 #[track_caller]
 fn assert_eventually(condition: impl Fn() -> bool) {
-    assert!((0..6000).any(|_| condition() || (std::thread::sleep(Duration::from_millis(10)), false).1));
+    for _ in 0..6000 {
+        if condition() {
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    panic!("the condition did not hold within a minute");
 }
 
 fn entries(dir: &str) -> Vec<PathBuf> {
@@ -20,30 +27,32 @@ fn entries(dir: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Returns the numbers of this process's threads, descriptors, mounts and mappings of a sandbox's files.
-fn resources() -> [usize; 4] {
+/// The numbers of the things that a run could leak in this process.
+#[derive(PartialEq)]
+struct Resources {
+    threads: usize,
+    descriptors: usize,
+    mounts: usize,
+    clock_mappings: usize,
+}
+
+fn resources() -> Resources {
     let count = |file, word| std::fs::read_to_string(file).unwrap().matches(word).count();
-    let (mounts, mappings) = (count("/proc/self/mounts", "\n"), count("/proc/self/maps", ".clock"));
-    [
-        entries("/proc/self/task").len(),
-        entries("/proc/self/fd").len(),
-        mounts,
-        mappings,
-    ]
+    Resources {
+        threads: entries("/proc/self/task").len(),
+        descriptors: entries("/proc/self/fd").len(),
+        mounts: count("/proc/self/mounts", "\n"),
+        clock_mappings: count("/proc/self/maps", ".clock"),
+    }
 }
 
 fn run_repeatedly(program: &str) {
     // The first run starts the thread's watchdog.
     Run::new(&["true"]).output();
     let before = resources();
+
     for seed in 0..200 {
-        let (has_simulated_disk, has_runtime_per_host) = (seed & 1 != 0, seed & 2 != 0);
-        let run = |args: &[&str]| Run {
-            seed,
-            has_simulated_disk,
-            has_runtime_per_host,
-            ..Run::new(args)
-        };
+        let run = |args: &[&str]| Run::varied_by_seed(args, seed);
         match seed % 3 {
             0 => assert_eq!(run(&["sh", "-c", "sleep 99 > file & echo done"]).output(), "done\n"),
             1 => assert!(run(&[program, "syscall"]).try_output().is_err()),
@@ -60,6 +69,7 @@ fn run_repeatedly(program: &str) {
         }
         assert_eq!(descendants(Path::new("/proc/thread-self")), [] as [&Path; 0]);
     }
+
     assert_eventually(|| resources() == before);
     // A new process would crash if `rdtsc` still faulted.
     stdout(&mut Command::new("date"));
@@ -70,6 +80,7 @@ fn runs_leak_nothing_however_they_end() {
     if let Some(path) = rerun_argument() {
         return run_repeatedly(&path);
     }
+
     assert_passes(&mut rerun(
         &[],
         "cleanup::runs_leak_nothing_however_they_end",
@@ -85,6 +96,7 @@ fn overflow_stack(depth: u64) -> u64 {
     }
 }
 
+/// Runs a simulation that forwards the first line of its program. When standard input closes, it overflows its stack.
 fn run_until_killed(program: &str) {
     let on_line = |_: &_, line: &str| {
         println!("\n{line}");
@@ -104,6 +116,7 @@ fn processes_die_with_the_simulator() {
     if let Some(path) = rerun_argument() {
         return run_until_killed(&path);
     }
+
     let program = Executable::compile("limits.c", &[]);
     for is_killed in [true, false] {
         let mut command = rerun(
@@ -117,24 +130,25 @@ fn processes_die_with_the_simulator() {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        assert!(
-            BufReader::new(simulator.stdout.as_mut().unwrap())
-                .lines()
-                .any(|line| line.unwrap() == "ready")
-        );
+
+        let mut lines = BufReader::new(simulator.stdout.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap() == "ready"));
         let threads = entries(&format!("/proc/{}/task", simulator.id()));
         let processes: Vec<PathBuf> = threads.iter().flat_map(|thread| descendants(thread)).collect();
         assert_eq!(processes.len(), 3);
+
         if is_killed {
             simulator.kill().unwrap();
         }
+        // This closes the input of the simulator, which then overflows its stack unless it has been killed.
         let output = simulator.wait_with_output().unwrap();
+
         // The simulator's handler of `SIGSEGV` must pass a real fault on to Rust's.
         let has_overflowed = String::from_utf8_lossy(&output.stderr).contains("has overflowed its stack");
-        assert_eq!(
-            (output.status.signal(), has_overflowed),
-            (Some(if is_killed { 9 } else { 6 }), !is_killed)
-        );
+        assert_eq!(has_overflowed, !is_killed);
+        let expected_signal = if is_killed { SIGKILL } else { SIGABRT };
+        assert_eq!(output.status.signal(), Some(expected_signal));
+
         // A zombie has no executable. Reaping it is the task of the machine's first process.
         assert_eventually(|| processes.iter().all(|process| !process.join("exe").exists()));
     }

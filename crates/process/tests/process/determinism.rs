@@ -22,19 +22,20 @@ fn seed_determines_everything_that_a_program_observes() {
     if let Some(path) = rerun_argument() {
         return print!("{}", probe(&path));
     }
+
     for flags in [&[][..], &["-static"]] {
         let executable = Executable::compile("probe.c", flags);
         let path = executable.path();
         let expected = probe(&path);
-        assert!(
-            !expected.contains("exit status") && !expected.contains("signal:"),
-            "{expected}"
-        );
+        assert!(!expected.contains("exit status"), "{expected}");
+        assert!(!expected.contains("signal:"), "{expected}");
+
         std::thread::scope(|scope| {
             for _ in 0..3 {
                 scope.spawn(|| snapbox::assert_data_eq!(probe(&path), snapbox::IntoData::raw(expected.as_str())));
             }
         });
+
         let elsewhere = [
             "-C",
             "/",
@@ -67,11 +68,15 @@ fn only_directories_on_the_simulated_disk_change_their_time() {
         },
         ..Run::new(&["sh", "-c", script, dir.path().to_str().unwrap()])
     };
+
     let output = run.output();
-    let [machine, disk, _, machine_later, disk_later, "unrelated"] = Vec::from_iter(output.lines())[..] else {
+
+    let lines: Vec<&str> = output.lines().collect();
+    let [machine, disk, _, machine_later, disk_later, "unrelated"] = lines[..] else {
         panic!("{output}")
     };
-    assert!(machine == machine_later && disk < disk_later, "{output}");
+    assert_eq!(machine, machine_later, "{output}");
+    assert!(disk < disk_later, "{output}");
 }
 
 #[test]
@@ -79,6 +84,7 @@ fn patching_hides_rdrand_from_programs_and_libraries() {
     if let Some(path) = rerun_argument() {
         return print!("{}", Run::new(&[&path]).output());
     }
+
     // `std::random_device` is in a shared library, and prefers `rdseed` and `rdrand`.
     let executable = Executable::compile("random_device.c", &["-Wl,--no-as-needed", "-l:libstdc++.so.6"]);
     let test = "determinism::patching_hides_rdrand_from_programs_and_libraries";
@@ -90,6 +96,7 @@ fn patching_hides_rdrand_from_programs_and_libraries() {
             .expect(&output)
             .to_string()
     };
+
     assert_eq!(run(), run());
 }
 
@@ -99,6 +106,7 @@ fn patching_hides_the_processor_from_go() {
     if let Some(path) = rerun_argument() {
         return print!("{}", Run::new(&[&path, "-test.bench=.", "-test.benchtime=1x"]).output());
     }
+
     let executable = Executable::build(Command::new("go").args(["test", "-c"]), "processor_test.go");
     let test = "determinism::patching_hides_the_processor_from_go";
     let output = stdout(rerun(&["SCHISM_PATCH_CPUID=1"], test, &executable.path()).arg("--ignored"));
@@ -117,16 +125,20 @@ fn seeds_vary_entropy_and_thread_order_and_expose_a_lost_update() {
             .output()
         })
         .collect();
-    let lines = |kind: &str| -> BTreeSet<&str> {
+
+    let distinct_lines = |kind: &str| -> BTreeSet<&str> {
         outputs
             .iter()
             .map(|output| output.lines().find(|line| line.contains(kind)).unwrap())
             .collect()
     };
     for kind in ["order", "getrandom", "urandom", "AT_RANDOM"] {
-        assert_eq!(lines(kind).len(), outputs.len(), "{:?}", lines(kind));
+        let lines = distinct_lines(kind);
+        assert_eq!(lines.len(), outputs.len(), "{lines:?}");
     }
-    assert!(lines("counter").iter().any(|line| *line != "counter: 60"));
+
+    let has_lost_update = distinct_lines("counter").iter().any(|line| *line != "counter: 60");
+    assert!(has_lost_update);
 }
 
 #[test]
@@ -134,11 +146,16 @@ fn program_observes_neither_the_machine_nor_its_own_lookups() {
     if let Some(path) = rerun_argument() {
         return print!("{}", Run::new(&[&path, "0"]).output());
     }
-    let [first, second] = [(); 2].map(|()| Executable::compile("machine.c", &[]));
+
+    let first = Executable::compile("machine.c", &[]);
     let expected = Run::new(&[&first.path(), "0"]).output();
     let machine = "/dev/host/0/bin/program, Simulated x86-64-v3 processor, Linux 5.12.0, 4096 files\n";
     assert!(expected.starts_with(machine), "{expected}");
+
+    // This copy is in another directory, and makes more lookups.
+    let second = Executable::compile("machine.c", &[]);
     assert_eq!(Run::new(&[&second.path(), "500"]).output(), expected);
+
     let elsewhere = [
         "SCHISM_PATCH_CPUID=1",
         "prlimit",

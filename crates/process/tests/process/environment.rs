@@ -9,6 +9,7 @@ use std::os::unix::fs::PermissionsExt;
 fn all_sources_describe_the_same_hardware() {
     let cpus = "nproc; getconf _NPROCESSORS_CONF; grep -c processor /proc/cpuinfo; cat /sys/devices/system/cpu/*";
     assert_eq!(Run::new(&["sh", "-c", cpus]).output(), "2\n2\n2\n0-1\n0-1\n0-1\n");
+
     let memory = "echo $(($(getconf _PHYS_PAGES) * 4)); grep MemTotal /proc/meminfo";
     assert_eq!(
         Run::new(&["sh", "-c", memory]).output(),
@@ -26,12 +27,14 @@ fn python_of_a_version_manager_runs_without_its_environment() {
     )
     .unwrap();
     fs::set_permissions(&wrapper, Permissions::from_mode(0o755)).unwrap();
+
     // The first use is during a run, when a new process would inherit the simulator's traps.
     Run {
         on_line: |host, path| drop(Command::new(path).spawn(host)),
         ..Run::new(&["echo", &wrapper])
     }
     .output();
+
     assert_eq!(Run::new(&[&wrapper, "-ISc", "print('started')"]).output(), "started\n");
 }
 
@@ -44,6 +47,7 @@ fn project_has_a_fixed_path_from_which_its_neighbours_are_reachable() {
     let script =
         r#"echo "$0"; cd "$(dirname "$0")"; pwd -P; cat ../../config; touch new || touch ../new || echo read-only"#;
     fs::write(project.join("run.sh"), script).unwrap();
+
     let command = Command::new("sh")
         .args([project.join("run.sh").to_str().unwrap()])
         .project_dir(&project)
@@ -53,12 +57,9 @@ fn project_has_a_fixed_path_from_which_its_neighbours_are_reachable() {
         ..Run::new(&["sh"])
     }
     .output();
-    assert!(
-        output.starts_with(&format!(
-            "{PROJECT_DIR}/run.sh\n{PROJECT_DIR}\ntwo levels up\nread-only\n"
-        )),
-        "{output}"
-    );
+
+    let expected = format!("{PROJECT_DIR}/run.sh\n{PROJECT_DIR}\ntwo levels up\nread-only\n");
+    assert!(output.starts_with(&expected), "{output}");
 }
 
 #[test]

@@ -18,15 +18,11 @@ fn run(function: &str, nodes: u16, fault: &str) -> Run {
 }
 
 #[track_caller]
-fn assert_prints(run: Run, expected: &str) {
-    let outputs = [false, true].map(|has_runtime_per_host| {
-        Run {
-            has_runtime_per_host,
-            ..run.clone()
-        }
-        .output()
-    });
-    assert_eq!(outputs, [expected; 2]);
+fn assert_prints(mut run: Run, expected: &str) {
+    assert_eq!(run.output(), expected);
+
+    run.has_runtime_per_host = true;
+    assert_eq!(run.output(), expected, "with a runtime per host");
 }
 
 #[test]
@@ -195,15 +191,19 @@ fn overlapping_sync(way: &str, fault: &str, crash_model: CrashModel) -> String {
 fn every_way_of_syncing_covers_only_earlier_changes_and_is_subject_to_faults() {
     let slow_disk = r#""fault": "slow_disk", "extra_ms": 500"#;
     for way in ["fsync", "fdatasync", "directory", "msync", "dsync", "sync", "syncfs"] {
+        let output = |fault| overlapping_sync(way, fault, CrashModel::Ext4);
+        assert_eq!(output(slow_disk), "ok 0.5\na\n", "{way}");
+        assert_eq!(output(r#""fault": "lost_sync""#), "ok 0.0\nnone\n", "{way}");
+
+        // sync(2) cannot report an error.
         let failure = if way == "sync" {
             "ok 0.0\nnone\n"
         } else {
             "EIO 0.0\nnone\n"
         };
-        let faults = [slow_disk, r#""fault": "lost_sync""#, r#""fault": "disk_errors""#];
-        let outputs = faults.map(|fault| overlapping_sync(way, fault, CrashModel::Ext4));
-        assert_eq!(outputs, ["ok 0.5\na\n", "ok 0.0\nnone\n", failure], "{way}");
+        assert_eq!(output(r#""fault": "disk_errors""#), failure, "{way}");
     }
+
     assert_eq!(
         overlapping_sync("directory", slow_disk, CrashModel::Posix),
         "ok 0.5\na\n"

@@ -14,10 +14,12 @@ fn assert_aborts(run: &Run, reason: &str) {
 #[track_caller]
 fn assert_aborts_with(run: &Run, expected: AbortCause, reason: &str) {
     let result = run.try_output();
-    assert!(
-        matches!(&result, Err(SimulationError::Aborted(cause, message)) if *cause == expected && message.contains(reason)),
-        "{result:?}"
-    );
+
+    let Err(SimulationError::Aborted(cause, message)) = &result else {
+        panic!("{result:?}")
+    };
+    assert_eq!(*cause, expected, "{message}");
+    assert!(message.contains(reason), "{message}");
     assert_eq!(descendants(Path::new("/proc/thread-self")), [] as [&Path; 0]);
 }
 
@@ -39,7 +41,9 @@ fn shared_port_is_a_limit_and_not_an_error_of_the_program() {
         let script = format!(
             "from socket import *
 sockets = [socket(type=SOCK_DGRAM) for _ in range(2)]
-for udp, host in zip(sockets, ['n1', {second}]): udp.setsockopt(SOL_SOCKET, SO_REUSEPORT, host == {second} == 'n1'); udp.bind((host, 80))"
+for udp, host in zip(sockets, ['n1', {second}]):
+    udp.setsockopt(SOL_SOCKET, SO_REUSEPORT, host == {second} == 'n1')
+    udp.bind((host, 80))"
         );
         assert_aborts(
             &Run::new(&["python3", "-ISc", &script]),
@@ -61,15 +65,19 @@ fn only_harmless_devices_and_no_named_pipes_can_be_opened() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let fifo = dir.path().join("fifo").display().to_string();
     stdout(Command::new("mkfifo").arg(&fifo));
+
     let script = format!(
-        "ls /dev; echo > /dev/null && echo null; ln -s {fifo} link; for f in {fifo} link; do (: <> $f) 2> /dev/null || echo refused; done"
+        "ls /dev; echo > /dev/null && echo null; ln -s {fifo} link; \
+         for f in {fifo} link; do (: <> $f) 2> /dev/null || echo refused; done"
     );
     let output = Run::new(&["sh", "-c", &script])
         .try_output()
         .unwrap()
         .replace("fuse\n", "");
+
     let expected = "fd full host null random shm stderr stdin stdout urandom zero null refused refused";
-    assert_eq!(Vec::from_iter(output.split_whitespace()).join(" "), expected);
+    let words: Vec<&str> = output.split_whitespace().collect();
+    assert_eq!(words.join(" "), expected);
 }
 
 /// Kills the program (1) or its child (2). The sandbox's first process precedes them.
@@ -105,6 +113,7 @@ fn forbidden_namespaces_are_explained() {
             "cannot create namespaces",
         );
     }
+
     let forbid = r#"echo 0 > /proc/sys/user/max_user_namespaces && exec "$@""#;
     let wrapper = ["unshare", "--map-root-user", "sh", "-c", forbid, "sh"];
     assert_passes(&mut rerun(
@@ -116,22 +125,21 @@ fn forbidden_namespaces_are_explained() {
 
 #[test]
 fn real_network_and_files_are_out_of_reach() {
-    let (listener, dir) = (
-        std::net::TcpListener::bind("127.0.0.1:0").unwrap(),
-        tempfile::tempdir().unwrap(),
-    );
-    let (port, path) = (listener.local_addr().unwrap().port(), dir.path().join("socket"));
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("socket");
     let _unix_listener = std::os::unix::net::UnixListener::bind(&path).unwrap();
+
     let script = format!(
         "from socket import *
 print(socket().connect_ex(('127.0.0.1', {port})) != 0, socket(AF_UNIX).connect_ex({path:?}) != 0)
 open({path:?} + '.new', 'w')"
     );
     let output = Run::new(&["python3", "-ISc", &script]).output();
-    assert!(
-        output.starts_with("True True\n") && output.contains("Read-only file system"),
-        "{output}"
-    );
+    assert!(output.starts_with("True True\n"), "{output}");
+    assert!(output.contains("Read-only file system"), "{output}");
+
     listener.set_nonblocking(true).unwrap();
     assert_eq!(listener.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
 }

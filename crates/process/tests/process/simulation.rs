@@ -76,12 +76,14 @@ pub(crate) fn assert_passes(command: &mut process::Command) {
 /// descendants.
 pub(crate) fn descendants(thread: &Path) -> Vec<PathBuf> {
     let children = std::fs::read_to_string(thread.join("children")).unwrap_or_default();
-    let children = children
-        .split_whitespace()
-        .map(|pid| PathBuf::from(format!("/proc/{pid}/task/{pid}")));
-    children
-        .flat_map(|child| [vec![child.clone()], descendants(&child)].concat())
-        .collect()
+
+    let mut found = Vec::new();
+    for pid in children.split_whitespace() {
+        let child = PathBuf::from(format!("/proc/{pid}/task/{pid}"));
+        found.push(child.clone());
+        found.extend(descendants(&child));
+    }
+    found
 }
 
 /// A simulation in which each node runs the same command. It ends when the program of n1 exits.
@@ -119,8 +121,17 @@ impl Run {
         }
     }
 
-    /// Returns the output of n1, followed by its exit status and its errors unless it succeeds.
-    pub(crate) fn try_output(&self) -> Result<String, SimulationError> {
+    /// Returns a run in which four consecutive seeds cover each combination of disk and executor.
+    pub(crate) fn varied_by_seed(args: &[impl AsRef<str>], seed: u64) -> Run {
+        Run {
+            seed,
+            has_simulated_disk: seed & 1 != 0,
+            has_runtime_per_host: seed & 2 != 0,
+            ..Run::new(args)
+        }
+    }
+
+    fn spec(&self) -> SimulationSpec {
         let site = SiteSpec {
             name: "site".into(),
             nodes: self.nodes,
@@ -129,16 +140,17 @@ impl Run {
         };
         let topology = Topology::from_sites([site]);
         let schedule: FaultSchedule = serde_json::from_str(&self.faults).unwrap();
-        let spec = SimulationSpec {
+        let fault_ends_ms = schedule
+            .faults
+            .iter()
+            .map(|fault| fault.at_ms + fault.for_ms.unwrap_or(1));
+        let duration_ms = fault_ends_ms.max().unwrap_or(0);
+
+        SimulationSpec {
             seed: self.seed,
             simulator: SimulatorKind::Fast,
             tick_ms: 1,
-            duration_ms: schedule
-                .faults
-                .iter()
-                .map(|fault| fault.at_ms + fault.for_ms.unwrap_or(1))
-                .max()
-                .unwrap_or(0),
+            duration_ms,
             latency_ns: SimulationSpec::latency_matrix(&topology, |_, _| 5_000_000),
             topology,
             baseline: Default::default(),
@@ -146,18 +158,24 @@ impl Run {
             schedule,
             patterns: Default::default(),
             message_faults: None,
+        }
+    }
+
+    /// Returns the output of n1, followed by its exit status and its errors unless it succeeds.
+    pub(crate) fn try_output(&self) -> Result<String, SimulationError> {
+        let spec = self.spec();
+        let workload = Rc::new(Workload {
+            run: self.clone(),
+            result: Rc::default(),
+        });
+
+        let _interposition = if self.has_runtime_per_host {
+            Some(interpose::start_interposition(self.seed).unwrap())
+        } else {
+            None
         };
-        let _interposition = self
-            .has_runtime_per_host
-            .then(|| interpose::start_interposition(self.seed).unwrap());
-        simulate(
-            &spec,
-            &Rc::new(Workload {
-                run: self.clone(),
-                result: Rc::default(),
-            }),
-        )
-        .map(|(_, output)| output)
+        let (_, output) = simulate(&spec, &workload)?;
+        Ok(output)
     }
 
     pub(crate) fn output(&self) -> String {
@@ -180,26 +198,24 @@ impl SimWorkload for Workload {
     type Output = String;
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (run, result) = (self.run.clone(), self.result.clone());
+        let run = self.run.clone();
+        let result = self.result.clone();
         Box::pin(async move {
             if run.has_simulated_disk {
                 host.sim_state().expect_disk_faults();
             }
-            let mut child = run
-                .command
-                .env(
-                    "START_TIME",
-                    interpose::simulated_start_time().as_secs_f64().to_string(),
-                )
-                .spawn(&host);
+            let start_time = interpose::simulated_start_time().as_secs_f64().to_string();
+            let mut child = run.command.env("START_TIME", start_time).spawn(&host);
             if host.name() != "n1" {
                 return;
             }
+
             let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
             while let Some(line) = lines.next_line().await.unwrap() {
                 (run.on_line)(&host, &line);
                 *result.output.borrow_mut() += &format!("{line}\n");
             }
+
             let status = child.wait().await;
             if !status.success() {
                 *result.output.borrow_mut() += &format!("{status}\n{}", child.output());
@@ -213,10 +229,9 @@ impl SimWorkload for Workload {
     }
 
     fn is_done(&self, _now_ns: u64) -> bool {
-        assert!(
-            !self.run.panics || self.result.output.borrow().is_empty(),
-            "the requested panic"
-        );
+        if self.run.panics && !self.result.output.borrow().is_empty() {
+            panic!("the requested panic");
+        }
         self.result.has_exited.get()
     }
 

@@ -19,115 +19,185 @@ const NOTIFIES: u64 = 1;
 /// The size of the memory that identifies a context. libaio reads it, and finds no ring of events there.
 const CONTEXT_BYTES: u64 = 4096;
 
+// The opcodes of requests.
+const IOCB_CMD_PREAD: u16 = 0;
+const IOCB_CMD_PWRITE: u16 = 1;
+const IOCB_CMD_FSYNC: u16 = 2;
+const IOCB_CMD_FDSYNC: u16 = 3;
+const IOCB_CMD_PREADV: u16 = 7;
+const IOCB_CMD_PWRITEV: u16 = 8;
+
+/// A `struct iocb`.
+struct Request {
+    address: Ptr,
+    /// The value that the program gets back in the event.
+    data: u64,
+    /// The flags of pwritev2(2).
+    flags: u64,
+    opcode: u16,
+    fd: u64,
+    buffer: Ptr,
+    length: u64,
+    offset: u64,
+    /// The eventfd that counts the completion, if any.
+    event_fd: Option<Fd>,
+}
+
+impl Request {
+    fn decode(address: Ptr, words: [u64; 8]) -> Request {
+        let notifies = words[7] & NOTIFIES != 0;
+        Request {
+            address,
+            data: words[0],
+            flags: words[1] >> 32,
+            opcode: words[2] as u16,
+            fd: words[2] >> 32,
+            buffer: words[3],
+            length: words[4],
+            offset: words[5],
+            event_fd: notifies.then_some((words[7] >> 32) as Fd),
+        }
+    }
+
+    /// Returns the system call that has the same effect, if the opcode is supported.
+    fn equivalent_call(&self) -> Option<Call> {
+        let call = |number, iov, count| Call {
+            number,
+            registers: [self.fd, iov, count, self.offset, 0, self.flags],
+        };
+
+        Some(match self.opcode {
+            IOCB_CMD_PREAD => call(Sysno::preadv2, self.address + BUFFER_OFFSET, 1),
+            IOCB_CMD_PWRITE => call(Sysno::pwritev2, self.address + BUFFER_OFFSET, 1),
+            IOCB_CMD_FSYNC => call(Sysno::fsync, 0, 0),
+            IOCB_CMD_FDSYNC => call(Sysno::fdatasync, 0, 0),
+            IOCB_CMD_PREADV => call(Sysno::preadv2, self.buffer, self.length),
+            IOCB_CMD_PWRITEV => call(Sysno::pwritev2, self.buffer, self.length),
+            _ => return None,
+        })
+    }
+}
+
 impl Thread {
     pub(super) async fn asynchronous_io(&mut self, call: Call) -> SyscallResult {
-        let context = |id: u64| {
-            self.process
-                .aio_contexts
-                .borrow()
-                .get(&id)
-                .cloned()
-                .ok_or(Errno::EINVAL)
-        };
         match_call!(call, {
-            io_setup(_capacity: u32, result: Ptr) => {
-                let (protection, flags) = (libc::PROT_READ as u64, (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64);
-                let id = self.execute(Sysno::mmap, &[0, CONTEXT_BYTES, protection, flags, u64::MAX])?;
-                self.process.aio_contexts.borrow_mut().insert(id, Rc::default());
-                self.tracee.write(result, id)?;
-                SUCCESS
-            },
-            io_destroy(id: u64) => {
-                self.process.aio_contexts.borrow_mut().remove(&id).ok_or(Errno::EINVAL)?.waiters.notify();
-                self.execute(Sysno::munmap, &[id, CONTEXT_BYTES]).and(SUCCESS)
-            },
+            io_setup(_capacity: u32, result: Ptr) => self.io_setup(result),
+            io_destroy(id: u64) => self.io_destroy(id),
             // Every request has already completed.
             io_cancel() => Err(Errno::EINVAL.into()),
-            io_submit(id: u64, count: u64, requests: Ptr) => {
-                // The kernel can execute only one call per stop, so the thread repeats this one for each request.
-                let (context, done) = (context(id)?, std::mem::take(&mut self.submitted_requests));
-                if done == count {
-                    return Ok(Outcome::Return(count));
-                }
-                match self.submit(&context, self.tracee.read(requests + done * size_of::<Ptr>() as u64)?).await {
-                    Err(SyscallError::Errno(_)) if done > 0 => Ok(Outcome::Return(done)),
-                    result => {
-                        self.submitted_requests = result.map(|()| done + 1)?;
-                        Ok(Outcome::Retry)
-                    }
-                }
-            },
-            io_getevents(id: u64, min: usize, max: usize, result: Ptr, timeout: Ptr) => {
-                let (context, wait) = (context(id)?, Wait::until(self.read_timeout(timeout, Unit::Nanos)?));
-                // MariaDB ends the thread that waits here by destroying the context.
-                let process = self.process.clone();
-                let is_destroyed = || !process.aio_contexts.borrow().contains_key(&id);
-                let has_enough = |waker: &_| {
-                    context.waiters.register(waker);
-                    (context.events.borrow().len() >= min || is_destroyed()).then_some(())
-                };
-                self.block(wait, has_enough).await?;
-                if is_destroyed() {
-                    return Err(Errno::EINVAL.into());
-                }
-                let count = max.min(context.events.borrow().len());
-                self.tracee.write_slice(result, &Vec::from_iter(context.events.borrow_mut().drain(..count)))?;
-                Ok(Outcome::Return(count as u64))
-            },
+            io_submit(id: u64, count: u64, requests: Ptr) => self.io_submit(id, count, requests).await,
+            io_getevents() => self.io_getevents(call).await,
         })
+    }
+
+    fn aio_context(&self, id: u64) -> Result<Rc<AioContext>, Errno> {
+        self.process
+            .aio_contexts
+            .borrow()
+            .get(&id)
+            .cloned()
+            .ok_or(Errno::EINVAL)
+    }
+
+    fn io_setup(&self, result: Ptr) -> SyscallResult {
+        let protection = libc::PROT_READ as u64;
+        let flags = (libc::MAP_PRIVATE | libc::MAP_ANONYMOUS) as u64;
+        let id = self.execute(Sysno::mmap, &[0, CONTEXT_BYTES, protection, flags, u64::MAX])?;
+
+        self.process.aio_contexts.borrow_mut().insert(id, Rc::default());
+        self.tracee.write(result, id)?;
+        SUCCESS
+    }
+
+    fn io_destroy(&self, id: u64) -> SyscallResult {
+        let context = self.process.aio_contexts.borrow_mut().remove(&id);
+        context.ok_or(Errno::EINVAL)?.waiters.notify();
+        self.execute(Sysno::munmap, &[id, CONTEXT_BYTES]).and(SUCCESS)
+    }
+
+    /// Submits the next request. The kernel can execute only one call per stop, so the thread repeats this one for each.
+    async fn io_submit(&mut self, id: u64, count: u64, requests: Ptr) -> SyscallResult {
+        let context = self.aio_context(id)?;
+        let done = std::mem::take(&mut self.submitted_requests);
+        if done == count {
+            return Ok(Outcome::Return(count));
+        }
+
+        let next_request = self.tracee.read(requests + done * size_of::<Ptr>() as u64)?;
+        match self.submit(&context, next_request).await {
+            Ok(()) => {
+                self.submitted_requests = done + 1;
+                Ok(Outcome::Retry)
+            }
+            Err(SyscallError::Errno(_)) if done > 0 => Ok(Outcome::Return(done)),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn io_getevents(&mut self, call: Call) -> SyscallResult {
+        decode!(call, id: u64, min: usize, max: usize, result: Ptr, timeout: Ptr);
+        let context = self.aio_context(id)?;
+        let wait = Wait::until(self.read_timeout(timeout, Unit::Nanos)?);
+
+        // MariaDB ends the thread that waits here by destroying the context.
+        let process = self.process.clone();
+        let is_destroyed = || !process.aio_contexts.borrow().contains_key(&id);
+        let has_enough = |waker: &_| {
+            context.waiters.register(waker);
+            (context.events.borrow().len() >= min || is_destroyed()).then_some(())
+        };
+        self.block(wait, has_enough).await?;
+        if is_destroyed() {
+            return Err(Errno::EINVAL.into());
+        }
+
+        let count = max.min(context.events.borrow().len());
+        let events: Vec<_> = context.events.borrow_mut().drain(..count).collect();
+        self.tracee.write_slice(result, &events)?;
+        Ok(Outcome::Return(count as u64))
     }
 
     /// Performs the request in the `struct iocb` at `address`, and adds its event to `context`.
     async fn submit(&mut self, context: &AioContext, address: Ptr) -> Result<(), SyscallError> {
-        let [
-            data,
-            key_and_flags,
-            opcode_and_fd,
-            buffer,
-            length,
-            offset,
-            _,
-            notification,
-        ] = self.tracee.read::<[u64; 8]>(address)?;
-        let (flags, fd) = (key_and_flags >> 32, opcode_and_fd >> 32);
-        let (number, iov, count) = match opcode_and_fd as u16 {
-            // Whether an operation would block differs between machines.
-            _ if flags as i32 & libc::RWF_NOWAIT != 0 => return Err(Errno::EOPNOTSUPP.into()),
-            0 => (Sysno::preadv2, address + BUFFER_OFFSET, 1),
-            1 => (Sysno::pwritev2, address + BUFFER_OFFSET, 1),
-            2 => (Sysno::fsync, 0, 0),
-            3 => (Sysno::fdatasync, 0, 0),
-            7 => (Sysno::preadv2, buffer, length),
-            8 => (Sysno::pwritev2, buffer, length),
-            _ => return self.refuse("io_submit", Errno::EINVAL, false).map(drop),
+        let request = Request::decode(address, self.tracee.read(address)?);
+        // Whether an operation would block differs between machines.
+        if request.flags as i32 & libc::RWF_NOWAIT != 0 {
+            return Err(Errno::EOPNOTSUPP.into());
+        }
+        let Some(call) = request.equivalent_call() else {
+            return self.refuse("io_submit", Errno::EINVAL);
         };
-        let call = Call {
-            number,
-            registers: [fd, iov, count, offset, 0, flags],
-        };
-        let outcome = match number {
-            _ if !self.tracee.has_descriptor(fd as Fd) => return Err(Errno::EBADF.into()),
-            Sysno::preadv2 => Ok(Outcome::Passthrough),
-            Sysno::pwritev2 => self.write_file(call).await,
-            _ => self.sync(call).await,
-        };
-        let result = outcome.and_then(|outcome| match outcome {
-            Outcome::Return(value) => Ok(value),
-            _ => self.execute_call(call),
-        });
-        let result = match result {
+        if !self.tracee.has_descriptor(request.fd as Fd) {
+            return Err(Errno::EBADF.into());
+        }
+
+        let result = match self.perform_request(call).await {
             Err(SyscallError::Errno(errno)) => -(errno as i64) as u64,
             result => result?,
         };
-        context.events.borrow_mut().push_back([data, address, result, 0]);
+        let event = [request.data, address, result, 0];
+        context.events.borrow_mut().push_back(event);
         context.waiters.notify();
-        let event_file = self
-            .process
-            .file((notification >> 32) as Fd)
-            .filter(|_| notification & NOTIFIES != 0);
-        if let Some(Object::EventFd(counter)) = event_file.as_deref().map(|file| &file.object) {
+
+        if let Some(fd) = request.event_fd
+            && let Some(file) = self.process.file(fd)
+            && let Object::EventFd(counter) = &file.object
+        {
             counter.add(1);
         }
         Ok(())
+    }
+
+    /// Performs a read, write or sync, and returns its result.
+    async fn perform_request(&mut self, call: Call) -> Result<u64, SyscallError> {
+        let outcome = match call.number {
+            Sysno::preadv2 => Outcome::Passthrough,
+            Sysno::pwritev2 => self.write_file(call).await?,
+            _ => self.sync(call).await?,
+        };
+        match outcome {
+            Outcome::Return(value) => Ok(value),
+            _ => self.execute_call(call),
+        }
     }
 }

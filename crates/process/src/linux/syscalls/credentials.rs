@@ -4,59 +4,92 @@
 //! of IDs. All files that a process may write appear to belong to it.
 
 use super::{Call, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
+use crate::linux::process::Ids;
 use crate::linux::thread::Thread;
 use nix::errno::Errno;
 use syscalls::Sysno;
 
 /// The argument that leaves an ID unchanged.
 const UNCHANGED: u32 = u32::MAX;
-const USER: usize = 0;
-const GROUP: usize = 1;
+
+/// Returns the IDs that a call such as setuid(2) asks for, or `None` if the call only reads IDs.
+fn requested_ids(call: Call, current: Ids, is_privileged: bool) -> Option<Ids> {
+    let or_current = |id: u32, current: u32| if id == UNCHANGED { current } else { id };
+
+    let [real, effective, saved] = match_call!(call, {
+        setuid(id: u32) | setgid(id: u32) => if is_privileged { [id; 3] } else { [UNCHANGED, id, UNCHANGED] },
+        setreuid(real: u32, effective: u32) | setregid(real: u32, effective: u32) => {
+            let leaves_real_id = effective != UNCHANGED && effective != current.real;
+            let saves_effective = real != UNCHANGED || leaves_real_id;
+            let saved = if saves_effective { or_current(effective, current.effective) } else { UNCHANGED };
+            [real, effective, saved]
+        },
+        setresuid(real: u32, effective: u32, saved: u32) | setresgid(real: u32, effective: u32, saved: u32) =>
+            [real, effective, saved],
+        _ => return None,
+    });
+
+    Some(Ids {
+        real: or_current(real, current.real),
+        effective: or_current(effective, current.effective),
+        saved: or_current(saved, current.saved),
+    })
+}
+
+/// Returns `true` if each of the `requested` IDs is one of the `current` ones, which needs no privilege.
+fn uses_only_current_ids(requested: Ids, current: Ids) -> bool {
+    let is_current = |id| [current.real, current.effective, current.saved].contains(&id);
+    is_current(requested.real) && is_current(requested.effective) && is_current(requested.saved)
+}
 
 impl Thread {
+    /// Handles the calls that get or set user or group IDs. The kernel answers until the process has set any.
     pub(super) fn credentials(&self, call: Call) -> SyscallResult {
-        let kind = if call.number.name().ends_with("uid") {
-            USER
-        } else {
-            GROUP
-        };
         let taken = self.process.credentials.get();
-        let mut all = taken.unwrap_or_default();
-        let ([real, effective, saved], is_privileged) = (all[kind], all[USER][1] == 0);
-        let requested = match_call!(call, {
-            setuid(id: u32) | setgid(id: u32) => if is_privileged { [id; 3] } else { [UNCHANGED, id, UNCHANGED] },
-            setreuid(first: u32, second: u32) | setregid(first: u32, second: u32) => {
-                let saves = first != UNCHANGED || ![UNCHANGED, real].contains(&second);
-                [first, second, if saves && second == UNCHANGED { effective } else if saves { second } else { saved }]
-            },
-            setresuid(first: u32, second: u32, third: u32) | setresgid(first: u32, second: u32, third: u32) =>
-                [first, second, third],
-            setgroups() => return if is_privileged { SUCCESS } else { Err(Errno::EPERM.into()) },
-            _ => return if taken.is_some() { self.read_ids(call, all[kind]) } else { Ok(Outcome::Passthrough) },
-        });
-        if !is_privileged && requested.iter().any(|id| *id != UNCHANGED && !all[kind].contains(id)) {
+        let mut credentials = taken.unwrap_or_default();
+        let is_privileged = credentials.user.effective == 0;
+        if call.number == Sysno::setgroups {
+            return if is_privileged {
+                SUCCESS
+            } else {
+                Err(Errno::EPERM.into())
+            };
+        }
+
+        let ids = if call.number.name().ends_with("uid") {
+            &mut credentials.user
+        } else {
+            &mut credentials.group
+        };
+        let Some(requested) = requested_ids(call, *ids, is_privileged) else {
+            return match taken {
+                Some(_) => self.read_ids(call, *ids),
+                None => Ok(Outcome::Passthrough),
+            };
+        };
+
+        if !is_privileged && !uses_only_current_ids(requested, *ids) {
             return Err(Errno::EPERM.into());
         }
         // A process in a user namespace of its own has IDs that the kernel knows.
         if taken.is_none() && self.user_in_namespace() != 0 {
             return Ok(Outcome::Passthrough);
         }
-        all[kind]
-            .iter_mut()
-            .zip(requested)
-            .filter(|(_, new)| *new != UNCHANGED)
-            .for_each(|(id, new)| *id = new);
-        self.process.credentials.set(Some(all));
+
+        *ids = requested;
+        self.process.credentials.set(Some(credentials));
         SUCCESS
     }
 
     /// Returns the real, effective or all three `ids`, as `call` asks.
-    fn read_ids(&self, call: Call, ids: [u32; 3]) -> SyscallResult {
+    fn read_ids(&self, call: Call, ids: Ids) -> SyscallResult {
         match_call!(call, {
-            getuid() | getgid() => Ok(Outcome::Return(ids[0].into())),
-            geteuid() | getegid() => Ok(Outcome::Return(ids[1].into())),
+            getuid() | getgid() => Ok(Outcome::Return(ids.real.into())),
+            geteuid() | getegid() => Ok(Outcome::Return(ids.effective.into())),
             getresuid(real: Ptr, effective: Ptr, saved: Ptr) | getresgid(real: Ptr, effective: Ptr, saved: Ptr) => {
-                [real, effective, saved].into_iter().zip(ids).try_for_each(|(at, id)| self.tracee.write(at, id))?;
+                self.tracee.write(real, ids.real)?;
+                self.tracee.write(effective, ids.effective)?;
+                self.tracee.write(saved, ids.saved)?;
                 SUCCESS
             },
         })

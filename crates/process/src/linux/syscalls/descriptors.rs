@@ -25,7 +25,7 @@ fn placeholder_args(flags: i32) -> [u64; 3] {
 }
 
 fn descriptor(object: Object, flags: i32) -> Option<Descriptor> {
-    Some(Descriptor::new(object, flags & libc::O_NONBLOCK != 0))
+    Some(Descriptor::new(object, flags))
 }
 
 impl Thread {
@@ -47,7 +47,9 @@ impl Thread {
 
     /// Ends the current call by writing new descriptors for two objects to `array`.
     pub(super) fn open_pair(&self, objects: [Object; 2], array: Ptr, flags: i32) -> SyscallResult {
-        self.execute(Sysno::socketpair, &[&placeholder_args(flags)[..], &[array]].concat())?;
+        let [family, socket_type, protocol] = placeholder_args(flags);
+        self.execute(Sysno::socketpair, &[family, socket_type, protocol, array])?;
+
         for (fd, object) in self.tracee.read::<[Fd; 2]>(array)?.into_iter().zip(objects) {
             self.process.set_descriptor(fd, descriptor(object, flags));
         }
@@ -76,6 +78,7 @@ impl Thread {
         let mask = self.tracee.read::<u64>(mask_address)?;
         let args = [fd as u64, mask_address, mask_bytes, (flags | libc::O_NONBLOCK) as u64];
         let fd = self.execute(Sysno::signalfd4, &args)? as Fd;
+
         match self.process.file(fd).as_deref().map(|file| &file.object) {
             Some(Object::SignalFd(known)) => known.mask.set(mask),
             _ => {
@@ -130,30 +133,34 @@ impl Thread {
         let Some(file) = self.process.file(fd) else {
             return Ok(Outcome::Passthrough);
         };
-        let host = self.machine.host.id();
+
         match (u64::from(request), &file.object) {
             (libc::FIONBIO, _) => file.is_nonblocking.set(self.tracee.read::<i32>(value)? != 0),
             (libc::FIONREAD, object) => self.tracee.write(value, object.unread_bytes() as u32)?,
-            (libc::TIOCOUTQ, Object::Tcp(socket)) => self.tracee.write(
-                value,
-                socket.with_stream(|stream| stream.queued_bytes()).unwrap_or(0) as u32,
-            )?,
-            (libc::SIOCGIFCONF, _) => {
-                let ([capacity, address], all) = (self.tracee.read::<[u64; 2]>(value)?, interfaces::list(host));
-                let count = if address == 0 {
-                    all.len()
-                } else {
-                    all.len().min(capacity as u32 as usize / REQUEST_BYTES)
-                };
-                self.tracee
-                    .write_slice(address, &all[..if address == 0 { 0 } else { count }])?;
-                self.tracee.write(value, (count * REQUEST_BYTES) as u32)?;
+            (libc::TIOCOUTQ, Object::Tcp(socket)) => {
+                let queued_bytes = socket.with_stream(|stream| stream.queued_bytes()).unwrap_or(0);
+                self.tracee.write(value, queued_bytes as u32)?;
             }
-            (request @ libc::SIOCGIFNAME..=libc::SIOCGIFINDEX, _) => self
-                .tracee
-                .write(value, interfaces::query(host, request, self.tracee.read(value)?)?)?,
+            (libc::SIOCGIFCONF, _) => self.list_interfaces(value)?,
+            (request @ libc::SIOCGIFNAME..=libc::SIOCGIFINDEX, _) => {
+                let response = interfaces::query(self.machine.host.id(), request, self.tracee.read(value)?)?;
+                self.tracee.write(value, response)?;
+            }
             _ => return Ok(Outcome::Passthrough),
         }
         SUCCESS
+    }
+
+    /// Completes the `struct ifconf` at `address`. If it has no buffer, reports only the size that one would need.
+    fn list_interfaces(&self, address: Ptr) -> Result<(), Errno> {
+        let [capacity, buffer] = self.tracee.read::<[u64; 2]>(address)?;
+        let all = interfaces::list(self.machine.host.id());
+
+        let mut count = all.len();
+        if buffer != 0 {
+            count = count.min(capacity as u32 as usize / REQUEST_BYTES);
+            self.tracee.write_slice(buffer, &all[..count])?;
+        }
+        self.tracee.write(address, (count * REQUEST_BYTES) as u32)
     }
 }

@@ -49,6 +49,28 @@ pub(super) fn proc_entry(dir_fd: Fd, path: &str) -> String {
     }
 }
 
+/// Returns `true` if programs may see the real `entry` of `/proc`.
+fn is_stable_proc_entry(entry: &str) -> bool {
+    let is_directory = |part: &str| ["self", "task"].contains(&part) || part.bytes().all(|byte| byte.is_ascii_digit());
+    entry.split('/').all(is_directory) || entry.split('/').any(|part| STABLE_PROC_ENTRIES.contains(&part))
+}
+
+/// Returns the descriptor of the calling process that a path such as `/dev/stdout` names.
+fn named_descriptor(path: &str) -> Option<Fd> {
+    match path {
+        "/dev/stdin" => Some(0),
+        "/dev/stdout" => Some(1),
+        "/dev/stderr" => Some(2),
+        path => ["/dev/fd/", "/proc/self/fd/"]
+            .iter()
+            .find_map(|dir| path.strip_prefix(dir)?.parse().ok()),
+    }
+}
+
+fn is_random_device(file: &Metadata) -> bool {
+    file.file_type().is_char_device() && RANDOM_DEVICES.contains(&file.rdev())
+}
+
 impl Thread {
     pub(super) fn open(&self, call: Call) -> SyscallResult {
         let (dir_fd, path, flags) = match_call!(call, {
@@ -58,57 +80,68 @@ impl Thread {
         });
         let path = self.tracee.read_path(path)?;
         let absolute = self.absolute_path(dir_fd, &path);
-        if let Some(entry) = absolute
-            .as_ref()
-            .and_then(|path| path.strip_prefix("/proc").ok()?.to_str())
-        {
-            let contents = proc_files::contents(entry, &self.machine.clock, &self.process, self.tracee);
-            if let Some(contents) = contents.or_else(|| socket_table::contents(entry, &self.machine)) {
+
+        let in_proc = absolute.as_ref().and_then(|path| path.strip_prefix("/proc").ok());
+        if let Some(entry) = in_proc.and_then(Path::to_str) {
+            if let Some(contents) = self.simulated_proc_file(entry) {
                 return self.open_copy(&contents, flags);
             }
-            let is_directory =
-                |part: &str| ["self", "task"].contains(&part) || part.bytes().all(|byte| byte.is_ascii_digit());
-            if !entry.split('/').all(is_directory) && !entry.split('/').any(|part| STABLE_PROC_ENTRIES.contains(&part))
-            {
+            if !is_stable_proc_entry(entry) {
                 return Err(Errno::ENOENT.into());
             }
         }
-        let own_fd = match path.as_str() {
-            "/dev/stdin" => Some(0),
-            "/dev/stdout" => Some(1),
-            "/dev/stderr" => Some(2),
-            path => ["/dev/fd/", "/proc/self/fd/"]
-                .iter()
-                .find_map(|dir| path.strip_prefix(dir)?.parse().ok()),
-        };
-        if let Some(fd) = own_fd.filter(|fd| self.process.file(*fd).is_some()) {
-            let command = if flags & libc::O_CLOEXEC != 0 {
-                libc::F_DUPFD_CLOEXEC
-            } else {
-                libc::F_DUPFD
-            };
-            return self.finish_duplicate(fd, self.execute(Sysno::fcntl, &[fd as u64, command as u64])?);
+
+        if let Some(fd) = named_descriptor(&path)
+            && self.process.file(fd).is_some()
+        {
+            return self.open_duplicate(fd, flags);
         }
+
         let target = self.tracee.proc_path(&proc_entry(dir_fd, &path)).metadata().ok();
         // Programs cannot create named pipes, so this one belongs to the machine. A read-only mount does not protect it.
         if target.as_ref().is_some_and(|target| target.file_type().is_fifo()) {
             return Err(Errno::EACCES.into());
         }
-        let is_random = (target.as_ref())
-            .is_some_and(|target| target.file_type().is_char_device() && RANDOM_DEVICES.contains(&target.rdev()));
-        if !is_random && flags & libc::O_ACCMODE == libc::O_RDONLY {
-            return match absolute.filter(|path| is_machine_path(path)) {
-                Some(path) => self.open_machine_file(call, &path, target),
-                None => Ok(Outcome::Passthrough),
-            };
+        if target.as_ref().is_some_and(is_random_device) {
+            return self.open_random_device(call);
         }
-        let fd = self.execute_call(call)? as Fd;
-        let descriptor = if is_random {
-            Descriptor::Random
+        if flags & libc::O_ACCMODE != libc::O_RDONLY {
+            return self.open_writable(call, flags);
+        }
+
+        match absolute {
+            Some(path) if is_machine_path(&path) => self.open_machine_file(call, &path, target),
+            _ => Ok(Outcome::Passthrough),
+        }
+    }
+
+    fn simulated_proc_file(&self, entry: &str) -> Option<String> {
+        proc_files::contents(entry, &self.machine.clock, &self.process, self.tracee)
+            .or_else(|| socket_table::contents(entry, &self.machine))
+    }
+
+    fn open_duplicate(&self, fd: Fd, flags: i32) -> SyscallResult {
+        let command = if flags & libc::O_CLOEXEC != 0 {
+            libc::F_DUPFD_CLOEXEC
         } else {
-            self.describe_writable(fd, flags)
+            libc::F_DUPFD
         };
-        self.process.set_descriptor(fd, Some(descriptor));
+        let copy = self.execute(Sysno::fcntl, &[fd as u64, command as u64])?;
+        self.finish_duplicate(fd, copy)
+    }
+
+    fn open_random_device(&self, call: Call) -> SyscallResult {
+        let fd = self.execute_call(call)? as Fd;
+        self.process.set_descriptor(fd, Some(Descriptor::Random));
+        Ok(Outcome::Return(fd as u64))
+    }
+
+    fn open_writable(&self, call: Call, flags: i32) -> SyscallResult {
+        let fd = self.execute_call(call)? as Fd;
+        let inode = self.memory_file(&format!("fd/{fd}")).map(|metadata| metadata.ino());
+        self.process
+            .set_descriptor(fd, Some(Descriptor::Writable { inode, flags }));
+
         if flags & libc::O_TRUNC != 0 || flags & libc::O_EXCL != 0 {
             self.touch(fd);
         }
@@ -119,6 +152,7 @@ impl Thread {
     fn open_machine_file(&self, call: Call, path: &Path, metadata: Option<Metadata>) -> SyscallResult {
         let fd = self.execute_call(call)? as Fd;
         self.process.set_descriptor(fd, Some(Descriptor::MachineFile));
+
         // The simulator provides some files, such as `/etc/hosts`.
         if metadata.is_some_and(|file| file.is_file() && !self.machine.file_times.is_in_memory(&file))
             && let Ok(resolved) = self.tracee.proc_path(&format!("fd/{fd}")).read_link()
@@ -142,11 +176,6 @@ impl Thread {
     fn memory_file(&self, entry: &str) -> Option<Metadata> {
         let metadata = self.tracee.proc_path(entry).metadata().ok()?;
         self.machine.file_times.is_in_memory(&metadata).then_some(metadata)
-    }
-
-    fn describe_writable(&self, fd: Fd, flags: i32) -> Descriptor {
-        let inode = self.memory_file(&format!("fd/{fd}")).map(|metadata| metadata.ino());
-        Descriptor::Writable { inode, flags }
     }
 
     /// Sets the modification time of a file in memory. The simulated disk keeps its own times.
@@ -182,6 +211,7 @@ impl Thread {
             Sysno::pwrite64 => !(length | offset).is_multiple_of(SECTOR_BYTES),
             _ => false,
         };
+
         self.touch(fd);
         match self.process.descriptor(fd) {
             Some(Descriptor::Writable { inode, .. }) if inode == Some(self.machine.assertions.inode) => {
@@ -206,18 +236,21 @@ impl Thread {
     pub(super) fn resize(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, mode: i32, offset: u64, length: u64);
         self.touch(fd);
+
         // Databases preallocate far more than they use, so a file in memory only gets its new length.
         let is_preallocation = call.number == Sysno::fallocate && mode & !libc::FALLOC_FL_KEEP_SIZE == 0;
-        let Some(metadata) = is_preallocation
-            .then(|| self.memory_file(&format!("fd/{fd}")))
-            .flatten()
-        else {
+        if !is_preallocation {
+            return Ok(Outcome::Passthrough);
+        }
+        let Some(metadata) = self.memory_file(&format!("fd/{fd}")) else {
             return Ok(Outcome::Passthrough);
         };
-        match offset.saturating_add(length) {
-            end if mode == 0 && end > metadata.len() => self.execute(Sysno::ftruncate, &[fd as u64, end]).and(SUCCESS),
-            _ => SUCCESS,
+
+        let end = offset.saturating_add(length);
+        if mode == 0 && end > metadata.len() {
+            self.execute(Sysno::ftruncate, &[fd as u64, end])?;
         }
+        SUCCESS
     }
 
     /// Returns whether `fd` was opened with `O_SYNC` or `O_DSYNC`.
@@ -232,50 +265,53 @@ impl Thread {
         if call.number == Sysno::msync && flags & libc::MS_SYNC == 0 {
             return Ok(Outcome::Passthrough);
         }
-        decode!(call, fd: Fd);
+
         let host = &self.machine.host;
-        let (result, finish) = host.start_syncs(|| match call.number {
-            // The kernel would sync the real disks instead.
-            Sysno::sync | Sysno::syncfs => self.sync_data_dir((call.number == Sysno::syncfs).then_some(fd)),
-            // A file in memory has nothing to sync.
-            Sysno::fsync | Sysno::fdatasync
-                if matches!(
-                    self.process.descriptor(fd),
-                    Some(Descriptor::Writable { inode: Some(_), .. })
-                ) =>
-            {
-                Ok(0)
-            }
-            _ => self.execute_call(call),
-        });
+        let (result, finish) = host.start_syncs(|| self.execute_sync(call));
         if let Err(SyscallError::Errno(_)) = result {
             tokio::time::sleep(FAILED_SYNC_LATENCY).await;
         }
         let result = result?;
+
         tokio::time::sleep(host.disk_latency()).await;
         finish();
         host.record(EventKind::Sync { writes: 1 });
         Ok(Outcome::Return(result))
     }
 
+    fn execute_sync(&self, call: Call) -> Result<u64, SyscallError> {
+        decode!(call, fd: Fd);
+        let is_in_memory = matches!(
+            self.process.descriptor(fd),
+            Some(Descriptor::Writable { inode: Some(_), .. })
+        );
+
+        match call.number {
+            // The kernel would sync the real disks instead.
+            Sysno::sync => self.sync_data_dir(None),
+            Sysno::syncfs => self.sync_data_dir(Some(fd)),
+            // A file in memory has nothing to sync.
+            Sysno::fsync | Sysno::fdatasync if is_in_memory => Ok(0),
+            _ => self.execute_call(call),
+        }
+    }
+
     /// Syncs the data directory, unless `fd` is on another file system. Without `fd`, it hides errors, like sync(2).
     fn sync_data_dir(&self, fd: Option<Fd>) -> Result<u64, SyscallError> {
-        let path = fd
-            .map(|fd| {
-                self.tracee
-                    .proc_path(&format!("fd/{fd}"))
-                    .read_link()
-                    .map_err(|_| Errno::EBADF)
-            })
-            .transpose()?;
-        if !self.machine.has_simulated_disk || path.is_some_and(|path| !path.starts_with(DATA_DIR)) {
+        if let Some(fd) = fd {
+            let link = self.tracee.proc_path(&format!("fd/{fd}"));
+            let path = link.read_link().map_err(|_| Errno::EBADF)?;
+            if !path.starts_with(DATA_DIR) {
+                return Ok(0);
+            }
+        }
+        if !self.machine.has_simulated_disk {
             return Ok(0);
         }
-        let sync = || {
-            self.machine
-                .sandbox
-                .write_back()
-                .map(|()| self.machine.host.sync_data_dir())
+
+        let sync = || -> std::io::Result<bool> {
+            self.machine.sandbox.write_back()?;
+            Ok(self.machine.host.sync_data_dir())
         };
         let has_succeeded = self.with_disk(sync).map_err(cannot("sync the data directory"))?;
         if has_succeeded || fd.is_none() {
@@ -294,39 +330,36 @@ impl Thread {
                     is_restartable: true,
                     ..Wait::until(self.deadline_after(Some(LOCK_RETRY_NS)))
                 };
-                self.block(wait, |_| None::<()>).await.and(Ok(Outcome::Retry))
+                self.idle(wait).await?;
+                Ok(Outcome::Retry)
             }
             result => result.map(Outcome::Return),
         }
     }
 
     pub(super) fn stat(&self, call: Call) -> SyscallResult {
-        let is_empty = |path| {
-            self.tracee
-                .read_optional::<u8>(path)
-                .map(|first| first.is_none_or(|byte| byte == 0))
-        };
         let (fd, address) = match_call!(call, {
             stat(_path: Ptr, status: Ptr) | lstat(_path: Ptr, status: Ptr) => (None, status),
             fstat(fd: Fd, status: Ptr) => (Some(fd), status),
-            newfstatat(dir_fd: Fd, path: Ptr, status: Ptr) => (is_empty(path)?.then_some(dir_fd), status),
+            newfstatat(dir_fd: Fd, path: Ptr, status: Ptr) => {
+                let has_path = self.tracee.read_optional::<u8>(path)?.is_some_and(|first| first != 0);
+                if has_path { (None, status) } else { (Some(dir_fd), status) }
+            },
         });
+
         let stat = match fd.and_then(|fd| self.process.file(fd)) {
-            Some(file) => special_file(if file.object.is_socket() {
-                libc::S_IFSOCK
-            } else {
-                libc::S_IFIFO
-            }),
+            Some(file) if file.object.is_socket() => special_file(libc::S_IFSOCK),
+            Some(_) => special_file(libc::S_IFIFO),
             None => {
                 self.execute_call(call)?;
                 let mut stat = self.tracee.read(address)?;
-                self.machine.file_times.normalize(
-                    &mut stat,
-                    self.process.credentials.get().map(|ids| ids.map(|[_, id, _]| id)),
-                );
+                self.machine
+                    .file_times
+                    .normalize(&mut stat, self.process.credentials.get());
                 stat
             }
         };
+
         self.tracee.write(address, stat)?;
         SUCCESS
     }

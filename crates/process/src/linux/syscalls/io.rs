@@ -1,17 +1,21 @@
 //! Reading and writing.
 
 use super::time::Unit;
+use super::unix_sockets::{ControlBuffer, ControlData};
 use super::{Call, Fd, Outcome, Ptr, SyscallResult, decode, match_call};
 use crate::linux::descriptor::{Descriptor, Message, Object, OpenFile};
 use crate::linux::epoll::Pollable;
 use crate::linux::thread::{SyscallError, Thread, Wait};
+use crate::linux::tracee::buffer;
 use crate::linux::{interfaces, raw};
+use crate::pipe::ReadMode;
 use nix::errno::Errno;
 use nix::libc::{
     self, MSG_CTRUNC, MSG_DONTWAIT, MSG_NOSIGNAL, MSG_OOB, MSG_PEEK, MSG_TRUNC, MSG_WAITALL, SO_RCVTIMEO, SO_SNDTIMEO,
     SOL_SOCKET,
 };
 use nix::sys::uio::RemoteIoVec;
+use std::net::Ipv4Addr;
 use std::task::Waker;
 use syscalls::Sysno;
 
@@ -42,11 +46,48 @@ struct Transfer {
     name_length: u64,
     /// The address of the `msghdr`, if the call has one.
     header: Option<Ptr>,
-    /// The address and the size of the control data.
-    control: [u64; 2],
+    control: ControlBuffer,
+}
+
+/// The result of a call that reads.
+#[derive(Default)]
+struct Received {
+    length: usize,
+    /// Whether a message was longer than the buffers.
+    is_truncated: bool,
+    control: ControlData,
+}
+
+impl Received {
+    /// Returns the value of `msg_flags`.
+    fn flags(&self) -> i32 {
+        let mut flags = 0;
+        if self.is_truncated {
+            flags |= MSG_TRUNC;
+        }
+        if self.control.is_truncated {
+            flags |= MSG_CTRUNC;
+        }
+        flags
+    }
 }
 
 impl Transfer {
+    fn single(address: Ptr, length: usize) -> Transfer {
+        Transfer {
+            buffers: vec![buffer(address, length)],
+            ..Transfer::default()
+        }
+    }
+
+    fn read_mode(&self) -> ReadMode {
+        if self.has_flag(MSG_PEEK) {
+            ReadMode::Peek
+        } else {
+            ReadMode::Consume
+        }
+    }
+
     fn length(&self) -> usize {
         total_length(&self.buffers)
     }
@@ -59,16 +100,18 @@ impl Transfer {
     fn advance(&mut self, mut count: usize) {
         for buffer in &mut self.buffers {
             let skipped = count.min(buffer.len);
-            (buffer.base, buffer.len, count) = (buffer.base + skipped, buffer.len - skipped, count - skipped);
+            buffer.base += skipped;
+            buffer.len -= skipped;
+            count -= skipped;
         }
     }
 }
 
-pub(super) fn buffer(address: Ptr, length: usize) -> RemoteIoVec {
-    RemoteIoVec {
-        base: address as usize,
-        len: length,
-    }
+/// Returns the timeout that the socket option `name` sets. A value of 0 sets none.
+fn socket_timeout_ns(file: &OpenFile, name: i32) -> Option<u64> {
+    let bytes = file.option((SOL_SOCKET, name))?;
+    let timeval = bytemuck::try_pod_read_unaligned(&bytes).ok()?;
+    Unit::Micros.to_nanos(timeval).ok().filter(|nanos| *nanos > 0)
 }
 
 fn total_length(buffers: &[RemoteIoVec]) -> usize {
@@ -76,58 +119,61 @@ fn total_length(buffers: &[RemoteIoVec]) -> usize {
 }
 
 impl Thread {
-    fn decode_transfer(&self, call: Call) -> Result<Transfer, Errno> {
-        let single = |address, length| Transfer {
-            buffers: vec![buffer(address, length)],
+    /// Decodes an array of `struct iovec`.
+    fn decode_vector(&self, iov: Ptr, count: usize) -> Result<Transfer, Errno> {
+        if count > MAX_BUFFERS {
+            return Err(Errno::EINVAL);
+        }
+
+        let buffers = self.tracee.read_slice::<[u64; 2]>(iov, count)?;
+        let buffers = buffers
+            .into_iter()
+            .map(|[address, length]| buffer(address, length as usize))
+            .collect();
+        Ok(Transfer {
+            buffers,
             ..Transfer::default()
+        })
+    }
+
+    /// Decodes a `struct msghdr`.
+    fn decode_message(&self, call: Call, header: Ptr, flags: i32) -> Result<Transfer, Errno> {
+        let [name, name_bytes, iov, count, control, control_bytes, _] = self.tracee.read::<[u64; 7]>(header)?;
+        let is_sent = matches!(call.number, Sysno::sendmsg | Sysno::sendmmsg);
+        let name_length = if is_sent {
+            name_bytes
+        } else {
+            header + NAME_LENGTH_OFFSET
         };
-        let vector = |iov: Ptr, count: usize| -> Result<Transfer, Errno> {
-            let count = if count > MAX_BUFFERS {
-                Err(Errno::EINVAL)
-            } else {
-                Ok(count)
-            }?;
-            let buffers = self.tracee.read_slice::<[u64; 2]>(iov, count)?;
-            let buffers = buffers
-                .into_iter()
-                .map(|[address, length]| buffer(address, length as usize))
-                .collect();
-            Ok(Transfer {
-                buffers,
-                ..Transfer::default()
-            })
-        };
-        let message = |header: Ptr, flags: i32| -> Result<Transfer, Errno> {
-            let [name, name_bytes, iov, count, control, control_bytes, _] = self.tracee.read::<[u64; 7]>(header)?;
-            let is_sent = matches!(call.number, Sysno::sendmsg | Sysno::sendmmsg);
-            let name_length = if is_sent {
-                name_bytes
-            } else {
-                header + NAME_LENGTH_OFFSET
-            };
-            let control = [control, control_bytes];
-            Ok(Transfer {
-                flags,
-                name,
-                name_length,
-                header: Some(header),
-                control,
-                ..vector(iov, count as usize)?
-            })
-        };
+
+        Ok(Transfer {
+            flags,
+            name,
+            name_length,
+            header: Some(header),
+            control: ControlBuffer {
+                address: control,
+                length: control_bytes,
+            },
+            ..self.decode_vector(iov, count as usize)?
+        })
+    }
+
+    fn decode_transfer(&self, call: Call) -> Result<Transfer, Errno> {
         match_call!(call, {
             read(_fd: Fd, buffer: Ptr, length: usize) | write(_fd: Fd, buffer: Ptr, length: usize) =>
-                Ok(single(buffer, length)),
-            readv(_fd: Fd, iov: Ptr, count: usize) | writev(_fd: Fd, iov: Ptr, count: usize) => vector(iov, count),
+                Ok(Transfer::single(buffer, length)),
+            readv(_fd: Fd, iov: Ptr, count: usize) | writev(_fd: Fd, iov: Ptr, count: usize) =>
+                self.decode_vector(iov, count),
             preadv2(_fd: Fd, iov: Ptr, count: usize, offset: i64)
             | pwritev2(_fd: Fd, iov: Ptr, count: usize, offset: i64) =>
-                if offset == -1 { vector(iov, count) } else { Err(Errno::ESPIPE) },
+                if offset == -1 { self.decode_vector(iov, count) } else { Err(Errno::ESPIPE) },
             recvfrom(_fd: Fd, buffer: Ptr, length: usize, flags: i32, name: Ptr, name_length: Ptr)
             | sendto(_fd: Fd, buffer: Ptr, length: usize, flags: i32, name: Ptr, name_length: u64) =>
-                Ok(Transfer { flags, name, name_length, ..single(buffer, length) }),
+                Ok(Transfer { flags, name, name_length, ..Transfer::single(buffer, length) }),
             recvmsg(_fd: Fd, header: Ptr, flags: i32) | recvmmsg(_fd: Fd, header: Ptr, _count: u32, flags: i32)
             | sendmsg(_fd: Fd, header: Ptr, flags: i32) | sendmmsg(_fd: Fd, header: Ptr, _count: u32, flags: i32) =>
-                message(header, flags),
+                self.decode_message(call, header, flags),
             // The other calls always have an offset.
             _ => Err(Errno::ESPIPE),
         })
@@ -165,24 +211,25 @@ impl Thread {
         if file.is_nonblocking.get() || flags & MSG_DONTWAIT != 0 {
             return Ok(attempt(None)?);
         }
-        let timeout = file.options.borrow().get(&(SOL_SOCKET, timeout_option)).cloned();
-        let timeout = timeout.and_then(|bytes| {
-            Unit::Micros
-                .to_nanos(bytemuck::try_pod_read_unaligned(&bytes).ok()?)
-                .ok()
-        });
-        let deadline = self.deadline_after(timeout.filter(|nanos| *nanos > 0));
-        let result = self.block(
-            Wait {
-                ends_after_pause: deadline.is_some(),
-                ..Wait::restartable(deadline)
-            },
-            |waker| {
-                file.poll(waker);
-                Some(attempt(Some(waker))).filter(|result| !matches!(result, Err(Errno::EAGAIN)))
-            },
-        );
-        Ok(result.await?.unwrap_or(Err(Errno::EAGAIN))?)
+
+        let deadline = self.deadline_after(socket_timeout_ns(file, timeout_option));
+        let wait = Wait {
+            ends_after_pause: deadline.is_some(),
+            ..Wait::restartable(deadline)
+        };
+        let poll = |waker: &Waker| {
+            // This registers the waker.
+            file.poll(waker);
+            match attempt(Some(waker)) {
+                Err(Errno::EAGAIN) => None,
+                result => Some(result),
+            }
+        };
+
+        match self.block(wait, poll).await? {
+            Some(result) => Ok(result?),
+            None => Err(Errno::EAGAIN.into()),
+        }
     }
 
     pub(super) async fn read(&mut self, call: Call) -> SyscallResult {
@@ -199,94 +246,113 @@ impl Thread {
         if let Object::SignalFd(_) = file.object {
             return self.read_signals(&file, call).await;
         }
+
         let mut transfer = self.decode_transfer(call)?;
         if transfer.has_flag(MSG_OOB) {
-            return self.refuse("MSG_OOB", Errno::EINVAL, false);
+            return self.refuse("MSG_OOB", Errno::EINVAL);
         }
-        let (peeks, mut received, mut flags, mut control_bytes) = (transfer.has_flag(MSG_PEEK), 0, 0, 0);
+
+        let received = self.receive(fd, &file, &mut transfer).await?;
+        if let Some(header) = transfer.header {
+            self.tracee
+                .write(header + CONTROL_LENGTH_OFFSET, received.control.length)?;
+            self.tracee.write(header + FLAGS_OFFSET, received.flags())?;
+        }
+        self.finish_transfer(call, &transfer, received.length)
+    }
+
+    /// Reads once or, from a stream with `MSG_WAITALL`, until the buffers are full.
+    async fn receive(&mut self, fd: Fd, file: &OpenFile, transfer: &mut Transfer) -> Result<Received, SyscallError> {
+        let mode = transfer.read_mode();
+        let waits_for_all = transfer.has_flag(MSG_WAITALL) && mode == ReadMode::Consume && !file.object.has_messages();
+
+        let mut received = Received::default();
         loop {
             let capacity = transfer.length();
-            let result = self
-                .retry(&file, SO_RCVTIMEO, transfer.flags, || file.object.read(capacity, peeks))
-                .await;
-            let Message { bytes, files, sender } = match result {
-                Err(SyscallError::Errno(_) | SyscallError::Restartable) if received > 0 => break,
+            let read = || file.object.read(capacity, mode);
+            let message = match self.retry(file, SO_RCVTIMEO, transfer.flags, read).await {
+                Err(error) if error.is_reported_to_program() && received.length > 0 => break,
                 result => result?,
             };
-            let length = bytes.len().min(capacity);
-            self.tracee.scatter(&transfer.buffers, &bytes[..length])?;
-            self.write_sized(transfer.name, transfer.name_length, &sender)?;
-            received += if transfer.has_flag(MSG_TRUNC) {
-                bytes.len()
-            } else {
-                length
-            };
-            flags = if bytes.len() > capacity { MSG_TRUNC } else { 0 };
-            if let Some(info) = self.packet_info(&file, &sender) {
-                let [address, capacity] = transfer.control;
-                control_bytes = capacity.min(info.len() as u64);
-                self.tracee.write_slice(address, &info[..control_bytes as usize])?;
-                flags |= if control_bytes < PACKET_INFO_BYTES {
-                    MSG_CTRUNC
-                } else {
-                    0
-                };
-            }
-            if !files.is_empty() {
-                let is_truncated;
-                (control_bytes, is_truncated) =
-                    self.install_passed_files(fd, files, transfer.control, transfer.flags)?;
-                flags |= if is_truncated { MSG_CTRUNC } else { 0 };
+
+            let length = self.copy_message(file, &message, transfer, &mut received)?;
+            if !message.files.is_empty() {
+                received.control = self.install_passed_files(fd, message.files, transfer.control, transfer.flags)?;
                 break;
             }
-            if !transfer.has_flag(MSG_WAITALL)
-                || peeks
-                || file.object.has_messages()
-                || length == 0
-                || length == capacity
-            {
+
+            if !waits_for_all || length == 0 || length == capacity {
                 break;
             }
             transfer.advance(length);
         }
-        if let Some(header) = transfer.header {
-            self.tracee.write(header + CONTROL_LENGTH_OFFSET, control_bytes)?;
-            self.tracee.write(header + FLAGS_OFFSET, flags)?;
+        Ok(received)
+    }
+
+    /// Copies a message and its sender to the program, and adds it to `received`. Returns the number of bytes copied.
+    fn copy_message(
+        &self,
+        file: &OpenFile,
+        message: &Message,
+        transfer: &Transfer,
+        received: &mut Received,
+    ) -> Result<usize, Errno> {
+        let Message { bytes, sender, .. } = message;
+        let length = bytes.len().min(transfer.length());
+        self.tracee.scatter(&transfer.buffers, &bytes[..length])?;
+        self.write_sized(transfer.name, transfer.name_length, sender)?;
+
+        // With `MSG_TRUNC`, the call returns the whole length, even if less has fitted.
+        received.length += if transfer.has_flag(MSG_TRUNC) {
+            bytes.len()
+        } else {
+            length
+        };
+        received.is_truncated = length < bytes.len();
+
+        if let Some(info) = self.packet_info(file, sender) {
+            let fitting = transfer.control.length.min(info.len() as u64);
+            self.tracee
+                .write_slice(transfer.control.address, &info[..fitting as usize])?;
+            received.control = ControlData {
+                length: fitting,
+                is_truncated: fitting < PACKET_INFO_BYTES,
+            };
         }
-        self.finish_transfer(call, &transfer, received)
+        Ok(length)
     }
 
     /// Returns the `IP_PKTINFO` control message of a datagram from the `sockaddr_in` `sender`, if `file` asks for it.
     fn packet_info(&self, file: &OpenFile, sender: &[u8]) -> Option<Vec<u8>> {
         let Object::Udp(_) = file.object else { return None };
-        file.options
-            .borrow()
-            .get(&(libc::SOL_IP, libc::IP_PKTINFO))
-            .filter(|value| value.iter().any(|byte| *byte != 0))?;
-        let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender[4] == 127);
-        let header = [
-            PACKET_INFO_BYTES as u32,
-            0,
-            libc::SOL_IP as u32,
-            libc::IP_PKTINFO as u32,
-            index,
-        ];
-        Some(
-            [
-                bytemuck::cast_slice(&header),
-                &address.octets(),
-                &address.octets(),
-                &[0; 4],
-            ]
-            .concat(),
-        )
+        let option = file.option((libc::SOL_IP, libc::IP_PKTINFO))?;
+        if option.iter().all(|byte| *byte == 0) {
+            return None;
+        }
+
+        let sender_ip = Ipv4Addr::new(sender[4], sender[5], sender[6], sender[7]);
+        let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender_ip);
+
+        // A `struct cmsghdr`.
+        let mut bytes = PACKET_INFO_BYTES.to_ne_bytes().to_vec();
+        bytes.extend(libc::SOL_IP.to_ne_bytes());
+        bytes.extend(libc::IP_PKTINFO.to_ne_bytes());
+
+        // A `struct in_pktinfo`, with the local and the destination address, and padding.
+        bytes.extend(index.to_ne_bytes());
+        bytes.extend(address.octets());
+        bytes.extend(address.octets());
+        bytes.extend([0; 4]);
+        Some(bytes)
     }
 
     /// Waits for a signal, and has the kernel read it from the placeholder.
     async fn read_signals(&mut self, file: &OpenFile, call: Call) -> SyscallResult {
         /// The size of `struct signalfd_siginfo`, and the offset of a child's CPU times in it.
-        const LAYOUT: (usize, u64) = (128, 56);
+        const SIGINFO_BYTES: usize = 128;
+        const CPU_TIMES_OFFSET: u64 = 56;
         decode!(call, _fd: Fd, buffer: Ptr);
+
         self.machine.signals.polling_thread.set(Some(self.tracee));
         let is_pending = || {
             if file.poll(Waker::noop()).is_empty() {
@@ -297,8 +363,12 @@ impl Thread {
         };
         self.retry(file, SO_RCVTIMEO, 0, is_pending).await?;
         let length = self.execute_call(call)?;
-        for offset in (0..length).step_by(LAYOUT.0).filter(|_| call.number == Sysno::read) {
-            self.tracee.write(buffer + offset + LAYOUT.1, [0u64; 2])?;
+
+        // The real CPU times vary between runs.
+        if call.number == Sysno::read {
+            for offset in (0..length).step_by(SIGINFO_BYTES) {
+                self.tracee.write(buffer + offset + CPU_TIMES_OFFSET, [0u64; 2])?;
+            }
         }
         Ok(Outcome::Return(length))
     }
@@ -317,28 +387,40 @@ impl Thread {
         };
         let mut transfer = self.decode_transfer(call)?;
         if transfer.has_flag(MSG_OOB) {
-            return self.refuse("MSG_OOB", Errno::EOPNOTSUPP, false);
+            return self.refuse("MSG_OOB", Errno::EOPNOTSUPP);
         }
-        let (mut sent, stack_traces) = (0, self.process.output.stack_traces.get());
+
+        let earlier_stack_traces = self.process.output.stack_traces.get();
+        let sent = self.send_all(fd, &file, &mut transfer).await?;
+        let has_new_stack_trace = self.process.output.stack_traces.get() > earlier_stack_traces;
+        if has_new_stack_trace && matches!(file.object, Object::Output(_)) {
+            self.process.stack_trace_ns.set(Some(self.machine.host.now_ns()));
+        }
+
+        self.finish_transfer(call, &transfer, sent)
+    }
+
+    /// Writes the buffers in chunks, and returns the number of bytes written. After the first byte, an error only ends
+    /// the call early.
+    async fn send_all(&mut self, fd: Fd, file: &OpenFile, transfer: &mut Transfer) -> Result<usize, SyscallError> {
+        let mut sent = 0;
         loop {
             let mut bytes = vec![0; transfer.length().min(CHUNK_BYTES)];
             self.tracee.gather(&transfer.buffers, &mut bytes)?;
-            let length = match self.send(fd, &file, &transfer, &bytes).await {
-                Err(SyscallError::Errno(_) | SyscallError::Restartable) if sent > 0 => break,
+            let length = match self.send(fd, file, transfer, &bytes).await {
+                Err(error) if error.is_reported_to_program() && sent > 0 => break,
                 result => self.signal_broken_pipe(result, transfer.flags)?,
             };
+
             sent += length;
             transfer.advance(length);
             // Descriptors travel with the first byte.
-            transfer.control = [0; 2];
+            transfer.control = ControlBuffer::default();
             if transfer.length() == 0 {
                 break;
             }
         }
-        if matches!(file.object, Object::Output(_)) && self.process.output.stack_traces.get() > stack_traces {
-            self.process.stack_trace_ns.set(Some(self.machine.host.now_ns()));
-        }
-        self.finish_transfer(call, &transfer, sent)
+        Ok(sent)
     }
 
     /// Sends `SIGPIPE` if a write has failed with `EPIPE`, unless `flags` prevent that.
@@ -357,18 +439,17 @@ impl Thread {
         transfer: &Transfer,
         bytes: &[u8],
     ) -> Result<usize, SyscallError> {
-        let Transfer {
-            name,
-            name_length,
-            flags,
-            control,
-            ..
-        } = *transfer;
+        let flags = transfer.flags;
+        let has_destination = transfer.name != 0;
+
         match &file.object {
-            Object::Udp(socket) if name != 0 => Ok(socket.borrow_mut().send(bytes, Some(self.read_address(name)?))?),
+            Object::Udp(socket) if has_destination => {
+                let destination = self.read_address(transfer.name)?;
+                Ok(socket.borrow_mut().send(bytes, Some(destination))?)
+            }
             Object::Netlink(socket) => {
                 let Some(response) = interfaces::respond(self.machine.host.id(), bytes) else {
-                    return self.refuse("netlink", Errno::EOPNOTSUPP, false).map(|_| 0);
+                    return self.refuse("netlink", Errno::EOPNOTSUPP);
                 };
                 socket.deliver(Message {
                     sender: interfaces::netlink_address(0),
@@ -377,15 +458,15 @@ impl Thread {
                 Ok(bytes.len())
             }
             Object::Unix(socket) => {
-                let files = self.read_passed_files(control)?;
-                if name == 0 || socket.socket_type != libc::SOCK_DGRAM {
-                    return self
-                        .retry(file, SO_SNDTIMEO, flags, || socket.write(bytes, &files, None))
-                        .await;
+                let files = self.read_passed_files(transfer.control)?;
+                if has_destination && socket.socket_type == libc::SOCK_DGRAM {
+                    let target = self.find_unix_socket(fd, transfer.name, transfer.name_length as u32)?;
+                    self.retry_unix(file, &target, flags, |to| socket.write(bytes, &files, Some(to)))
+                        .await
+                } else {
+                    self.retry(file, SO_SNDTIMEO, flags, || socket.write(bytes, &files, None))
+                        .await
                 }
-                let target = self.find_unix_socket(fd, name, name_length as u32)?;
-                self.retry_unix(file, &target, flags, |to| socket.write(bytes, &files, Some(to)))
-                    .await
             }
             object => self.retry(file, SO_SNDTIMEO, flags, || object.write(bytes)).await,
         }

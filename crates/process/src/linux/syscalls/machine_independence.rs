@@ -15,22 +15,48 @@ use syscalls::Sysno;
 /// The length to which the path of an executable is padded. It is the most that fits into Go's first buffer.
 const EXECUTABLE_PATH_BYTES: usize = 127;
 
+// The fields `d_off`, `d_reclen` and `d_name` of `struct linux_dirent64`.
+const ENTRY_POSITION: std::ops::Range<usize> = 8..16;
+const ENTRY_LENGTH: std::ops::Range<usize> = 16..18;
+const ENTRY_NAME: std::ops::RangeFrom<usize> = 19..;
+
+/// Splits the result of `getdents64` into its entries.
+fn split_entries(mut bytes: &[u8]) -> Vec<&[u8]> {
+    let mut entries = Vec::new();
+    while let Some(&[low, high]) = bytes.get(ENTRY_LENGTH) {
+        let (entry, rest) = bytes.split_at(u16::from_le_bytes([low, high]).into());
+        entries.push(entry);
+        bytes = rest;
+    }
+    entries
+}
+
+/// Returns a key that puts `.` and `..` first, and the other entries in the order of the hashes of their names.
+fn listing_order(entry: &[u8]) -> u64 {
+    match entry[ENTRY_NAME].split(|byte| *byte == 0).next().unwrap_or_default() {
+        b"." => 1,
+        b".." => 2,
+        name => rng::hash_bytes(0, name),
+    }
+}
+
 impl Thread {
     /// Returns `true` if the number of such calls depends on the machine, as when a loader searches for a library. They
     /// must therefore take no time and no random number.
     pub(super) fn is_lookup(&self, call: Call) -> bool {
         let is_machine_file = |fd| matches!(self.process.descriptor(fd), Some(Descriptor::MachineFile));
-        let path = |dir_fd, path| self.absolute_path(dir_fd, &self.tracee.read_path(path).ok()?);
-        let opens = |dir_fd, name| path(dir_fd, name).is_some_and(|path| is_machine_path(&path));
+        let path = |dir_fd, name| self.absolute_path(dir_fd, &self.tracee.read_path(name).ok()?);
+        let is_on_machine = |dir_fd, name| path(dir_fd, name).is_some_and(|path| is_machine_path(&path));
         // A search path may include `$TMPDIR`.
-        let examines = |dir_fd, name| path(dir_fd, name).is_some_and(|path| !path.starts_with(DATA_DIR));
+        let is_outside_data_dir = |dir_fd, name| path(dir_fd, name).is_some_and(|path| !path.starts_with(DATA_DIR));
+
         match_call!(call, {
-            open(name: Ptr) | creat(name: Ptr) => opens(libc::AT_FDCWD, name),
-            openat(dir_fd: Fd, name: Ptr) => opens(dir_fd, name),
-            stat(name: Ptr) | lstat(name: Ptr) => examines(libc::AT_FDCWD, name),
-            newfstatat(dir_fd: Fd, name: Ptr) | statx(dir_fd: Fd, name: Ptr) => match self.tracee.read::<u8>(name) {
-                Ok(1..) => examines(dir_fd, name),
-                _ => is_machine_file(dir_fd),
+            open(name: Ptr) | creat(name: Ptr) => is_on_machine(libc::AT_FDCWD, name),
+            openat(dir_fd: Fd, name: Ptr) => is_on_machine(dir_fd, name),
+            stat(name: Ptr) | lstat(name: Ptr) => is_outside_data_dir(libc::AT_FDCWD, name),
+            newfstatat(dir_fd: Fd, name: Ptr) | statx(dir_fd: Fd, name: Ptr) => {
+                let has_name = self.tracee.read::<u8>(name).is_ok_and(|first| first != 0);
+                if has_name { is_outside_data_dir(dir_fd, name) } else { is_machine_file(dir_fd) }
             },
             read(fd: Fd) | readv(fd: Fd) | fstat(fd: Fd) | ioctl(fd: Fd) | fcntl(fd: Fd) | dup(fd: Fd)
             | close(fd: Fd) => is_machine_file(fd),
@@ -70,29 +96,18 @@ impl Thread {
     /// Handles `getdents64`. The order of a real file system depends on its type and history, so the entries of each
     /// call are sorted by the hash of their names, as on ext4.
     pub(super) fn list_directory(&self, call: Call) -> SyscallResult {
-        // The fields `d_off`, `d_reclen` and `d_name` of `struct linux_dirent64`.
-        const POSITION: std::ops::Range<usize> = 8..16;
-        const LENGTH: usize = 16;
-        const NAME: usize = 19;
         decode!(call, _fd: Fd, buffer: Ptr);
         let length = self.execute_call(call)?;
         let bytes = self.tracee.read_slice::<u8>(buffer, length as usize)?;
-        let (mut entries, mut rest) = (Vec::new(), &bytes[..]);
-        while let Some(&[low, high]) = rest.get(LENGTH..LENGTH + 2) {
-            entries.extend(rest.split_off(..usize::from(u16::from_le_bytes([low, high]))));
-        }
-        let mut sorted = Vec::from_iter(entries.iter().map(|entry| entry.to_vec()));
-        sorted.sort_by_cached_key(
-            |entry| match entry[NAME..].split(|byte| *byte == 0).next().unwrap_or_default() {
-                name @ (b"." | b"..") => name.len() as u64,
-                name => rng::hash_bytes(0, name),
-            },
-        );
+        let entries = split_entries(&bytes);
+
+        let mut sorted: Vec<Vec<u8>> = entries.iter().map(|entry| entry.to_vec()).collect();
+        sorted.sort_by_cached_key(|entry| listing_order(entry));
         // The position in the last entry must still be that of the next call.
-        sorted
-            .iter_mut()
-            .zip(entries)
-            .for_each(|(entry, real)| entry[POSITION].copy_from_slice(&real[POSITION]));
+        for (entry, real) in sorted.iter_mut().zip(entries) {
+            entry[ENTRY_POSITION].copy_from_slice(&real[ENTRY_POSITION]);
+        }
+
         self.tracee.write_slice(buffer, &sorted.concat())?;
         Ok(Outcome::Return(length))
     }
@@ -106,10 +121,9 @@ impl Thread {
             "x86_64",
             "(none)",
         ];
-        self.tracee.write_slice(
-            address,
-            fields.map(|field| format!("{field:\0<65}")).concat().as_bytes(),
-        )?;
+        // Each field of `struct utsname` has 65 bytes.
+        let padded = fields.map(|field| format!("{field:\0<65}")).concat();
+        self.tracee.write_slice(address, padded.as_bytes())?;
         SUCCESS
     }
 
@@ -118,9 +132,11 @@ impl Thread {
         let mut limits = self.process.limits.get();
         let limit = limits.get_mut(resource as usize).ok_or(Errno::EINVAL)?;
         let previous = *limit;
+        let [_, previous_hard] = previous;
+
         match self.tracee.read_optional::<[u64; 2]>(new)? {
             Some([soft, hard]) if soft > hard => return Err(Errno::EINVAL.into()),
-            Some([_, hard]) if hard > previous[1] => return Err(Errno::EPERM.into()),
+            Some([_, hard]) if hard > previous_hard => return Err(Errno::EPERM.into()),
             Some(requested) => match self.execute(Sysno::setrlimit, &[resource.into(), new]) {
                 // The kernel refuses if the user's hard limit is lower, which then stays in force.
                 Ok(_) | Err(SyscallError::Errno(_)) => *limit = requested,
@@ -128,6 +144,7 @@ impl Thread {
             },
             None => {}
         }
+
         self.process.limits.set(limits);
         self.tracee.write_optional(old, previous)?;
         SUCCESS

@@ -20,7 +20,7 @@ use super::image::{self, Instruction};
 use super::machine::Machine;
 use super::process::Process;
 use super::thread::{SyscallError, Thread, unsupported};
-use super::tracee::{NO_SYSCALL, SYSCALL_BYTES, Stop, Tracee, syscall_args};
+use super::tracee::{NO_SYSCALL, SYSCALL_BYTES, Stop, Tracee, buffer, syscall_args};
 use crate::error::abort_run;
 use crate::{ProcessError, output};
 use arguments::{Call, ClockId, Fd, Ptr, decode, match_call};
@@ -51,6 +51,13 @@ type SyscallResult = Result<Outcome, SyscallError>;
 
 const SUCCESS: SyscallResult = Ok(Outcome::Return(0));
 
+/// Returns `true` if a call must not affect the schedule. Whether `mmap` stops a thread depends on the processor, and
+/// libraries differ in how often they ask for IDs or read links.
+fn is_unscheduled(syscall: Sysno) -> bool {
+    use Sysno::{getegid, geteuid, getgid, getuid, mmap, readlinkat};
+    matches!(syscall, mmap | getuid | geteuid | getgid | getegid | readlinkat)
+}
+
 /// Starts the task of a stopped thread.
 pub(super) fn start_thread(machine: &Rc<Machine>, process: &Rc<Process>, tracee: Tracee) {
     let mut thread = Thread::new(machine, process, tracee);
@@ -69,7 +76,9 @@ pub(super) fn start_thread(machine: &Rc<Machine>, process: &Rc<Process>, tracee:
 impl Thread {
     /// Like [`Thread::run`], but makes no progress between a `SIGSTOP` and a `SIGCONT`.
     async fn run_unless_stopped(&mut self) -> Result<(), SyscallError> {
-        let (process, signals) = (self.process.clone(), self.machine.signals.clone());
+        let process = self.process.clone();
+        let signals = self.machine.signals.clone();
+
         let mut run = pin!(self.run());
         poll_fn(|context| {
             if !process.is_stopped.get() {
@@ -85,9 +94,13 @@ impl Thread {
     async fn run(&mut self) -> Result<(), SyscallError> {
         let mut pending_signal = 0;
         loop {
-            match self.resume(std::mem::take(&mut pending_signal)).await? {
+            let stop = self.resume(pending_signal).await?;
+            pending_signal = 0;
+
+            match stop {
                 Stop::Syscall => {
-                    if !self.handle_syscall().await? {
+                    let is_alive = self.handle_syscall().await?;
+                    if !is_alive {
                         return Ok(());
                     }
                 }
@@ -112,6 +125,7 @@ impl Thread {
         if emulated.is_some() {
             self.restore_fault_handler()?;
         }
+
         // Time must pass even if an instruction faults again after each call of the handler. `cpuid` takes none, because
         // some processors do not stop at each.
         if emulated != Some(Instruction::Cpuid) {
@@ -122,67 +136,79 @@ impl Thread {
 
     /// Handles the system call at which the thread has stopped. Returns `false` if the thread has exited.
     async fn handle_syscall(&mut self) -> Result<bool, SyscallError> {
-        let registers = *self.registers.insert(self.tracee.registers()?);
-        let (syscall, args) = (Sysno::new(registers.orig_rax as usize), syscall_args(&registers));
-        // Whether `mmap` stops a thread depends on the processor, and libraries differ in how often they ask for IDs
-        // or read links.
-        use Sysno::{getegid, geteuid, getgid, getuid, mmap, readlinkat};
-        if !matches!(syscall, Some(mmap | getuid | geteuid | getgid | getegid | readlinkat)) {
-            self.schedule_call(syscall.is_some_and(|number| {
-                self.is_lookup(Call {
-                    number,
-                    registers: args,
-                })
-            }))
-            .await;
+        let registers = self.tracee.registers()?;
+        self.registers = Some(registers);
+        let syscall = Sysno::new(registers.orig_rax as usize);
+        let args = syscall_args(&registers);
+        let call = syscall.map(|number| Call {
+            number,
+            registers: args,
+        });
+
+        match call {
+            Some(call) if is_unscheduled(call.number) => {}
+            Some(call) if self.is_lookup(call) => self.schedule_lookup().await,
+            _ => self.schedule_call().await,
         }
+
         let started_ns = self.machine.host.now_ns();
-        let result = match syscall {
-            Some(number) => {
-                self.dispatch(Call {
-                    number,
-                    registers: args,
-                })
-                .await
-            }
+        let result = match call {
+            Some(call) => self.dispatch(call).await,
             // The call is newer than this table, so the program must expect kernels without it.
             None => Err(Errno::ENOSYS.into()),
         };
+
         let is_empty_poll = syscall.is_some_and(|syscall| polling::POLLS.contains(&syscall))
             && matches!(result, Ok(Outcome::Return(0)))
             && self.machine.host.now_ns() == started_ns;
         self.empty_polls = if is_empty_poll { self.empty_polls + 1 } else { 0 };
+
+        if matches!(result, Ok(Outcome::ThreadExited)) {
+            return Ok(false);
+        }
+        let changed = self.prepare_return(registers, result)?;
+        if output::logs_syscalls() {
+            self.log_syscall(syscall, args, changed.map(|registers| registers.rax as i64));
+        }
+        if let Some(registers) = changed {
+            self.tracee.set_registers(registers)?;
+        }
+        Ok(true)
+    }
+
+    /// Returns the registers with which a thread continues after a call that has ended with `result`, given those at
+    /// its start. Returns `None` if they stay as they are.
+    fn prepare_return(
+        &self,
+        registers: user_regs_struct,
+        result: SyscallResult,
+    ) -> Result<Option<user_regs_struct>, SyscallError> {
         let returning = |value: i64| user_regs_struct {
             rax: value as u64,
             orig_rax: NO_SYSCALL,
             ..registers
         };
+
         let changed = match result {
-            Ok(Outcome::Return(value)) => Some(returning(value as i64)),
-            Ok(Outcome::Passthrough) => None,
-            Ok(Outcome::Retry) => Some(user_regs_struct {
+            Ok(Outcome::Passthrough | Outcome::ThreadExited) => return Ok(None),
+            Ok(Outcome::Return(value)) => returning(value as i64),
+            // The thread goes back to the `syscall` instruction, with the number of the call in `rax`.
+            Ok(Outcome::Retry) => user_regs_struct {
                 rip: registers.rip - SYSCALL_BYTES,
                 ..returning(registers.orig_rax as i64)
-            }),
-            Ok(Outcome::ThreadExited) => return Ok(false),
-            Err(SyscallError::Errno(errno)) => Some(returning(-(errno as i64))),
+            },
+            Err(SyscallError::Errno(errno)) => returning(-(errno as i64)),
             // The kernel restarts or fails the call when it delivers the signal. Only the call must be skipped first.
             Err(SyscallError::Restartable) => {
                 self.skip_syscall()?;
-                Some(user_regs_struct {
+                user_regs_struct {
                     rax: -ERESTARTSYS as u64,
                     ..registers
-                })
+                }
             }
             Err(error) => return Err(error),
         };
-        if output::logs_syscalls() {
-            self.log_syscall(syscall, args, changed.map(|registers| registers.rax as i64));
-        }
-        changed
-            .into_iter()
-            .try_for_each(|registers| self.tracee.set_registers(registers))?;
-        Ok(true)
+        Ok(Some(changed))
     }
 
     /// Moves the thread to the end of its system call, unless it is there already.
@@ -197,15 +223,9 @@ impl Thread {
     }
 
     fn log_syscall(&self, syscall: Option<Sysno>, args: [u64; 6], result: Option<i64>) {
-        let thread = self
-            .process
-            .threads
-            .borrow()
-            .iter()
-            .position(|(thread, _)| *thread == self.tracee)
-            .unwrap_or(0);
+        let thread = self.process.thread_index(self.tracee).unwrap_or(0);
         let name = syscall.map_or("unknown", |syscall| syscall.name());
-        let args = Vec::from_iter(args[..3].iter().map(|register| format!("{register:#x}"))).join(", ");
+        let args = format!("{:#x}, {:#x}, {:#x}", args[0], args[1], args[2]);
         let result = result.map_or("?".into(), |result| result.to_string());
         let program = self.process.program.borrow();
         output::log(
@@ -227,16 +247,33 @@ impl Thread {
     }
 
     /// Fails a call that the simulator does not implement, and records this for the report.
-    fn refuse(&self, name: &str, errno: Errno, has_fallback: bool) -> SyscallResult {
+    fn refuse<T>(&self, name: &str, errno: Errno) -> Result<T, SyscallError> {
+        self.record_refusal(self.refused_call(name));
+        Err(errno.into())
+    }
+
+    /// Like [`Thread::refuse`], for a call that libraries replace with others.
+    fn refuse_with_fallback(&self, name: &str) -> SyscallResult {
+        self.record_refusal(RefusedCall {
+            has_fallback: true,
+            ..self.refused_call(name)
+        });
+        Err(Errno::ENOSYS.into())
+    }
+
+    fn refused_call(&self, name: &str) -> RefusedCall {
         let host = &self.machine.host;
-        let call = RefusedCall {
+        RefusedCall {
             host: host.id(),
             t_ns: host.scenario_ns(),
             name: name.to_owned(),
-            has_fallback,
-        };
-        host.sim_state().with_limits(|limits| limits.add_refused_call(call));
-        Err(errno.into())
+            has_fallback: false,
+        }
+    }
+
+    fn record_refusal(&self, call: RefusedCall) {
+        let sim_state = self.machine.host.sim_state();
+        sim_state.with_limits(|limits| limits.add_refused_call(call));
     }
 
     async fn dispatch(&mut self, call: Call) -> SyscallResult {
@@ -321,27 +358,26 @@ impl Thread {
             getuid() | geteuid() | getresuid() | getgid() | getegid() | getresgid() | setuid() | setreuid()
             | setresuid() | setgid() | setregid() | setresgid() | setgroups() => self.credentials(call),
 
-            getrandom(buffer: Ptr, length: usize) => self.read_random(&[io::buffer(buffer, length)]),
+            getrandom(address: Ptr, length: usize) => self.read_random(&[buffer(address, length)]),
             sched_getaffinity() | getcpu() | getrusage() | sysinfo() | getpriority() | sched_getparam() =>
                 self.describe_machine(call),
             uname(name: Ptr) => self.uname(name),
             getrlimit(resource: u32, old: Ptr) => self.resource_limit(resource, 0, old),
             setrlimit(resource: u32, new: Ptr) => self.resource_limit(resource, new, 0),
-            prlimit64(pid: u32, resource: u32, new: Ptr, old: Ptr) =>
-                match pid == 0 || Some(pid) == self.process.sandbox_id() {
-                    true => self.resource_limit(resource, new, old),
-                    false => Ok(Outcome::Passthrough),
-                },
+            prlimit64(pid: u32, resource: u32, new: Ptr, old: Ptr) => {
+                let is_own = pid == 0 || Some(pid) == self.process.sandbox_id();
+                if is_own { self.resource_limit(resource, new, old) } else { Ok(Outcome::Passthrough) }
+            },
             // The simulator schedules the threads.
             sched_setaffinity() | sched_setscheduler() | sched_getscheduler() | sched_setparam() | setpriority()
             | ioprio_set() => SUCCESS,
 
             // Older kernels lack these calls, so libraries use others instead.
             clone3() | rseq() | statx() | openat2() | fchmodat2() | pkey_alloc() | get_mempolicy() | set_mempolicy()
-            | mbind() => self.refuse(call.number.name(), Errno::ENOSYS, true),
+            | mbind() => self.refuse_with_fallback(call.number.name()),
             copy_file_range() | io_uring_setup() | io_pgetevents() | pidfd_open() | inotify_init() | inotify_init1()
             | sched_getattr() | sched_setattr() | perf_event_open() | mincore() =>
-                self.refuse(call.number.name(), Errno::ENOSYS, false),
+                self.refuse(call.number.name(), Errno::ENOSYS),
             _ => Err(unsupported(format!("the system call `{}`", call.number.name()))),
         })
     }

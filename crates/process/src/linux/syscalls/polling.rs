@@ -8,10 +8,12 @@ use crate::linux::epoll::Pollable;
 use crate::linux::futex::Futex;
 use crate::linux::readiness::{READABLE, WRITABLE};
 use crate::linux::thread::{SyscallError, Thread, Wait, unsupported};
+use crate::linux::tracee::Tracee;
 use nix::errno::Errno;
 use nix::libc;
 use nix::poll::PollFlags;
 use std::rc::Rc;
+use std::task::Waker;
 use syscalls::Sysno;
 
 /// The largest number of descriptors that a process can have.
@@ -27,6 +29,52 @@ pub(super) const POLLS: [Sysno; 7] = [
     Sysno::epoll_pwait2,
 ];
 
+/// A descriptor, and the events for which a thread waits on it.
+#[derive(Clone, Copy)]
+struct Interest {
+    fd: Fd,
+    events: PollFlags,
+}
+
+/// One of the bit sets that select(2) takes.
+struct DescriptorSet {
+    /// The address, or 0 if the set is absent.
+    address: Ptr,
+    /// The number of bits.
+    count: usize,
+    event: PollFlags,
+}
+
+impl DescriptorSet {
+    /// Appends an interest for each member of the set.
+    fn read(&self, tracee: Tracee, interests: &mut Vec<Interest>) -> Result<(), Errno> {
+        if self.address == 0 {
+            return Ok(());
+        }
+
+        let bits = tracee.read_slice::<u8>(self.address, self.count.div_ceil(8))?;
+        let members = (0..self.count).filter(|fd| bits[fd / 8] & (1 << (fd % 8)) != 0);
+        interests.extend(members.map(|fd| Interest {
+            fd: fd as Fd,
+            events: self.event,
+        }));
+        Ok(())
+    }
+
+    /// Replaces the members with the descriptors that are `ready` for the event of the set.
+    fn write(&self, tracee: Tracee, ready: &[Interest]) -> Result<(), Errno> {
+        if self.address == 0 {
+            return Ok(());
+        }
+
+        let mut bits = vec![0u8; self.count.div_ceil(8)];
+        for Interest { fd, .. } in ready.iter().filter(|interest| interest.events == self.event) {
+            bits[*fd as usize / 8] |= 1 << (fd % 8);
+        }
+        tracee.write_slice(self.address, &bits)
+    }
+}
+
 impl Thread {
     /// Returns the deadline for a timeout in milliseconds, where a negative one is infinite.
     fn deadline_after_ms(&self, timeout_ms: i32) -> Option<Deadline> {
@@ -35,27 +83,31 @@ impl Thread {
 
     /// Waits until one of the descriptors has one of its events, and returns the events of each. Negative descriptors
     /// are ignored.
-    async fn poll_descriptors(
-        &mut self,
-        interests: &[(Fd, PollFlags)],
-        wait: Wait,
-    ) -> Result<Vec<PollFlags>, SyscallError> {
-        let files: Vec<Option<Rc<OpenFile>>> = interests.iter().map(|(fd, _)| self.process.file(*fd)).collect();
+    async fn poll_descriptors(&mut self, interests: &[Interest], wait: Wait) -> Result<Vec<PollFlags>, SyscallError> {
+        let files: Vec<Option<Rc<OpenFile>>> = interests
+            .iter()
+            .map(|interest| self.process.file(interest.fd))
+            .collect();
         let tracee = self.tracee;
-        let ready = self.block(wait, |waker| {
-            let poll = |(&(fd, interest), file): (&(Fd, PollFlags), &Option<Rc<OpenFile>>)| match file {
-                Some(file) => file.poll_for(interest, waker),
-                None if fd < 0 => PollFlags::empty(),
-                None if !tracee.has_descriptor(fd) => PollFlags::POLLNVAL,
-                // A file of the kernel is always ready.
-                None => interest & (READABLE | WRITABLE),
-            };
-            let events: Vec<PollFlags> = interests.iter().zip(&files).map(poll).collect();
-            events.iter().any(|events| !events.is_empty()).then_some(events)
-        });
-        Ok(ready
-            .await?
-            .unwrap_or_else(|| vec![PollFlags::empty(); interests.len()]))
+
+        let poll_all = |waker: &Waker| {
+            let mut all_events = Vec::with_capacity(interests.len());
+            for (interest, file) in interests.iter().zip(&files) {
+                let events = match file {
+                    Some(file) => file.poll_for(interest.events, waker),
+                    None if interest.fd < 0 => PollFlags::empty(),
+                    None if !tracee.has_descriptor(interest.fd) => PollFlags::POLLNVAL,
+                    // A file of the kernel is always ready.
+                    None => interest.events & (READABLE | WRITABLE),
+                };
+                all_events.push(events);
+            }
+            let is_any_ready = all_events.iter().any(|events| !events.is_empty());
+            is_any_ready.then_some(all_events)
+        };
+
+        let ready = self.block(wait, poll_all).await?;
+        Ok(ready.unwrap_or_else(|| vec![PollFlags::empty(); interests.len()]))
     }
 
     pub(super) async fn poll(&mut self, call: Call) -> SyscallResult {
@@ -68,68 +120,66 @@ impl Thread {
         if count > MAX_DESCRIPTORS {
             return Err(Errno::EINVAL.into());
         }
+
         // The second word of a `struct pollfd` holds the requested and the returned events.
         let mut entries = self.tracee.read_slice::<[i32; 2]>(array, count as usize)?;
         let interests: Vec<_> = entries
             .iter()
-            .map(|[fd, events]| (*fd, PollFlags::from_bits_retain(*events as i16)))
+            .map(|[fd, events]| Interest {
+                fd: *fd,
+                events: PollFlags::from_bits_retain(*events as i16),
+            })
             .collect();
+
         let ready = self.poll_descriptors(&interests, wait).await?;
         for ([_, events], ready) in entries.iter_mut().zip(&ready) {
-            *events = *events & 0xffff | i32::from(ready.bits()) << 16;
+            let requested = *events & 0xffff;
+            *events = requested | (i32::from(ready.bits()) << 16);
         }
         self.tracee.write_slice(array, &entries)?;
-        Ok(Outcome::Return(
-            ready.iter().filter(|events| !events.is_empty()).count() as u64,
-        ))
+
+        let ready_count = ready.iter().filter(|events| !events.is_empty()).count();
+        Ok(Outcome::Return(ready_count as u64))
     }
 
     pub(super) async fn select(&mut self, call: Call) -> SyscallResult {
         decode!(call, count: u32, read_set: Ptr, write_set: Ptr, except_set: Ptr, timeout: Ptr, mask: Ptr);
-        let (unit, mask) = if call.number == Sysno::select {
-            (Unit::Micros, 0)
-        } else {
-            (Unit::Nanos, mask)
+        let (unit, mask_address) = match call.number {
+            Sysno::select => (Unit::Micros, 0),
+            _ => (Unit::Nanos, self.tracee.read_optional(mask)?.unwrap_or(0)),
         };
-        let mask_address = self.tracee.read_optional(mask)?.unwrap_or(0);
         let wait = Wait {
             mask_address,
             ..Wait::until(self.read_timeout(timeout, unit)?)
         };
+
         let count = u64::from(count).min(MAX_DESCRIPTORS) as usize;
+        let set = |address, event| DescriptorSet { address, count, event };
         let sets = [
-            (read_set, PollFlags::POLLIN),
-            (write_set, PollFlags::POLLOUT),
-            (except_set, PollFlags::POLLPRI),
+            set(read_set, PollFlags::POLLIN),
+            set(write_set, PollFlags::POLLOUT),
+            set(except_set, PollFlags::POLLPRI),
         ];
-        let sets = sets.into_iter().filter(|(address, _)| *address != 0);
         let mut interests = Vec::new();
-        for (address, event) in sets.clone() {
-            let bits = self.tracee.read_slice::<u8>(address, count.div_ceil(8))?;
-            let is_member = |fd: &usize| bits[fd / 8] >> (fd % 8) & 1 == 1;
-            // This simulator has no urgent data.
-            interests.extend(
-                (0..count)
-                    .filter(is_member)
-                    .filter(|_| event != PollFlags::POLLPRI)
-                    .map(|fd| (fd as i32, event)),
-            );
+        for set in &sets {
+            set.read(self.tracee, &mut interests)?;
         }
-        let ready = self.poll_descriptors(&interests, wait).await?;
-        if ready.contains(&PollFlags::POLLNVAL) {
+        // This simulator has no urgent data.
+        interests.retain(|interest| interest.events != PollFlags::POLLPRI);
+
+        let events = self.poll_descriptors(&interests, wait).await?;
+        if events.contains(&PollFlags::POLLNVAL) {
             return Err(Errno::EBADF.into());
         }
-        let ready: Vec<_> = interests
-            .iter()
-            .zip(ready)
+        let ready: Vec<Interest> = interests
+            .into_iter()
+            .zip(events)
             .filter(|(_, events)| !events.is_empty())
+            .map(|(interest, _)| interest)
             .collect();
-        for (address, event) in sets {
-            let mut bits = vec![0u8; count.div_ceil(8)];
-            for ((fd, _), _) in ready.iter().filter(|((_, interest), _)| *interest == event) {
-                bits[*fd as usize / 8] |= 1 << (fd % 8);
-            }
-            self.tracee.write_slice(address, &bits)?;
+
+        for set in &sets {
+            set.write(self.tracee, &ready)?;
         }
         self.tracee
             .write_optional(timeout, unit.split(self.time_left(wait.deadline)))?;
@@ -145,6 +195,7 @@ impl Thread {
             .process
             .file(fd)
             .ok_or_else(|| self.descriptor_error(fd, Errno::EPERM))?;
+
         let event = if operation == libc::EPOLL_CTL_DEL {
             [0; 3]
         } else {
@@ -157,9 +208,13 @@ impl Thread {
     pub(super) async fn epoll_wait(&mut self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, array: Ptr, limit: i32, timeout: u64, mask: Ptr);
         let file = self.process.file(fd).ok_or(Errno::EBADF)?;
-        let (Object::Epoll(epoll), 1..) = (&file.object, limit) else {
+        let Object::Epoll(epoll) = &file.object else {
             return Err(Errno::EINVAL.into());
         };
+        if limit <= 0 {
+            return Err(Errno::EINVAL.into());
+        }
+
         let deadline = match call.number {
             Sysno::epoll_pwait2 => self.read_timeout(timeout, Unit::Nanos)?,
             _ => self.deadline_after_ms(timeout as i32),
@@ -170,8 +225,11 @@ impl Thread {
             ends_after_pause: true,
             ..Wait::until(deadline)
         };
-        let take_events =
-            |waker: &_| Some(epoll.take_events(limit as usize, waker)).filter(|events| !events.is_empty());
+
+        let take_events = |waker: &_| {
+            let events = epoll.take_events(limit as usize, waker);
+            if events.is_empty() { None } else { Some(events) }
+        };
         let events = self.block(wait, take_events).await?.unwrap_or_default();
         self.tracee.write_slice(array, &events)?;
         Ok(Outcome::Return(events.len() as u64))
@@ -187,13 +245,16 @@ impl Thread {
             bitset: if has_bitset { bitset } else { u32::MAX },
             is_shared: flags & libc::FUTEX_PRIVATE_FLAG == 0,
         };
+
         let deadline = match operation {
             libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => {
-                return Ok(Outcome::Return(self.machine.futexes.wake(futex, value.into())));
+                let woken = self.machine.futexes.wake(futex, value.into());
+                return Ok(Outcome::Return(woken));
             }
             // Waking a thread instead of moving it to the other futex is a spurious wake-up, which is allowed.
             libc::FUTEX_REQUEUE | libc::FUTEX_CMP_REQUEUE => {
-                return Ok(Outcome::Return(self.machine.futexes.wake(futex, u64::MAX)));
+                let woken = self.machine.futexes.wake(futex, u64::MAX);
+                return Ok(Outcome::Return(woken));
             }
             libc::FUTEX_WAIT => self.read_timeout(timeout, Unit::Nanos)?,
             libc::FUTEX_WAIT_BITSET if flags & libc::FUTEX_CLOCK_REALTIME != 0 => {
@@ -202,13 +263,24 @@ impl Thread {
             libc::FUTEX_WAIT_BITSET => self.read_deadline(timeout, libc::CLOCK_MONOTONIC)?,
             _ => return Err(unsupported(format!("futex operation {operation}"))),
         };
-        if self.tracee.read::<u32>(address)? != value {
+
+        self.wait_on_futex(futex, value, deadline).await
+    }
+
+    /// Waits until another thread wakes this one, provided that the futex word has the `expected` value.
+    async fn wait_on_futex(&mut self, futex: Futex, expected: u32, deadline: Option<Deadline>) -> SyscallResult {
+        if self.tracee.read::<u32>(futex.address)? != expected {
             return Err(Errno::EAGAIN.into());
         }
+
         let waiter = self.machine.futexes.add_waiter(futex);
-        let woken = self.block(Wait::restartable(deadline), |waker| {
-            (waiter.register(waker) > 0).then_some(())
-        });
-        woken.await?.map_or(Err(Errno::ETIMEDOUT.into()), |()| SUCCESS)
+        let is_woken = |waker: &_| {
+            let notifications = waiter.register(waker);
+            (notifications > 0).then_some(())
+        };
+        match self.block(Wait::restartable(deadline), is_woken).await? {
+            Some(()) => SUCCESS,
+            None => Err(Errno::ETIMEDOUT.into()),
+        }
     }
 }

@@ -7,14 +7,25 @@ use crate::linux::clock::NANOS_PER_SECOND;
 use crate::linux::hardware::{CPU_COUNT, MEMORY_BYTES};
 use crate::linux::injector::Arg::{Bytes, Int};
 use crate::linux::injector::Injector;
+use crate::linux::process::Process;
 use crate::linux::thread::{SyscallError, Thread, Wait, unsupported, yield_now};
-use crate::linux::tracee::{Tracee, signal_bit};
+use crate::linux::tracee::{SIGNAL_SET_BYTES, Tracee, signal_bit};
 use nix::errno::Errno;
 use nix::libc;
 use syscalls::Sysno;
 
 /// A `struct rusage` that reports no usage, because the real figures vary.
 const NO_USAGE: [u64; 18] = [0; 18];
+
+/// A call that waits for a child, after the kernel has executed it without blocking.
+struct ChildPoll {
+    result: u64,
+    has_child: bool,
+    /// The options that the program has passed.
+    options: i32,
+    /// The address for the `struct rusage`, or 0.
+    usage: Ptr,
+}
 
 impl Thread {
     /// Starts the task of a thread or process that this thread has created.
@@ -25,32 +36,42 @@ impl Thread {
             libc::SYS_vfork => libc::CLONE_VFORK,
             _ => 0,
         };
-        let process = match flags & libc::CLONE_THREAD {
-            0 => self.machine.add_process(self.process.fork(child)),
-            _ => self.process.clone(),
+
+        let process = if flags & libc::CLONE_THREAD != 0 {
+            self.process.clone()
+        } else {
+            self.machine.add_process(self.process.fork(child))
         };
         start_thread(&self.machine, &process, child);
+
         if flags & libc::CLONE_VFORK != 0 {
-            // The kernel would block this thread until then, regardless of signals.
-            let events = &self.machine.signals.events;
-            std::future::poll_fn(|context| {
-                events.register(context.waker());
-                if process.is_independent.get() {
-                    std::task::Poll::Ready(())
-                } else {
-                    std::task::Poll::Pending
-                }
-            })
-            .await;
+            self.wait_for_exec_or_exit(&process).await;
         }
         self.schedule().await;
         Ok(())
     }
 
+    /// Waits for a child after `vfork`. The kernel would block this thread until then, regardless of signals.
+    async fn wait_for_exec_or_exit(&self, process: &Process) {
+        let events = &self.machine.signals.events;
+        std::future::poll_fn(|context| {
+            events.register(context.waker());
+            if process.is_independent.get() {
+                std::task::Poll::Ready(())
+            } else {
+                std::task::Poll::Pending
+            }
+        })
+        .await;
+    }
+
     pub(super) fn exec(&self) -> SyscallResult {
+        // A signal must be delivered first, because the preparation of the new program would discard it.
+        if self.may_have_signal() {
+            return Ok(Outcome::Retry);
+        }
+
         match &self.process.threads.borrow()[..] {
-            // A signal must be delivered first, because the preparation of the new program would discard it.
-            _ if self.may_have_signal() => Ok(Outcome::Retry),
             [(thread, _)] if *thread == self.process.leader => Ok(Outcome::Passthrough),
             _ => Err(unsupported("`execve` in a process with several threads")),
         }
@@ -60,6 +81,7 @@ impl Thread {
         if self.process.threads.borrow().len() == 1 {
             return self.execute(Sysno::exit_group, &[code as u64]).map(Outcome::Return);
         }
+
         self.process
             .threads
             .borrow_mut()
@@ -72,36 +94,49 @@ impl Thread {
         Ok(Outcome::ThreadExited)
     }
 
+    /// Handles `wait4` and `waitid`. The kernel executes them without blocking, and the thread repeats them whenever a
+    /// process has ended.
     pub(super) async fn wait_for_child(&mut self, call: Call) -> SyscallResult {
-        const PID_OFFSET_IN_SIGINFO: u64 = 16;
-        let (exits, no_hang) = (self.machine.exit_count.get(), libc::WNOHANG);
-        let (result, has_child, options, usage) = match_call!(call, {
-            wait4(pid: i32, status: Ptr, options: i32, usage: Ptr) => {
-                // Servers poll for children often. Unless one has ended since the last call, this saves a second stop.
-                if options & no_hang != 0 && usage == 0 && std::mem::replace(&mut self.seen_exits, exits) == exits {
-                    return Ok(Outcome::Passthrough);
-                }
-                let child = self.execute(Sysno::wait4, &[pid as u64, status, (options | no_hang) as u64])?;
-                (child, child != 0, options, usage)
-            },
-            waitid(id_type: i32, id: i32, info: Ptr, options: i32, usage: Ptr) => {
-                self.execute(Sysno::waitid, &[id_type as u64, id as u64, info, (options | no_hang) as u64])?;
-                (0, self.tracee.read::<i32>(info + PID_OFFSET_IN_SIGINFO)? != 0, options, usage)
-            },
-        });
-        if has_child || options & no_hang != 0 {
+        decode!(call, _pid: i32, _status: Ptr, wait4_options: i32, wait4_usage: Ptr);
+        let exits = self.machine.exit_count.get();
+
+        // Servers poll for children often. Unless one has ended since the last call, this saves a second stop.
+        let is_plain_poll = call.number == Sysno::wait4 && wait4_options & libc::WNOHANG != 0 && wait4_usage == 0;
+        if is_plain_poll {
+            if self.seen_exits == exits {
+                return Ok(Outcome::Passthrough);
+            }
+            self.seen_exits = exits;
+        }
+
+        let poll = self.poll_children(call)?;
+        if poll.has_child || poll.options & libc::WNOHANG != 0 {
             // The tasks of a child that has ended keep its files open until they run.
             yield_now().await;
-            self.tracee.write_optional(usage, NO_USAGE)?;
-            return Ok(Outcome::Return(result));
+            self.tracee.write_optional(poll.usage, NO_USAGE)?;
+            return Ok(Outcome::Return(poll.result));
         }
+
         // Each exit is also a process event, which wakes all blocked threads.
         let machine = self.machine.clone();
-        self.block(Wait::restartable(None), |_| {
-            (machine.exit_count.get() > exits).then_some(())
-        })
-        .await?;
+        let has_new_exit = |_: &_| (machine.exit_count.get() > exits).then_some(());
+        self.block(Wait::restartable(None), has_new_exit).await?;
         Ok(Outcome::Retry)
+    }
+
+    fn poll_children(&self, call: Call) -> Result<ChildPoll, SyscallError> {
+        const PID_OFFSET_IN_SIGINFO: u64 = 16;
+        match_call!(call, {
+            wait4(pid: i32, status: Ptr, options: i32, usage: Ptr) => {
+                let child = self.execute(Sysno::wait4, &[pid as u64, status, (options | libc::WNOHANG) as u64])?;
+                Ok(ChildPoll { result: child, has_child: child != 0, options, usage })
+            },
+            waitid(id_type: i32, id: i32, info: Ptr, options: i32, usage: Ptr) => {
+                self.execute(Sysno::waitid, &[id_type as u64, id as u64, info, (options | libc::WNOHANG) as u64])?;
+                let child = self.tracee.read::<i32>(info + PID_OFFSET_IN_SIGINFO)?;
+                Ok(ChildPoll { result: 0, has_child: child != 0, options, usage })
+            },
+        })
     }
 
     pub(super) fn send_signal(&self, call: Call, signal: i32) -> SyscallResult {
@@ -112,39 +147,39 @@ impl Thread {
 
     /// Waits until a signal is delivered, with the signal mask at `mask_address` unless that is null.
     pub(super) async fn suspend(&mut self, mask_address: Ptr) -> SyscallResult {
-        self.block(
-            Wait {
-                mask_address,
-                ..Wait::default()
-            },
-            |_| None::<()>,
-        )
-        .await
-        .and(SUCCESS)
+        let wait = Wait {
+            mask_address,
+            ..Wait::default()
+        };
+        self.idle(wait).await?;
+        SUCCESS
     }
 
     pub(super) async fn wait_for_signal(&mut self, set: Ptr, timeout: Ptr) -> SyscallResult {
-        let (tracee, set) = (self.tracee, self.tracee.read::<u64>(set)?);
+        let tracee = self.tracee;
+        let set = tracee.read::<u64>(set)?;
         let wait = Wait {
             ends_after_pause: true,
             ..Wait::until(self.read_timeout(timeout, Unit::Nanos)?)
         };
+
         let is_pending = |_: &_| {
             tracee
                 .signals()
                 .is_ok_and(|signals| signals.pending & set != 0)
                 .then_some(())
         };
-        self.block(wait, is_pending)
-            .await?
-            .map_or(Err(Errno::EAGAIN.into()), |()| Ok(Outcome::Passthrough))
+        match self.block(wait, is_pending).await? {
+            Some(()) => Ok(Outcome::Passthrough),
+            None => Err(Errno::EAGAIN.into()),
+        }
     }
 
     /// Handles `rt_sigaction`, which stops a thread only for `SIGSEGV`.
     pub(super) fn set_fault_action(&self, action: Ptr) -> SyscallResult {
-        self.process
-            .fault_action
-            .set(self.tracee.read_optional(action)?.or(self.process.fault_action.get()));
+        if let Some(action) = self.tracee.read_optional(action)? {
+            self.process.fault_action.set(Some(action));
+        }
         Ok(Outcome::Passthrough)
     }
 
@@ -153,12 +188,20 @@ impl Thread {
     pub(super) fn restore_fault_handler(&self) -> Result<(), ProcessError> {
         const MASK: u64 = signal_bit(libc::SIGSEGV);
         let action = self.process.fault_action.get().unwrap_or_default();
-        if action[0] <= libc::SIG_IGN as u64 || self.tracee.signals()?.caught & MASK != 0 {
+        let [handler, ..] = action;
+        let had_handler = handler > libc::SIG_IGN as u64;
+        if !had_handler || self.tracee.signals()?.caught & MASK != 0 {
             return Ok(());
         }
+
         let injector = Injector::new(self.tracee)?;
         let call = |syscall, first: i32, second: &[u64]| {
-            let args = [Int(first.into()), Bytes(bytemuck::cast_slice(second)), Int(0), Int(8)];
+            let args = [
+                Int(first.into()),
+                Bytes(bytemuck::cast_slice(second)),
+                Int(0),
+                Int(SIGNAL_SET_BYTES),
+            ];
             injector.call("restore a signal handler", syscall, &args)
         };
         call(Sysno::rt_sigaction, libc::SIGSEGV, &action)?;
@@ -176,17 +219,28 @@ impl Thread {
             // The kernel returns 20 minus the nice value.
             getpriority() => return Ok(Outcome::Return(20)),
             sched_getparam(_pid: i32, priority: Ptr) => self.tracee.write(priority, 0u32)?,
-            getcpu(cpu: Ptr, numa_node: Ptr) =>
-                [cpu, numa_node].into_iter().try_for_each(|address| self.tracee.write_optional(address, 0u32))?,
-            getrusage(_who: i32, usage: Ptr) => self.tracee.write(usage, NO_USAGE)?,
-            sysinfo(address: Ptr) => {
-                // These words of `struct sysinfo` are `uptime`, `totalram`, `freeram` and `mem_unit`.
-                let mut info = [0u64; 14];
-                (info[0], info[13]) = (self.machine.clock.now() / NANOS_PER_SECOND, 1);
-                (info[4], info[5]) = (MEMORY_BYTES, MEMORY_BYTES / 2);
-                self.tracee.write(address, info)?;
+            getcpu(cpu: Ptr, numa_node: Ptr) => {
+                self.tracee.write_optional(cpu, 0u32)?;
+                self.tracee.write_optional(numa_node, 0u32)?;
             },
+            getrusage(_who: i32, usage: Ptr) => self.tracee.write(usage, NO_USAGE)?,
+            sysinfo(address: Ptr) => self.tracee.write(address, self.system_info())?,
         });
         SUCCESS
+    }
+
+    /// Returns a `struct sysinfo`.
+    fn system_info(&self) -> [u64; 14] {
+        const UPTIME: usize = 0;
+        const TOTAL_RAM: usize = 4;
+        const FREE_RAM: usize = 5;
+        const MEMORY_UNIT: usize = 13;
+
+        let mut info = [0; 14];
+        info[UPTIME] = self.machine.clock.now() / NANOS_PER_SECOND;
+        info[TOTAL_RAM] = MEMORY_BYTES;
+        info[FREE_RAM] = MEMORY_BYTES / 2;
+        info[MEMORY_UNIT] = 1;
+        info
     }
 }

@@ -4,6 +4,7 @@ use super::{Call, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
 use crate::linux::descriptor::{Object, OpenFile, encode_address};
 use crate::linux::interfaces::{NETLINK_PORT, netlink_address};
 use crate::linux::socket_options::{self, OptionKey};
+use crate::linux::tcp::TcpSocket;
 use crate::linux::thread::{SyscallError, Thread, unsupported};
 use crate::linux::udp::UdpSocket;
 use crate::linux::unix::{self, UnixSocket};
@@ -62,21 +63,23 @@ impl Thread {
             // Programs expect these errors from a kernel without IPv6, or without a protocol such as MPTCP.
             (libc::AF_INET6, ..) => return Err(Errno::EAFNOSUPPORT.into()),
             (libc::AF_INET, libc::SOCK_STREAM, _) => return Err(Errno::EPROTONOSUPPORT.into()),
-            _ => return self.refuse("socket", Errno::EAFNOSUPPORT, false),
+            _ => return self.refuse("socket", Errno::EAFNOSUPPORT),
         };
         self.open_object(object, flags)
     }
 
     pub(super) fn socketpair(&self, flags: i32, array: Ptr) -> SyscallResult {
         let owner = self.process.leader.sandbox_id()?;
-        let sockets = [(); 2].map(|()| UnixSocket::new(flags & TYPE_MASK, owner));
-        sockets[0].join(&sockets[1]);
-        self.open_pair(sockets.map(Object::Unix), array, flags)
+        let first = UnixSocket::new(flags & TYPE_MASK, owner);
+        let second = UnixSocket::new(flags & TYPE_MASK, owner);
+        first.join(&second);
+        self.open_pair([Object::Unix(first), Object::Unix(second)], array, flags)
     }
 
     pub(super) fn configure_socket(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd);
         let file = self.socket_file(fd)?;
+
         match_call!(call, {
             bind(fd: Fd, name: Ptr, length: u32) => match &file.object {
                 Object::Tcp(socket) => socket.bind(self.read_address(name)?)?,
@@ -103,27 +106,14 @@ impl Thread {
 
     /// Binds a UDP socket. A simulated port has one such socket, so a conflict that Linux would allow is a limit.
     fn bind_udp(&self, file: &OpenFile, address: SocketAddr, socket: &RefCell<UdpSocket>) -> Result<(), SyscallError> {
-        let is_on_other_interface = |fd: &Fd| {
-            let other = match self.process.file(*fd).as_deref().map(|file| &file.object) {
-                Some(Object::Udp(socket)) => socket.borrow().local_address(),
-                _ => return false,
-            };
-            other.port() == address.port()
-                && other != address
-                && !other.ip().is_unspecified()
-                && !address.ip().is_unspecified()
-        };
+        let result = socket.borrow_mut().bind(address);
+
         let is_set = |name| {
-            file.options
-                .borrow()
-                .get(&(libc::SOL_SOCKET, name))
+            file.option((libc::SOL_SOCKET, name))
                 .is_some_and(|value| value.starts_with(&[1]))
         };
-        let result = socket.borrow_mut().bind(address);
         let is_shared = is_set(libc::SO_REUSEPORT) || is_set(libc::SO_REUSEADDR);
-        if result == Err(Errno::EADDRINUSE)
-            && (is_shared || self.process.descriptors.borrow().keys().any(is_on_other_interface))
-        {
+        if result == Err(Errno::EADDRINUSE) && (is_shared || self.has_udp_port_on_other_interface(address)) {
             return Err(unsupported(
                 "several UDP sockets on one port; bind a single one to 0.0.0.0 instead",
             ));
@@ -131,139 +121,171 @@ impl Thread {
         Ok(result?)
     }
 
+    /// Returns `true` if the process has bound the port of `address` on another interface, and neither is a wildcard.
+    fn has_udp_port_on_other_interface(&self, address: SocketAddr) -> bool {
+        self.process.descriptors.borrow().keys().any(|fd| {
+            let other = match self.process.file(*fd).as_deref().map(|file| &file.object) {
+                Some(Object::Udp(socket)) => socket.borrow().local_address(),
+                _ => return false,
+            };
+            let has_wildcard = other.ip().is_unspecified() || address.ip().is_unspecified();
+            other.port() == address.port() && other != address && !has_wildcard
+        })
+    }
+
     pub(super) fn set_option(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: u32);
-        let (file, key) = (self.socket_file(fd)?, (level, name));
+        let file = self.socket_file(fd)?;
+        let key = (level, name);
         let value = self
             .tracee
             .read_slice::<u8>(value, (length as usize).min(MAX_OPTION_BYTES))?;
-        let mut integers = [0; 2];
-        bytemuck::bytes_of_mut(&mut integers)
-            .iter_mut()
-            .zip(&value)
-            .for_each(|(byte, given)| *byte = *given);
-        let mut options = if let Object::Tcp(socket) = &file.object {
-            socket.options()
-        } else {
-            TcpOptions::default()
-        };
-        match (key, &file.object) {
+
+        match (level, &file.object) {
             // These options would merge or split datagrams. Programs probe for them.
-            ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
-            ((libc::SOL_TCP | libc::SOL_IP, _), Object::Unix(_)) => return Err(Errno::EOPNOTSUPP.into()),
-            _ if !socket_options::set(&mut options, key, integers)? => {
-                return self.refuse(
-                    &format!("setsockopt of option {name} at level {level}"),
-                    Errno::ENOPROTOOPT,
-                    false,
-                );
-            }
+            (libc::SOL_UDP, _) => return Err(Errno::ENOPROTOOPT.into()),
+            (libc::SOL_TCP | libc::SOL_IP, Object::Unix(_)) => return Err(Errno::EOPNOTSUPP.into()),
+            _ => {}
+        }
+
+        let integers = leading_integers(&value);
+        let mut options = match &file.object {
+            Object::Tcp(socket) => socket.options(),
+            _ => TcpOptions::default(),
+        };
+        let is_implemented = socket_options::set(&mut options, key, integers)?;
+        if !is_implemented {
+            let description = format!("setsockopt of option {name} at level {level}");
+            return self.refuse(&description, Errno::ENOPROTOOPT);
+        }
+
+        match (key, &file.object) {
             ((libc::SOL_TCP, libc::TCP_QUICKACK), Object::Tcp(socket)) if integers[0] != 0 => {
                 // There is nothing to acknowledge before the socket is connected.
                 let _ = socket.with_stream(|stream| stream.acknowledge_promptly());
             }
-            (_, Object::Tcp(socket)) => socket.configure(|current| *current = options),
+            (_, Object::Tcp(socket)) => socket.set_options(options),
             ((libc::SOL_SOCKET, libc::SO_RCVBUF), Object::Udp(socket)) => {
                 socket.borrow_mut().set_receive_buffer(options.receive_buffer_bytes)
             }
             _ => {}
         }
+
         file.options.borrow_mut().insert(key, value);
         SUCCESS
     }
 
     pub(super) fn get_option(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: Ptr);
-        let (file, key) = (self.socket_file(fd)?, (level, name));
-        let mut zeros = vec![0; MAX_OPTION_BYTES];
+        let file = self.socket_file(fd)?;
+        let key = (level, name);
+
         let bytes = match (key, &file.object) {
             ((libc::SOL_UDP, _), _) => return Err(Errno::ENOPROTOOPT.into()),
             ((libc::SOL_SOCKET, libc::SO_PEERCRED), Object::Unix(socket)) => {
                 // Every peer appears to be the caller's own user.
-                let user = self
-                    .process
-                    .credentials
-                    .get()
-                    .map_or_else(|| self.user_in_namespace(), |ids| ids[0][1]);
-                [socket.peer().map_or(0, |(_, process)| process), user, user]
-                    .map(u32::to_ne_bytes)
-                    .concat()
+                let user = match self.process.credentials.get() {
+                    Some(credentials) => credentials.user.effective,
+                    None => self.user_in_namespace(),
+                };
+                let process = socket.peer_process().unwrap_or(0);
+                [process, user, user].map(u32::to_ne_bytes).concat()
             }
             ((libc::SOL_TCP, libc::TCP_INFO), Object::Tcp(socket)) => {
-                // Only the state is reported: `TCP_ESTABLISHED`, `TCP_LISTEN` or `TCP_CLOSE`.
-                zeros[0] = if socket.peer_address().is_ok() {
-                    1
-                } else if socket.is_listening() {
-                    10
-                } else {
-                    7
-                };
-                zeros
+                // Only the state is reported.
+                let mut info = vec![0; MAX_OPTION_BYTES];
+                info[0] = socket.kernel_state();
+                info
             }
             _ => match describe(&file, key) {
                 Some(value) => value.to_ne_bytes().to_vec(),
-                None => file.options.borrow().get(&key).cloned().unwrap_or(zeros),
+                None => file
+                    .option(key)
+                    .map_or_else(|| vec![0; MAX_OPTION_BYTES], |stored| stored.clone()),
             },
         };
+
         self.write_sized(value, length, &bytes)?;
         SUCCESS
     }
 
     pub(super) async fn connect(&mut self, fd: Fd, address: Ptr, length: u32) -> SyscallResult {
-        let (file, host) = (self.socket_file(fd)?, self.machine.host.clone());
-        let socket = match &file.object {
-            Object::Tcp(socket) => socket,
-            Object::Udp(socket) => {
-                socket.borrow_mut().connect(self.read_address(address)?)?;
-                return SUCCESS;
-            }
+        let file = self.socket_file(fd)?;
+        match &file.object {
+            Object::Tcp(socket) => self.connect_tcp(&file, socket, self.read_address(address)?).await?,
+            Object::Udp(socket) => socket.borrow_mut().connect(self.read_address(address)?)?,
             Object::Unix(socket) => {
                 let target = self.find_unix_socket(fd, address, length)?;
-                return self
-                    .retry_unix(&file, &target, 0, |to| socket.connect(to))
-                    .await
-                    .and(SUCCESS);
+                self.retry_unix(&file, &target, 0, |to| socket.connect(to)).await?;
             }
-            _ => return SUCCESS,
-        };
-        let peer = self.read_address(address)?;
-        let first_attempt = socket.connect(&host, peer);
-        if file.is_nonblocking.get() || !matches!(first_attempt, Err(Errno::EINPROGRESS | Errno::EALREADY)) {
-            return first_attempt.map_err(SyscallError::from).and(SUCCESS);
+            _ => {}
         }
+        SUCCESS
+    }
+
+    /// Starts to connect and, if the socket is blocking, waits for the result.
+    async fn connect_tcp(
+        &mut self,
+        file: &OpenFile,
+        socket: &Rc<TcpSocket>,
+        peer: SocketAddr,
+    ) -> Result<(), SyscallError> {
+        let host = self.machine.host.clone();
+        let first_attempt = socket.connect(&host, peer);
+        let is_in_progress = matches!(first_attempt, Err(Errno::EINPROGRESS | Errno::EALREADY));
+        if file.is_nonblocking.get() || !is_in_progress {
+            return Ok(first_attempt?);
+        }
+
         let attempt = || match socket.connect(&host, peer) {
             Err(Errno::EALREADY) => Err(Errno::EAGAIN),
             Err(Errno::EISCONN) => Ok(()),
             result => result,
         };
-        match self.retry(&file, libc::SO_SNDTIMEO, 0, attempt).await {
+        match self.retry(file, libc::SO_SNDTIMEO, 0, attempt).await {
+            // The timeout has expired.
             Err(SyscallError::Errno(Errno::EAGAIN)) => Err(Errno::EINPROGRESS.into()),
-            result => result.and(SUCCESS),
+            result => result,
         }
     }
 
     pub(super) async fn accept(&mut self, fd: Fd, address: Ptr, length: Ptr, flags: i32) -> SyscallResult {
         let file = self.socket_file(fd)?;
         let attempt = || match &file.object {
-            Object::Tcp(listener) => listener
-                .accept()
-                .map(|(socket, peer)| (encode_address(peer), Object::Tcp(socket))),
-            Object::Unix(listener) => listener
-                .accept()
-                .and_then(|socket| Ok((socket.peer()?.0, Object::Unix(socket)))),
+            Object::Tcp(listener) => {
+                let (socket, peer) = listener.accept()?;
+                Ok((encode_address(peer), Object::Tcp(socket)))
+            }
+            Object::Unix(listener) => {
+                let socket = listener.accept()?;
+                Ok((socket.peer_address()?, Object::Unix(socket)))
+            }
             _ => Err(Errno::EOPNOTSUPP),
         };
         let (peer, object) = self.retry(&file, libc::SO_RCVTIMEO, 0, attempt).await?;
+
         self.write_sized(address, length, &peer)?;
         let outcome = self.open_object(object, flags)?;
-        if let (Outcome::Return(fd), Object::Tcp(_)) = (&outcome, &file.object) {
-            self.process
-                .file(*fd as Fd)
-                .map(|accepted| accepted.options.replace(file.options.borrow().clone()));
+
+        if let Object::Tcp(_) = file.object
+            && let Outcome::Return(accepted_fd) = outcome
+        {
+            // A connection inherits the options of its listener.
+            if let Some(accepted) = self.process.file(accepted_fd as Fd) {
+                accepted.options.replace(file.options.borrow().clone());
+            }
             self.machine.host.record(schism_trace::EventKind::Accept);
         }
         Ok(outcome)
     }
+}
+
+/// Returns the first two integers in the value of an option. Missing bytes are zero.
+fn leading_integers(value: &[u8]) -> [i32; 2] {
+    let mut bytes = [0u8; 8];
+    let length = value.len().min(bytes.len());
+    bytes[..length].copy_from_slice(&value[..length]);
+    bytemuck::cast(bytes)
 }
 
 /// Returns the `sockaddr` that getsockname(2) or getpeername(2) reports.
@@ -274,42 +296,46 @@ fn socket_name(syscall: Sysno, object: &Object) -> Result<Vec<u8>, Errno> {
         (Sysno::getsockname, Object::Unix(socket) | Object::Netlink(socket)) => socket.address(),
         (Sysno::getpeername, Object::Tcp(socket)) => encode_address(socket.peer_address()?),
         (Sysno::getpeername, Object::Udp(socket)) => encode_address(socket.borrow().peer_address()?),
-        (Sysno::getpeername, Object::Unix(socket)) => socket.peer()?.0,
+        (Sysno::getpeername, Object::Unix(socket)) => socket.peer_address()?,
         _ => return Err(Errno::ENOTCONN),
     })
 }
 
 /// Returns the value of an option that describes the socket, instead of repeating what was set.
 fn describe(file: &OpenFile, key: OptionKey) -> Option<i32> {
+    match (key, &file.object) {
+        ((libc::SOL_SOCKET, name), _) => describe_at_socket_level(file, name),
+        (_, Object::Tcp(socket)) => socket_options::get(&socket.options(), key),
+        _ => None,
+    }
+}
+
+/// Like [`describe`], for the options of `SOL_SOCKET`.
+fn describe_at_socket_level(file: &OpenFile, name: i32) -> Option<i32> {
+    let key = (libc::SOL_SOCKET, name);
     let code = |error: Option<Errno>| error.map_or(0, |errno| errno as i32);
-    Some(match (key, &file.object) {
-        ((libc::SOL_SOCKET, name), object) => match (name, object) {
-            (libc::SO_ERROR, Object::Tcp(socket)) => code(socket.take_error()),
-            (libc::SO_ERROR, Object::Udp(socket)) => code(socket.borrow_mut().take_error()),
-            (libc::SO_TYPE, Object::Unix(socket)) => socket.socket_type,
-            (libc::SO_TYPE, Object::Tcp(_)) => libc::SOCK_STREAM,
-            (libc::SO_TYPE, _) => libc::SOCK_DGRAM,
-            (libc::SO_DOMAIN, Object::Unix(_)) => libc::AF_UNIX,
-            (libc::SO_DOMAIN, Object::Netlink(_)) => libc::AF_NETLINK,
-            (libc::SO_DOMAIN, _) => libc::AF_INET,
-            (libc::SO_PROTOCOL, Object::Tcp(_)) => libc::IPPROTO_TCP,
-            (libc::SO_PROTOCOL, Object::Udp(_)) => libc::IPPROTO_UDP,
-            (libc::SO_ACCEPTCONN, Object::Tcp(socket)) => socket.is_listening().into(),
-            (libc::SO_ACCEPTCONN, Object::Unix(socket)) => socket.is_listening().into(),
-            (_, Object::Tcp(socket)) => socket_options::get(&socket.options(), key)?,
-            (libc::SO_SNDBUF | libc::SO_RCVBUF, _) => {
-                let requested = file
-                    .options
-                    .borrow()
-                    .get(&key)
-                    .and_then(|value| value.first_chunk().copied());
-                requested.map_or(unix::CAPACITY_BYTES, |bytes| {
-                    socket_options::buffer_bytes(i32::from_ne_bytes(bytes))
-                }) as i32
-            }
-            _ => return None,
-        },
+
+    Some(match (name, &file.object) {
+        (libc::SO_ERROR, Object::Tcp(socket)) => code(socket.take_error()),
+        (libc::SO_ERROR, Object::Udp(socket)) => code(socket.borrow_mut().take_error()),
+        (libc::SO_TYPE, Object::Unix(socket)) => socket.socket_type,
+        (libc::SO_TYPE, Object::Tcp(_)) => libc::SOCK_STREAM,
+        (libc::SO_TYPE, _) => libc::SOCK_DGRAM,
+        (libc::SO_DOMAIN, Object::Unix(_)) => libc::AF_UNIX,
+        (libc::SO_DOMAIN, Object::Netlink(_)) => libc::AF_NETLINK,
+        (libc::SO_DOMAIN, _) => libc::AF_INET,
+        (libc::SO_PROTOCOL, Object::Tcp(_)) => libc::IPPROTO_TCP,
+        (libc::SO_PROTOCOL, Object::Udp(_)) => libc::IPPROTO_UDP,
+        (libc::SO_ACCEPTCONN, Object::Tcp(socket)) => socket.is_listening().into(),
+        (libc::SO_ACCEPTCONN, Object::Unix(socket)) => socket.is_listening().into(),
         (_, Object::Tcp(socket)) => socket_options::get(&socket.options(), key)?,
+        (libc::SO_SNDBUF | libc::SO_RCVBUF, _) => {
+            let requested = file.option(key).and_then(|value| value.first_chunk().copied());
+            match requested {
+                Some(bytes) => socket_options::buffer_bytes(i32::from_ne_bytes(bytes)) as i32,
+                None => unix::CAPACITY_BYTES as i32,
+            }
+        }
         _ => return None,
     })
 }

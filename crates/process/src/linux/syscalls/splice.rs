@@ -4,6 +4,7 @@ use super::io::CHUNK_BYTES;
 use super::{Call, Fd, Outcome, Ptr, SyscallResult, decode, match_call};
 use crate::linux::descriptor::{Object, OpenFile};
 use crate::linux::thread::{SyscallError, Thread};
+use crate::pipe::ReadMode;
 use nix::errno::Errno;
 use nix::libc::{MSG_DONTWAIT, SO_RCVTIMEO, SO_SNDTIMEO, SPLICE_F_NONBLOCK};
 use std::fs::File;
@@ -15,8 +16,50 @@ use syscalls::Sysno;
 /// The source or the destination of a copy.
 enum End {
     Simulated(Rc<OpenFile>),
-    /// A file of the kernel, the offset in it, and the address of that offset, or 0 if it is the file's own.
-    Kernel(File, u64, Ptr),
+    Kernel {
+        file: File,
+        offset: u64,
+        /// The address of the offset, or 0 if it is the file's own.
+        offset_address: Ptr,
+    },
+}
+
+impl End {
+    fn is_pipe(&self) -> bool {
+        let End::Simulated(file) = self else { return false };
+        matches!(file.object, Object::PipeReader(_) | Object::PipeWriter(_))
+    }
+
+    /// Returns the flags for waiting on this end, given those of splice(2), which apply only to pipes.
+    fn wait_flags(&self, splice_flags: u32) -> i32 {
+        if splice_flags & SPLICE_F_NONBLOCK != 0 && self.is_pipe() {
+            MSG_DONTWAIT
+        } else {
+            0
+        }
+    }
+}
+
+/// The arguments of splice(2), in which those of sendfile(2) can also be expressed.
+struct CopyRequest {
+    is_sendfile: bool,
+    in_fd: Fd,
+    in_offset: Ptr,
+    out_fd: Fd,
+    out_offset: Ptr,
+    count: usize,
+    flags: u32,
+}
+
+impl CopyRequest {
+    fn decode(call: Call) -> CopyRequest {
+        match_call!(call, {
+            sendfile(out_fd: Fd, in_fd: Fd, in_offset: Ptr, count: usize) =>
+                CopyRequest { is_sendfile: true, in_fd, in_offset, out_fd, out_offset: 0, count, flags: 0 },
+            splice(in_fd: Fd, in_offset: Ptr, out_fd: Fd, out_offset: Ptr, count: usize, flags: u32) =>
+                CopyRequest { is_sendfile: false, in_fd, in_offset, out_fd, out_offset, count, flags },
+        })
+    }
 }
 
 fn file_error(error: io::Error) -> Errno {
@@ -32,102 +75,112 @@ impl Thread {
                 Err(Errno::ESPIPE)
             };
         }
+
         let mut file = self.process.leader.copy_descriptor(fd)?;
-        let offset = self
-            .tracee
-            .read_optional(offset_address)?
-            .map_or_else(|| file.stream_position().map_err(file_error), Ok)?;
-        Ok(End::Kernel(file, offset, offset_address))
+        let offset = match self.tracee.read_optional(offset_address)? {
+            Some(offset) => offset,
+            None => file.stream_position().map_err(file_error)?,
+        };
+        Ok(End::Kernel {
+            file,
+            offset,
+            offset_address,
+        })
     }
 
     /// Advances the offset of a file of the kernel.
     fn advance_end(&self, end: End, bytes: usize) -> Result<(), Errno> {
-        match end {
-            End::Simulated(_) => Ok(()),
-            End::Kernel(mut file, offset, 0) => file
-                .seek(SeekFrom::Start(offset + bytes as u64))
-                .map(drop)
-                .map_err(file_error),
-            End::Kernel(_, offset, address) => self.tracee.write(address, offset + bytes as u64),
+        let End::Kernel {
+            mut file,
+            offset,
+            offset_address,
+        } = end
+        else {
+            return Ok(());
+        };
+
+        let new_offset = offset + bytes as u64;
+        if offset_address == 0 {
+            file.seek(SeekFrom::Start(new_offset)).map(drop).map_err(file_error)
+        } else {
+            self.tracee.write(offset_address, new_offset)
         }
     }
 
     pub(super) async fn splice(&mut self, call: Call) -> SyscallResult {
-        let (from, to, count, flags) = match_call!(call, {
-            sendfile(out_fd: Fd, in_fd: Fd, offset: Ptr, count: usize) => ((in_fd, offset), (out_fd, 0), count, 0),
-            splice(in_fd: Fd, in_offset: Ptr, out_fd: Fd, out_offset: Ptr, count: usize, flags: u32) =>
-                ((in_fd, in_offset), (out_fd, out_offset), count, flags),
-        });
-        if self.process.file(from.0).is_none() && self.process.file(to.0).is_none() {
-            self.touch(to.0);
-            return if self.is_synchronous(to.0) {
+        let request = CopyRequest::decode(call);
+        let out_fd = request.out_fd;
+
+        let is_between_kernel_files = self.process.file(request.in_fd).is_none() && self.process.file(out_fd).is_none();
+        if is_between_kernel_files {
+            self.touch(out_fd);
+            return if self.is_synchronous(out_fd) {
                 self.sync(call).await
             } else {
                 self.execute_call(call).map(Outcome::Return)
             };
         }
-        let (source, sink) = (self.open_end(from.0, from.1)?, self.open_end(to.0, to.1)?);
-        let is_pipe = |end: &End| matches!(end, End::Simulated(file) if matches!(file.object, Object::PipeReader(_) | Object::PipeWriter(_)));
-        let is_allowed = if call.number == Sysno::sendfile {
-            matches!(source, End::Kernel(..))
+
+        let source = self.open_end(request.in_fd, request.in_offset)?;
+        let sink = self.open_end(out_fd, request.out_offset)?;
+        let is_allowed = if request.is_sendfile {
+            matches!(source, End::Kernel { .. })
         } else {
-            is_pipe(&source) || is_pipe(&sink)
+            source.is_pipe() || sink.is_pipe()
         };
         if !is_allowed {
             return Err(Errno::EINVAL.into());
         }
-        let flags = |end: &End| {
-            if flags & SPLICE_F_NONBLOCK != 0 && is_pipe(end) {
-                MSG_DONTWAIT
-            } else {
-                0
-            }
-        };
-        let mut copied = 0;
-        // A blocking `sendfile` copies everything, and `splice` what is available.
-        while copied < count && (copied == 0 || call.number == Sysno::sendfile) {
-            let max_bytes = (count - copied).min(CHUNK_BYTES);
-            match self
-                .copy_chunk(
-                    (&source, flags(&source)),
-                    (&sink, flags(&sink)),
-                    copied as u64,
-                    max_bytes,
-                )
-                .await
-            {
-                Ok(0) => break,
-                Err(SyscallError::Errno(_) | SyscallError::Restartable) if copied > 0 => break,
-                result => copied += self.signal_broken_pipe(result, 0)?,
-            }
-        }
+
+        let copied = self.copy_chunks(&source, &sink, &request).await?;
         // The kernel has synced each chunk, which took no time.
-        if self.is_synchronous(to.0) {
+        if self.is_synchronous(out_fd) {
             tokio::time::sleep(self.machine.host.disk_latency()).await;
         }
-        self.touch(to.0);
-        [source, sink]
-            .into_iter()
-            .try_for_each(|end| self.advance_end(end, copied))?;
+
+        self.touch(out_fd);
+        self.advance_end(source, copied)?;
+        self.advance_end(sink, copied)?;
         Ok(Outcome::Return(copied as u64))
     }
 
-    /// Copies up to `max_bytes`, after `done` bytes have been copied. Each end comes with the flags for waiting on it.
+    /// Returns the number of bytes copied. After the first byte, an error only ends the copy early.
+    async fn copy_chunks(&mut self, source: &End, sink: &End, request: &CopyRequest) -> Result<usize, SyscallError> {
+        let mut copied = 0;
+        while copied < request.count {
+            match self.copy_chunk(source, sink, request, copied).await {
+                Ok(0) => break,
+                Err(error) if error.is_reported_to_program() && copied > 0 => break,
+                result => copied += self.signal_broken_pipe(result, 0)?,
+            }
+
+            // A blocking `sendfile` copies everything, and `splice` what is available.
+            if !request.is_sendfile {
+                break;
+            }
+        }
+        Ok(copied)
+    }
+
+    /// Copies the next chunk, after `done` bytes have been copied, and returns its length.
     async fn copy_chunk(
         &mut self,
-        source: (&End, i32),
-        sink: (&End, i32),
-        done: u64,
-        max_bytes: usize,
+        source: &End,
+        sink: &End,
+        request: &CopyRequest,
+        done: usize,
     ) -> Result<usize, SyscallError> {
-        let bytes = match source.0 {
+        let max_bytes = (request.count - done).min(CHUNK_BYTES);
+        let done = done as u64;
+
+        let bytes = match source {
             // The bytes stay in the source until the destination has taken them.
             End::Simulated(file) => {
-                self.retry(file, SO_RCVTIMEO, source.1, || file.object.read(max_bytes, true))
-                    .await?
-                    .bytes
+                let flags = source.wait_flags(request.flags);
+                let peek = || file.object.read(max_bytes, ReadMode::Peek);
+                self.retry(file, SO_RCVTIMEO, flags, peek).await?.bytes
             }
-            End::Kernel(file, offset, _) => {
+            End::Kernel { file, offset, .. } => {
                 let mut bytes = vec![0; max_bytes];
                 let length = self
                     .with_disk(|| file.read_at(&mut bytes, offset + done))
@@ -136,18 +189,23 @@ impl Thread {
                 bytes
             }
         };
-        let length = match sink.0 {
-            _ if bytes.is_empty() => return Ok(0),
+        if bytes.is_empty() {
+            return Ok(0);
+        }
+
+        let length = match sink {
             End::Simulated(file) => {
-                self.retry(file, SO_SNDTIMEO, sink.1, || file.object.write(&bytes))
+                let flags = sink.wait_flags(request.flags);
+                self.retry(file, SO_SNDTIMEO, flags, || file.object.write(&bytes))
                     .await?
             }
-            End::Kernel(file, offset, _) => self
+            End::Kernel { file, offset, .. } => self
                 .with_disk(|| file.write_at(&bytes, offset + done))
                 .map_err(file_error)?,
         };
-        if let End::Simulated(file) = source.0 {
-            file.object.read(length, false)?;
+
+        if let End::Simulated(file) = source {
+            file.object.read(length, ReadMode::Consume)?;
         }
         Ok(length)
     }

@@ -5,10 +5,11 @@ use crate::linux::clock::{Deadline, NANOS_PER_SECOND, Timer, is_wall_clock};
 use crate::linux::descriptor::Object;
 use crate::linux::signals::SignalTimer;
 use crate::linux::thread::{Thread, Wait, unsupported, yield_now};
+use crate::linux::tracee::{MAX_SIGNAL, Tracee};
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::signal::Signal;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use syscalls::Sysno;
 
@@ -63,10 +64,8 @@ impl Thread {
 
     /// Reads an optional time of the clock with this ID.
     pub(super) fn read_deadline(&self, address: Ptr, clock_id: ClockId) -> Result<Option<Deadline>, Errno> {
-        Ok(self.read_time(address, Unit::Nanos)?.map(|ns| Deadline {
-            ns,
-            is_wall_time: is_wall_clock(clock_id),
-        }))
+        let time_ns = self.read_time(address, Unit::Nanos)?;
+        Ok(time_ns.map(|ns| Deadline::on_clock(clock_id, ns)))
     }
 
     pub(super) fn read_clock(&self, call: Call) -> SyscallResult {
@@ -94,9 +93,11 @@ impl Thread {
         } else {
             self.read_timeout(time, Unit::Nanos)
         }?;
-        let result = self
-            .block(Wait::until(Some(deadline.ok_or(Errno::EFAULT)?)), |_| None::<()>)
-            .await;
+        if deadline.is_none() {
+            return Err(Errno::EFAULT.into());
+        }
+
+        let result = self.idle(Wait::until(deadline)).await;
         if result.is_err() && !is_absolute {
             self.tracee
                 .write_optional(remaining, Unit::Nanos.split(self.time_left(deadline)))?;
@@ -131,23 +132,26 @@ impl Thread {
         let previous = self
             .timer_setting(&timer.borrow())
             .map(|nanos| Unit::Nanos.split(nanos));
-        if let Some(setting) = self.tracee.read_optional::<[[u64; 2]; 2]>(new)? {
-            let (clock, interval, ns) = (
-                &self.machine.clock,
-                Unit::Nanos.to_nanos(setting[0])?,
-                Unit::Nanos.to_nanos(setting[1])?,
-            );
+
+        if let Some([interval, first]) = self.tracee.read_optional::<[[u64; 2]; 2]>(new)? {
+            let clock = &self.machine.clock;
+            let interval_ns = Unit::Nanos.to_nanos(interval)?;
+            let first_ns = Unit::Nanos.to_nanos(first)?;
             let is_absolute = flags & libc::TIMER_ABSTIME != 0;
             let deadline = if is_absolute {
-                Deadline {
-                    ns,
-                    is_wall_time: is_wall_clock(clock_id),
-                }
+                Deadline::on_clock(clock_id, first_ns)
             } else {
-                clock.after(ns)
+                clock.after(first_ns)
             };
-            timer.replace((ns > 0).then(|| Timer::start(clock, deadline, interval, on_expiry)));
+
+            // A first expiry of 0 disarms the timer.
+            let replacement = match first_ns {
+                0 => None,
+                _ => Some(Timer::start(clock, deadline, interval_ns, on_expiry)),
+            };
+            timer.replace(replacement);
         }
+
         self.tracee.write_optional(old, previous)?;
         SUCCESS
     }
@@ -162,61 +166,66 @@ impl Thread {
         else {
             return Err(Errno::EINVAL.into());
         };
+
         if new != 0 {
             expiries.clear();
         }
-        let (added, cancelled) = (expiries.clone(), expiries.clone());
-        self.set_timer(timer, *clock_id, flags, new, old, move |count| added.add(count))?;
+        let counter = expiries.clone();
+        self.set_timer(timer, *clock_id, flags, new, old, move |count| counter.add(count))?;
+
         const CANCELS: i32 = libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET;
-        if let Some(timer) = timer
-            .borrow_mut()
-            .as_mut()
-            .filter(|_| flags & CANCELS == CANCELS && is_wall_clock(*clock_id))
-        {
-            timer.watch_steps(&self.machine.clock, move || cancelled.cancel());
+        let is_cancelled_by_steps = flags & CANCELS == CANCELS && is_wall_clock(*clock_id);
+        if is_cancelled_by_steps && let Some(timer) = timer.borrow_mut().as_mut() {
+            let counter = expiries.clone();
+            timer.watch_steps(&self.machine.clock, move || counter.cancel());
         }
         SUCCESS
     }
 
+    /// Returns the thread of this process that has this ID in the sandbox.
+    fn find_thread(&self, thread_id: i32) -> Result<Tracee, Errno> {
+        let threads = self.process.threads.borrow();
+        threads
+            .iter()
+            .map(|(thread, _)| *thread)
+            .find(|thread| thread.sandbox_id() == Ok(thread_id as u32))
+            .ok_or(Errno::EINVAL)
+    }
+
     pub(super) fn create_timer(&self, clock_id: ClockId, event: Ptr, id_address: Ptr) -> SyscallResult {
-        if clock_id < 0 || matches!(clock_id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID) {
-            return self.refuse("timer_create", Errno::EINVAL, false);
+        // A negative ID stands for the CPU time of a given process or thread.
+        let measures_cpu_time =
+            clock_id < 0 || matches!(clock_id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID);
+        if measures_cpu_time {
+            return self.refuse("timer_create", Errno::EINVAL);
         }
+
         let id = self
             .process
             .timers
             .borrow()
             .last_key_value()
             .map_or(0, |(id, _)| id + 1);
+
         // These are the first fields of `struct sigevent`.
-        let [value @ .., signal, method, thread_id] =
-            self.tracee
-                .read_optional(event)?
-                .unwrap_or([id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0]);
-        let find_thread = || {
-            let threads = self.process.threads.borrow();
-            threads
-                .iter()
-                .map(|(thread, _)| *thread)
-                .find(|thread| thread.sandbox_id() == Ok(thread_id as u32))
-                .ok_or(Errno::EINVAL)
-        };
+        let default_event = [id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0];
+        let [value @ .., signal, method, thread_id] = self.tracee.read_optional(event)?.unwrap_or(default_event);
         let (signal, thread) = match method {
             libc::SIGEV_NONE => (0, None),
-            _ if !(1..=64).contains(&signal) => return Err(Errno::EINVAL.into()),
-            libc::SIGEV_THREAD_ID => (signal, Some(find_thread()?)),
+            _ if !(1..=MAX_SIGNAL).contains(&signal) => return Err(Errno::EINVAL.into()),
+            libc::SIGEV_THREAD_ID => (signal, Some(self.find_thread(thread_id)?)),
             _ => (signal, None),
         };
-        let (process, (overruns, timer)) = (self.process.leader, Default::default());
+
         let timer = SignalTimer {
             id,
             clock_id,
             signal,
             value,
-            process,
+            process: self.process.leader,
             thread,
-            overruns,
-            timer,
+            overruns: Cell::new(0),
+            timer: RefCell::new(None),
         };
         self.tracee.write(id_address, id)?;
         self.process.timers.borrow_mut().insert(id, Rc::new(timer));
@@ -226,13 +235,15 @@ impl Thread {
     pub(super) fn control_timer(&self, call: Call) -> SyscallResult {
         decode!(call, id: i32);
         let timer = self.process.timers.borrow().get(&id).cloned().ok_or(Errno::EINVAL)?;
-        let (expiring, signals) = (Rc::downgrade(&timer), self.machine.signals.clone());
+
+        let expiring = Rc::downgrade(&timer);
+        let signals = self.machine.signals.clone();
         let on_expiry = move |count| {
-            expiring
-                .upgrade()
-                .into_iter()
-                .for_each(|timer| timer.expire(count, &signals))
+            if let Some(timer) = expiring.upgrade() {
+                timer.expire(count, &signals);
+            }
         };
+
         match_call!(call, {
             timer_settime(_id: i32, flags: i32, new: Ptr, old: Ptr) =>
                 self.set_timer(&timer.timer, timer.clock_id, flags, new, old, on_expiry),
@@ -247,9 +258,11 @@ impl Thread {
 
     /// Reports a synchronized clock. See adjtimex(2).
     pub(super) fn read_clock_status(&self, address: Ptr) -> SyscallResult {
-        if self.tracee.read::<u32>(address)? != 0 {
+        let adjusts_clock = self.tracee.read::<u32>(address)? != 0;
+        if adjusts_clock {
             return Err(Errno::EPERM.into());
         }
+
         // These words of `struct timex` are `time` and `tick`.
         let mut status = [0u64; 26];
         [status[9], status[10]] = Unit::Micros.split(self.machine.clock.read(libc::CLOCK_REALTIME));
@@ -270,6 +283,7 @@ impl Thread {
         if which != libc::ITIMER_REAL {
             return Err(unsupported("timers that measure CPU time"));
         }
+
         if let Some(new) = new {
             let [interval, first] = self.tracee.read_optional::<[[u64; 2]; 2]>(new)?.unwrap_or_default();
             self.set_alarm(Unit::Micros.to_nanos(interval)?, Unit::Micros.to_nanos(first)?);
@@ -280,12 +294,19 @@ impl Thread {
     }
 
     fn set_alarm(&self, interval_ns: u64, first_ns: u64) {
-        let (clock, machine, process) = (&self.machine.clock, Rc::clone(&self.machine), self.process.leader);
+        if first_ns == 0 {
+            self.process.alarm.take();
+            return;
+        }
+
+        let machine = self.machine.clone();
+        let process = self.process.leader;
         let on_expiry = move |_| {
             process.kill(Signal::SIGALRM);
             machine.signals.events.notify();
         };
-        let timer = (first_ns > 0).then(|| Timer::start(clock, clock.after(first_ns), interval_ns, on_expiry));
-        self.process.alarm.replace(timer);
+        let clock = &self.machine.clock;
+        let timer = Timer::start(clock, clock.after(first_ns), interval_ns, on_expiry);
+        self.process.alarm.replace(Some(timer));
     }
 }
