@@ -24,6 +24,7 @@ pub mod program_system;
 mod workloads;
 
 pub use cluster::abbreviation::abbreviate;
+pub use cluster::error::InvalidTimeoutError;
 pub use cluster::lockstep_process::response_timeout;
 pub use cluster::node_program::{NodeProtocol, NodeService};
 pub use cluster::process_group::{SALT_VAR, SandboxLauncher, set_launcher};

@@ -42,8 +42,8 @@ pub enum ParseProgramError {
     EmptyCommand,
     /// The command line is too long or contains control characters.
     #[error(
-        "the command must have at most {MAX_COMMAND_BYTES} bytes and no line breaks or other control characters; move it into \
-     a script"
+        "the command must have at most {MAX_COMMAND_BYTES} bytes and no line breaks or other control characters; move \
+         it into a script"
     )]
     InvalidCommand,
 }
@@ -62,6 +62,7 @@ pub fn from_command(command: &str, service: NodeService, protocol: NodeProtocol)
     if argv.first().is_none_or(String::is_empty) {
         return Err(ParseProgramError::EmptyCommand);
     }
+
     let prefix = match protocol {
         NodeProtocol::Lockstep => LOCKSTEP_PREFIX,
         NodeProtocol::Maelstrom => MAELSTROM_PREFIX,
@@ -84,22 +85,20 @@ pub fn from_command(command: &str, service: NodeService, protocol: NodeProtocol)
 /// Returns an error if the prefix or service is unknown, or if the command line is invalid.
 pub fn from_name(name: &str) -> Result<System, ParseProgramError> {
     let (kind, command) = name.split_once(':').ok_or(ParseProgramError::MissingPrefix)?;
-    let (prefix, service) = kind
-        .split_once('/')
-        .map_or((kind, None), |(prefix, service)| (prefix, Some(service)));
+    let (prefix, service) = kind.split_once('/').unwrap_or((kind, NodeService::default().name()));
     let protocol = match prefix {
         LOCKSTEP_PREFIX => NodeProtocol::Lockstep,
         MAELSTROM_PREFIX => NodeProtocol::Maelstrom,
         _ => return Err(ParseProgramError::MissingPrefix),
     };
-    let unknown = |service: &str| match service {
+    from_command(command, parse_service(service)?, protocol)
+}
+
+fn parse_service(service: &str) -> Result<NodeService, ParseProgramError> {
+    service.parse().map_err(|_| match service {
         "kafka" | "txn-list-append" | "txn-rw-register" => ParseProgramError::UnsupportedWorkload(service.to_owned()),
         _ => ParseProgramError::UnknownService(service.to_owned()),
-    };
-    let service = service
-        .map(|name| name.parse().map_err(|_| unknown(name)))
-        .transpose()?;
-    from_command(command, service.unwrap_or_default(), protocol)
+    })
 }
 
 /// Returns the system for a program. The system's descriptor is created and leaked once per name, and reused
@@ -110,6 +109,7 @@ fn intern(program: NodeProgram) -> System {
     if let Some(system) = known.get(program.name.as_str()) {
         return *system;
     }
+
     let program: &'static NodeProgram = Box::leak(Box::new(program));
     let factory = move |_: &RunSettings, deployment: &Deployment| instantiate(program, deployment);
     let check_startup = move || program.check_startup();
@@ -125,6 +125,7 @@ fn intern(program: NodeProgram) -> System {
             expectations: BTreeMap::new(),
         }),
     })));
+
     known.insert(&program.name, system);
     system
 }
@@ -135,15 +136,12 @@ fn source_files(argv: &[String]) -> Vec<PathBuf> {
     let mut files = BTreeSet::new();
     for named in argv.iter().map(Path::new).filter(|path| path.is_file()) {
         files.insert(named.to_owned());
-        let entries = Path::new(".")
-            .join(named)
-            .with_file_name("")
-            .read_dir()
-            .into_iter()
-            .flatten()
-            .flatten();
-        let siblings = entries.map(|entry| named.with_file_name(entry.file_name()));
-        files.extend(siblings.filter(|path| named.extension().is_some() && path.extension() == named.extension()));
+
+        let Some(extension) = named.extension() else { continue };
+        let dir = Path::new(".").join(named).with_file_name("");
+        let Ok(entries) = dir.read_dir() else { continue };
+        let siblings = entries.flatten().map(|entry| named.with_file_name(entry.file_name()));
+        files.extend(siblings.filter(|path| path.extension() == Some(extension)));
     }
     files.into_iter().collect()
 }
@@ -153,6 +151,7 @@ fn instantiate(program: &'static NodeProgram, deployment: &Deployment) -> System
     let Some(workload) = workloads::find_checked_workload(program.service) else {
         return NodesCluster::new(program, Arc::new(LinKvWorkload), deployment).into();
     };
+
     let cluster = NodesCluster::new(program, workload.clone(), deployment);
     let checker = WorkloadChecker {
         cluster: cluster.clone(),
@@ -174,6 +173,7 @@ mod tests {
             let program = from_command(" python3 'my raft.py' -v ", service, NodeProtocol::Lockstep).unwrap();
             assert_eq!(from_name(program.name()), Ok(program));
         }
+
         assert_eq!(
             from_command("echo", NodeService::Echo, NodeProtocol::Lockstep)
                 .unwrap()
@@ -181,6 +181,7 @@ mod tests {
             "nodes/echo:echo"
         );
         assert_eq!(from_name("nodes/lin-kv:echo").unwrap().name(), "nodes:echo");
+
         let maelstrom = from_command("./node", NodeService::Echo, NodeProtocol::Maelstrom).unwrap();
         assert_eq!(maelstrom.name(), "maelstrom/echo:./node");
         assert_eq!(from_name(maelstrom.name()), Ok(maelstrom));

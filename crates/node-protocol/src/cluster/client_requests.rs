@@ -5,15 +5,14 @@ use super::ClusterState;
 use super::abbreviation::abbreviate;
 use super::message_router::{NodeResponse, OutgoingEnvelope, PendingRequest};
 use super::node_program::NodeProtocol;
-use super::output_parser::{BodyHeader, Envelope};
-use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange};
+use super::output_parser::Envelope;
+use super::workload_trait::{ClientInvocation, NodeWorkload, RequestExchange, ResponseError};
 use schism::host::lock;
 use schism::kv::Response;
 use schism::systems::client_protocol::ClientReply;
 use schism::systems::{AttemptResult, OperationAttempt};
 use schism::trace::{HostId, MessageKind};
 use serde_json::Value;
-use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
@@ -71,101 +70,40 @@ impl RequestTracker {
 
     /// Sends one request to a node and waits for the response until the attempt times out.
     pub(crate) async fn attempt(&self, cluster: &ClusterState, attempt: OperationAttempt<'_>) -> AttemptResult {
-        let OperationAttempt {
-            client,
-            node,
-            command,
-            client_id,
-            operation,
-            timeout,
-            ..
-        } = attempt;
+        let sim_state = attempt.client.sim_state();
+        let client = attempt.client.id();
+        let node = attempt.node;
         let invocation = ClientInvocation {
-            client: client_id,
-            operation,
-            op: command.op,
+            client: attempt.client_id,
+            operation: attempt.operation,
+            op: attempt.command.op,
         };
-        let (msg_id, mut body) = self.register_attempt(invocation);
-        let sim_state = client.sim_state();
-        if sim_state.is_down(node)
-            && sim_state.network().is_link_open(client.id(), node)
-            && sim_state.network().is_link_open(node, client.id())
-        {
+        let (msg_id, body) = self.register_attempt(invocation);
+
+        let network = sim_state.network();
+        if sim_state.is_down(node) && network.is_link_open(client, node) && network.is_link_open(node, client) {
             // No process is listening, so the connection is refused.
-            tokio::time::sleep(sim_state.network().round_trip_latency(client.id(), node).min(timeout)).await;
+            tokio::time::sleep(network.round_trip_latency(client, node).min(attempt.timeout)).await;
             return ClientReply::Refused { hint: None }.into();
         }
-        let (name, attempt_id) = (format!("c{client_id}"), attempt.id());
-        let (response_tx, response_rx) = oneshot::channel();
-        let (request_id, key) = (command.request_id, command.op.key());
-        cluster.router.register_request(
-            &name,
-            msg_id,
-            PendingRequest {
-                attempt: attempt_id,
-                client: client.id(),
-                request_id,
-                key,
-                response_tx: Some(response_tx),
-            },
-        );
-        body["msg_id"] = msg_id.into();
-        // Maelstrom has no such field, and a strict parser would reject it.
-        if cluster.program.protocol == NodeProtocol::Lockstep {
-            body["op"] = operation.into();
-        }
-        let header = BodyHeader::from_body(&body);
-        let request_type = header.kind.clone();
-        let body = RawValue::from_string(body.to_string()).expect("a serialized `Value` is valid JSON");
-        let envelope = Envelope {
-            src: name,
-            dest: cluster.router.node_name(node).to_owned(),
-            body,
-            header,
-        };
-        let class = MessageKind::Request;
-        let outgoing = OutgoingEnvelope {
-            envelope,
-            class,
-            cause: None,
-            attempt_key: Some(attempt_id.to_message_number()),
-            term: 0,
-        };
-        cluster.router.send(sim_state, client.id(), node, outgoing);
-        let Ok(Ok(NodeResponse {
-            envelope,
-            responder,
-            term,
-        })) = tokio::time::timeout(timeout, response_rx).await
-        else {
+
+        let request = request_envelope(cluster, &attempt, msg_id, body);
+        let request_type = request.header.kind.clone();
+        let response_rx = send_request(cluster, &attempt, msg_id, request);
+        let Ok(Ok(response)) = tokio::time::timeout(attempt.timeout, response_rx).await else {
             return ClientReply::Unknown.into();
         };
-        match self.interpret_response(invocation, responder, &envelope) {
-            Ok(AttemptOutcome::Completed(outcome)) => {
-                let hash = schism::rng::hash_bytes(0, envelope.body.get().as_bytes());
-                AttemptResult {
-                    reply: ClientReply::Ok {
-                        outcome,
-                        acknowledged_by: responder,
-                        term,
-                    },
-                    hash,
-                }
-            }
-            Ok(AttemptOutcome::Retry(hint)) => ClientReply::Refused {
-                hint: hint.and_then(|name| cluster.router.node_by_name(&name)),
-            }
-            .into(),
-            Ok(AttemptOutcome::Failed) => ClientReply::Failed.into(),
-            Ok(AttemptOutcome::Indeterminate) => ClientReply::Unknown.into(),
+
+        match self.interpret_response(invocation, response.responder, &response.envelope) {
+            Ok(outcome) => outcome.into_result(cluster, &response),
             Err(reason) => {
                 let message = format!(
                     "`{}` responded to {}'s `{request_type}` with a message that {reason}: `{}`",
                     cluster.program.argv.join(" "),
-                    envelope.dest,
-                    abbreviate(envelope.body.get())
+                    response.envelope.dest,
+                    abbreviate(response.envelope.body.get())
                 );
-                sim_state.report_program_panic(responder, message);
+                sim_state.report_program_panic(response.responder, message);
                 ClientReply::Unknown.into()
             }
         }
@@ -178,6 +116,7 @@ impl RequestTracker {
         let msg_id = state.last_msg_ids.entry(invocation.client).or_default();
         *msg_id += 1;
         let msg_id = *msg_id;
+
         let exchange = state.exchanges.entry(invocation.operation);
         let exchange = exchange.or_insert_with(|| RequestExchange {
             request: self.workload.request(invocation),
@@ -193,14 +132,16 @@ impl RequestTracker {
         invocation: ClientInvocation,
         responder: HostId,
         envelope: &Envelope,
-    ) -> Result<AttemptOutcome, String> {
-        let (kind, text) = (envelope.header.kind.as_str(), envelope.body.get());
-        let body: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    ) -> Result<AttemptOutcome, ResponseError> {
+        let kind = envelope.header.kind.as_str();
+        let text = envelope.body.get();
+        let body: Value = serde_json::from_str(text).map_err(|error| ResponseError::Json(error.to_string()))?;
         let mut state = lock(&self.state);
         let exchange = state
             .exchanges
             .get_mut(&invocation.operation)
-            .ok_or("does not match any request")?;
+            .ok_or(ResponseError::UnknownRequest)?;
+
         if kind == "error" {
             // Maelstrom's Go library omits code 0, a timeout.
             let code = body["code"].as_u64().unwrap_or(0);
@@ -214,15 +155,61 @@ impl RequestTracker {
                 None => Ok(AttemptOutcome::Indeterminate),
             };
         }
+
         let request_type = exchange.request_type();
         if kind.strip_suffix("_ok") != Some(request_type) {
-            return Err(format!("is neither `{request_type}_ok` nor `error`"));
+            return Err(ResponseError::WrongType {
+                request_type: request_type.to_owned(),
+            });
         }
+
         let response = self.workload.parse_response(invocation, &exchange.request, &body)?;
         exchange.outcome = Some(response);
         exchange.response = Some((responder, text.into()));
         Ok(AttemptOutcome::Completed(response))
     }
+}
+
+fn request_envelope(cluster: &ClusterState, attempt: &OperationAttempt, msg_id: u64, mut body: Value) -> Envelope {
+    body["msg_id"] = msg_id.into();
+    // Maelstrom has no such field, and a strict parser would reject it.
+    if cluster.program.protocol == NodeProtocol::Lockstep {
+        body["op"] = attempt.operation.into();
+    }
+
+    let client = format!("c{}", attempt.client_id);
+    Envelope::new(client, cluster.router.node_name(attempt.node), &body)
+}
+
+/// Sends the request of an attempt, and returns the channel on which its response arrives.
+fn send_request(
+    cluster: &ClusterState,
+    attempt: &OperationAttempt,
+    msg_id: u64,
+    envelope: Envelope,
+) -> oneshot::Receiver<NodeResponse> {
+    let client = attempt.client;
+    let (response_tx, response_rx) = oneshot::channel();
+    let pending = PendingRequest {
+        attempt: attempt.id(),
+        client: client.id(),
+        request_id: attempt.command.request_id,
+        key: attempt.command.op.key(),
+        response_tx: Some(response_tx),
+    };
+    cluster.router.register_request(&envelope.src, msg_id, pending);
+
+    let outgoing = OutgoingEnvelope {
+        envelope,
+        class: MessageKind::Request,
+        cause: None,
+        attempt_number: Some(attempt.id().to_message_number()),
+        term: 0,
+    };
+    cluster
+        .router
+        .send(client.sim_state(), client.id(), attempt.node, outgoing);
+    response_rx
 }
 
 /// The outcome of an attempt, as indicated by the node's response.
@@ -236,6 +223,27 @@ enum AttemptOutcome {
     Failed,
     /// The operation may have taken effect, or may do so later.
     Indeterminate,
+}
+
+impl AttemptOutcome {
+    fn into_result(self, cluster: &ClusterState, response: &NodeResponse) -> AttemptResult {
+        match self {
+            AttemptOutcome::Completed(outcome) => AttemptResult {
+                reply: ClientReply::Ok {
+                    outcome,
+                    acknowledged_by: response.responder,
+                    term: response.term,
+                },
+                hash: schism::rng::hash_bytes(0, response.envelope.body.get().as_bytes()),
+            },
+            AttemptOutcome::Retry(leader) => {
+                let hint = leader.and_then(|name| cluster.router.node_by_name(&name));
+                ClientReply::Refused { hint }.into()
+            }
+            AttemptOutcome::Failed => ClientReply::Failed.into(),
+            AttemptOutcome::Indeterminate => ClientReply::Unknown.into(),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -252,48 +260,34 @@ mod tests {
             operation: 5,
             op: Op::Put { key: Key(3), value: 1 },
         };
-        assert_eq!(requests.register_attempt(invocation).0, 1);
+        let (msg_id, _) = requests.register_attempt(invocation);
+        assert_eq!(msg_id, 1);
+
         let parse_reply = |body: &str| {
-            let header: BodyHeader = serde_json::from_str(body).unwrap();
-            let body = RawValue::from_string(body.to_owned()).unwrap();
-            requests.interpret_response(
-                invocation,
-                HostId(1),
-                &Envelope {
-                    src: "n1".into(),
-                    dest: "c1".into(),
-                    body,
-                    header,
-                },
-            )
+            let envelope = Envelope::new("n1", "c1", &serde_json::from_str(body).unwrap());
+            requests.interpret_response(invocation, HostId(1), &envelope)
         };
         let error = |code: u64| parse_reply(&format!(r#"{{"type":"error","code":{code}}}"#)).unwrap();
-        assert!(
-            [10, 12, 20, 21, 22]
-                .iter()
-                .all(|code| error(*code) == AttemptOutcome::Failed)
-        );
-        assert!(
-            [1, 11, 14, 30]
-                .iter()
-                .all(|code| error(*code) == AttemptOutcome::Retry(None))
-        );
-        assert!(
-            [0, 13, 1000]
-                .iter()
-                .all(|code| error(*code) == AttemptOutcome::Indeterminate)
-        );
+        for code in [10, 12, 20, 21, 22] {
+            assert_eq!(error(code), AttemptOutcome::Failed, "{code}");
+        }
+        for code in [1, 11, 14, 30] {
+            assert_eq!(error(code), AttemptOutcome::Retry(None), "{code}");
+        }
+        for code in [0, 13, 1000] {
+            assert_eq!(error(code), AttemptOutcome::Indeterminate, "{code}");
+        }
+
         let hint = parse_reply(r#"{"type":"error","code":11,"leader":"n2"}"#).unwrap();
         assert_eq!(hint, AttemptOutcome::Retry(Some("n2".to_owned())));
         assert_eq!(
             parse_reply(r#"{"type":"error","text":"no"}"#),
             Ok(AttemptOutcome::Indeterminate)
         );
-        assert!(
-            parse_reply(r#"{"type":"read_ok","value":1}"#)
-                .unwrap_err()
-                .contains("neither `write_ok` nor `error`")
-        );
+
+        let wrong_type = parse_reply(r#"{"type":"read_ok","value":1}"#).unwrap_err();
+        assert!(wrong_type.to_string().contains("neither `write_ok` nor `error`"));
+
         assert_eq!(
             parse_reply(r#"{"type":"write_ok"}"#),
             Ok(AttemptOutcome::Completed(Response::Done))

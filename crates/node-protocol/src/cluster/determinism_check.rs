@@ -1,9 +1,9 @@
 //! The determinism check: replays the events of one node in a fresh process and compares the output.
 
 use super::abbreviation::abbreviate;
+use super::error::{EnvironmentError, EventExcerpt, NodeError};
 use super::lockstep_process::LockstepChild;
 use super::output_parser::NodeOutput;
-use super::{EnvironmentError, NodeError};
 use schism::host::Host;
 use schism::trace::HostId;
 use schism::trace::digest::{self, Digest};
@@ -29,18 +29,18 @@ impl NodeTranscript {
     pub(crate) fn for_selected_node(host: &Host) -> Option<NodeTranscript> {
         let nodes = host.nodes().len() as u64;
         let chosen = HostId((host.sim_state().seed() % nodes) as u16 + 1);
-        let transcript = || {
-            let (node, entries) = (host.name().to_owned(), Vec::new());
-            NodeTranscript {
-                host: chosen,
-                node,
-                entries,
-                bytes: 0,
-                is_closed: false,
-                is_truncated: false,
-            }
-        };
-        (host.id() == chosen).then(transcript)
+        if host.id() != chosen {
+            return None;
+        }
+
+        Some(NodeTranscript {
+            host: chosen,
+            node: host.name().to_owned(),
+            entries: Vec::new(),
+            bytes: 0,
+            is_closed: false,
+            is_truncated: false,
+        })
     }
 
     /// Returns the name of the node.
@@ -58,8 +58,12 @@ impl NodeTranscript {
         if self.host != host.id() || self.is_closed {
             return;
         }
-        let Some(entry) = format_output(output) else { return };
-        let entry = OutputFingerprint::new(entry);
+
+        let entry = match output {
+            Ok(output) => OutputFingerprint::new(output.text.clone()),
+            Err(NodeError::Program(error)) => OutputFingerprint::new(error.to_string()),
+            Err(NodeError::Environment(_)) => return,
+        };
         self.bytes += event.len() + entry.prefix.len();
         self.is_truncated = self.bytes > MAX_TRANSCRIPT_BYTES;
         self.is_closed = self.is_truncated;
@@ -73,30 +77,33 @@ impl NodeTranscript {
     pub(crate) fn find_divergence(&self, argv: &[String]) -> Result<Option<String>, EnvironmentError> {
         let _pin = schism_process::CpuPin::default();
         let mut child = LockstepChild::spawn(argv, &self.node)?;
-        for (index, (event, recorded)) in self.entries.iter().enumerate() {
-            let output = child.send_event(event);
-            let replayed = match (format_output(&output), output) {
-                (Some(replayed), _) => OutputFingerprint::new(replayed),
-                (None, Err(NodeError::Environment(error))) => return Err(error),
-                (None, _) => unreachable!("only an environment error has no description"),
+
+        for (number, (event, recorded)) in (1..).zip(&self.entries) {
+            let replayed = match child.send_event(event) {
+                Ok(output) => OutputFingerprint::new(output.text),
+                Err(NodeError::Program(error)) => OutputFingerprint::new(error.to_string()),
+                Err(NodeError::Environment(error)) => return Err(error),
             };
             if replayed != *recorded {
                 let (first, second) = diff_excerpts(&recorded.prefix, &replayed.prefix);
                 return Ok(Some(format!(
-                    "{} is nondeterministic: it responded to event {} ({}) with {first} in one process and with \
-                     {second} in another; check whether it uses its own random numbers, the system clock, threads or hash \
-                     map iteration order",
+                    "{} is nondeterministic: it responded to {} with {first} in one process and with {second} in \
+                     another; check whether it uses its own random numbers, the system clock, threads or hash map \
+                     iteration order",
                     self.node,
-                    index + 1,
-                    abbreviate(event)
+                    EventExcerpt::new(number, event)
                 )));
             }
         }
-        Ok(self.is_truncated.then(|| {
-            let (node, limit_mib) = (&self.node, MAX_TRANSCRIPT_BYTES >> 20);
-            format!("{node} received more than {limit_mib} MiB of events, which is too much to replay, so its determinism is \
-             unknown")
-        }))
+
+        if !self.is_truncated {
+            return Ok(None);
+        }
+        Ok(Some(format!(
+            "{} received more than {} MiB of events, which is too much to replay, so its determinism is unknown",
+            self.node,
+            MAX_TRANSCRIPT_BYTES >> 20
+        )))
     }
 }
 
@@ -113,15 +120,6 @@ impl OutputFingerprint {
         text.truncate(text.floor_char_boundary(OUTPUT_PREFIX_BYTES));
         text.shrink_to_fit();
         OutputFingerprint { prefix: text, digest }
-    }
-}
-
-/// Formats an output or a program error for comparison. Returns `None` for an environment error.
-fn format_output(output: &Result<NodeOutput, NodeError>) -> Option<String> {
-    match output {
-        Ok(output) => Some(output.text.clone()),
-        Err(NodeError::Program(reason)) => Some(reason.clone()),
-        Err(NodeError::Environment(_)) => None,
     }
 }
 

@@ -18,6 +18,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// further data must have been written later by another process.
 const MAX_DRAIN_BYTES: usize = 1 << 20;
 
+enum Direction {
+    Read,
+    Write,
+}
+
 /// One end of a pipe that stops blocking once its process has been killed.
 pub(crate) struct InterruptiblePipe<T> {
     end: T,
@@ -38,22 +43,26 @@ impl<T: Handle> InterruptiblePipe<T> {
     /// Returns `true` if data or end of file becomes available within `wait`. Always returns `true` on non-Unix
     /// platforms.
     pub(crate) fn is_readable(&self, wait: Duration) -> bool {
-        self.is_ready(true, wait)
+        self.is_ready(Direction::Read, wait)
     }
 
     #[cfg(unix)]
-    fn is_ready(&self, for_reading: bool, wait: Duration) -> bool {
-        let flags = if for_reading { PollFlags::IN } else { PollFlags::OUT };
+    fn is_ready(&self, direction: Direction, wait: Duration) -> bool {
+        let flags = match direction {
+            Direction::Read => PollFlags::IN,
+            Direction::Write => PollFlags::OUT,
+        };
         let wait = Timespec {
             tv_sec: wait.as_secs() as i64,
             tv_nsec: i64::from(wait.subsec_nanos()),
         };
+
         // Treat errors as ready: the following read or write reports them.
         !matches!(poll(&mut [PollFd::new(&self.end, flags)], Some(&wait)), Ok(0))
     }
 
     #[cfg(not(unix))]
-    fn is_ready(&self, _for_reading: bool, _wait: Duration) -> bool {
+    fn is_ready(&self, _direction: Direction, _wait: Duration) -> bool {
         true
     }
 }
@@ -72,7 +81,7 @@ impl<T: Handle + Write> InterruptiblePipe<T> {
 
 impl<T: Handle + Read> Read for InterruptiblePipe<T> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while !self.is_ready(true, POLL_INTERVAL) {
+        while !self.is_readable(POLL_INTERVAL) {
             if self.is_terminated.load(Ordering::SeqCst) {
                 return Ok(0);
             }
@@ -80,6 +89,7 @@ impl<T: Handle + Read> Read for InterruptiblePipe<T> {
         if !self.is_terminated.load(Ordering::SeqCst) {
             return self.end.read(buffer);
         }
+
         let limit = buffer.len().min(self.drain_budget);
         let read = self.end.read(&mut buffer[..limit])?;
         self.drain_budget -= read;
@@ -94,7 +104,8 @@ impl<T: Handle + Write> Write for InterruptiblePipe<T> {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 written => return written,
             }
-            if !self.is_ready(false, POLL_INTERVAL) && self.is_terminated.load(Ordering::SeqCst) {
+            let has_room = self.is_ready(Direction::Write, POLL_INTERVAL);
+            if !has_room && self.is_terminated.load(Ordering::SeqCst) {
                 return Err(ErrorKind::BrokenPipe.into());
             }
         }

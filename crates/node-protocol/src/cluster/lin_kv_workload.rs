@@ -1,12 +1,13 @@
 //! Maelstrom's `lin-kv` workload for a linearizable key-value store.
 
-use super::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use super::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
 use schism::kv::{Op, Response};
 use serde_json::{Value, json};
 
-const KEY_DOES_NOT_EXIST: u64 = 20;
+// Maelstrom's error codes.
+pub(super) const KEY_DOES_NOT_EXIST: u64 = 20;
 const KEY_ALREADY_EXISTS: u64 = 21;
-const PRECONDITION_FAILED: u64 = 22;
+pub(super) const PRECONDITION_FAILED: u64 = 22;
 
 /// The `lin-kv` workload. It needs no checker of its own, because the standard history checkers apply.
 pub(crate) struct LinKvWorkload;
@@ -27,7 +28,12 @@ impl NodeWorkload for LinKvWorkload {
         request["type"] == "read"
     }
 
-    fn parse_response(&self, invocation: ClientInvocation, _: &Value, response: &Value) -> Result<Response, String> {
+    fn parse_response(
+        &self,
+        invocation: ClientInvocation,
+        _: &Value,
+        response: &Value,
+    ) -> Result<Response, ResponseError> {
         Ok(match invocation.op {
             Op::Get { .. } => Response::Value(response_field(response, "value")?),
             Op::Put { .. } | Op::Delete { .. } => Response::Done,
@@ -40,7 +46,7 @@ impl NodeWorkload for LinKvWorkload {
         invocation: ClientInvocation,
         code: u64,
         response: &Value,
-    ) -> Result<Option<Response>, String> {
+    ) -> Result<Option<Response>, ResponseError> {
         match (invocation.op, code) {
             // Maelstrom's stores do not support a cas that expects an absent key. They only report the absence.
             (Op::Get { .. } | Op::Cas { expected: None, .. }, KEY_DOES_NOT_EXIST) => Ok(Some(Response::Value(None))),
@@ -49,9 +55,8 @@ impl NodeWorkload for LinKvWorkload {
             // history can be checked more strictly.
             (Op::Cas { expected, .. }, PRECONDITION_FAILED) if response.get("found").is_some() => {
                 let found = response_field(response, "found")?;
-                let is_contradictory = found == expected;
-                if is_contradictory {
-                    Err("reports a cas mismatch although `found` equals the expected value".into())
+                if found == expected {
+                    Err(ResponseError::ContradictoryMismatch)
                 } else {
                     Ok(Some(Response::Mismatch { found }))
                 }
@@ -101,7 +106,9 @@ mod tests {
         assert_eq!(read(json!({ "value": 4 })), Ok(Response::Value(Some(4))));
         assert_eq!(read(json!({ "value": null })), Ok(Response::Value(None)));
         assert!(read(json!({})).is_err());
-        assert!(read(json!({ "value": "4" })).unwrap_err().contains("invalid `value`"));
+
+        let error = read(json!({ "value": "4" })).unwrap_err();
+        assert!(error.to_string().contains("invalid `value`"));
     }
 
     /// Error code 22 means that the cas was executed and its comparison failed.
@@ -109,6 +116,7 @@ mod tests {
     fn cas_mismatch_is_a_completed_operation() {
         let error = |op, code, response: Value| LinKvWorkload.parse_error(invoke(op), code, &response);
         let cas = |code, response| error(CAS, code, response);
+
         assert_eq!(cas(20, json!({})), Ok(Some(Response::Mismatch { found: None })));
         assert_eq!(cas(21, json!({})), Ok(None));
         assert_eq!(cas(22, json!({})), Ok(Some(Response::Unmatched)));
@@ -121,6 +129,7 @@ mod tests {
             "`found` equals the expected value"
         );
         assert_eq!(cas(11, json!({})), Ok(None));
+
         let cas_on_absent_key = Op::Cas {
             key: KEY,
             expected: None,
@@ -131,10 +140,11 @@ mod tests {
             Ok(Some(Response::Value(None))),
             "the node may not support a cas on an absent key"
         );
+        assert_eq!(error(cas_on_absent_key, 21, json!({})), Ok(Some(Response::Unmatched)));
+
         assert_eq!(
             error(Op::Get { key: KEY }, 20, json!({})),
             Ok(Some(Response::Value(None)))
         );
-        assert_eq!(error(cas_on_absent_key, 21, json!({})), Ok(Some(Response::Unmatched)));
     }
 }

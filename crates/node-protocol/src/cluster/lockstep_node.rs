@@ -1,11 +1,12 @@
 //! The event loop of a lockstep node: sends events to the process one at a time and performs the resulting actions.
 
+use super::ClusterState;
+use super::error::{EnvironmentError, NodeError, ProgramError};
 use super::lockstep_process::LockstepChild;
 use super::message_router::Mailbox;
 use super::outbox::{Outbox, json_members, json_string};
 use super::output_parser::{Envelope, NodeAction, NodeOutput};
 use super::raft_report::{RaftReport, ReportContext, ReportedState, parse_role};
-use super::{ClusterState, EnvironmentError, NodeError};
 use schism::host::{Host, lock};
 use schism::systems::row_database::{Database, DatabaseOpenError, RowChange};
 use schism::trace::{EventKind, KeyScope, Role};
@@ -46,9 +47,9 @@ impl From<NodeError> for StopReason {
     }
 }
 
-impl From<String> for StopReason {
-    fn from(reason: String) -> StopReason {
-        StopReason::Process(NodeError::Program(reason))
+impl From<ProgramError> for StopReason {
+    fn from(error: ProgramError) -> StopReason {
+        StopReason::Process(error.into())
     }
 }
 
@@ -59,16 +60,18 @@ pub(crate) async fn run(
     host: Host,
     first_process: Result<LockstepChild, EnvironmentError>,
 ) {
-    let mut child = Some(first_process);
+    let mut first_process = Some(first_process);
     loop {
         let mailbox = cluster.router.open_mailbox(&host);
-        let started = child
-            .take()
-            .unwrap_or_else(|| LockstepChild::spawn(&cluster.program.argv, host.name()));
+        let started = match first_process.take() {
+            Some(started) => started,
+            None => LockstepChild::spawn(&cluster.program.argv, host.name()),
+        };
         let stop_reason = match started {
             Ok(child) => run_process(&cluster, &host, child, &mailbox).await,
             Err(error) => StopReason::Process(NodeError::Environment(error)),
         };
+
         match stop_reason {
             StopReason::Disk(error) => {
                 tracing::info!(target: "schism::nodes", "{host:?}: disk failed: {error}");
@@ -78,17 +81,25 @@ pub(crate) async fn run(
                 tokio::time::sleep(RESTART_DELAY).await;
                 host.record(EventKind::Start);
             }
-            StopReason::Process(NodeError::Program(reason)) => {
-                host.sim_state()
-                    .report_program_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
+            StopReason::Process(NodeError::Program(error)) => {
+                cluster.report_program_error(&host, &error);
                 std::future::pending::<()>().await;
             }
-            StopReason::Process(NodeError::Environment(EnvironmentError(reason))) => {
-                cluster.abort(format!("{}: {reason}", host.name()));
+            StopReason::Process(NodeError::Environment(error)) => {
+                cluster.abort(format!("{}: {error}", host.name()));
                 std::future::pending::<()>().await;
             }
         }
     }
+}
+
+/// The time at which a timer fires.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct TimerDeadline {
+    /// The time on the node's clock.
+    due_ns: u64,
+    /// Breaks ties in the order in which the timers were set.
+    sequence: u64,
 }
 
 /// A running node process with its disk, mailbox and timers.
@@ -100,8 +111,7 @@ struct RunningNode<'a> {
     disk: Database,
     /// The total size of the keys and values on the disk, in bytes.
     saved_bytes: u64,
-    /// The deadline of each timer, in nanoseconds on the node's clock, and a sequence number to break ties.
-    timers: BTreeMap<String, (u64, u64)>,
+    timers: BTreeMap<String, TimerDeadline>,
     timers_set: u64,
     term: u64,
     raft: ReportedState,
@@ -115,7 +125,7 @@ async fn run_process(cluster: &ClusterState, host: &Host, child: LockstepChild, 
         Err(error) => return StopReason::Disk(error),
     };
     cluster.record_start(host);
-    let (timers, timers_set, term, raft, self_sends) = Default::default();
+
     let saved_bytes = disk.read(|rows| rows.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum());
     let mut node = RunningNode {
         cluster,
@@ -124,11 +134,11 @@ async fn run_process(cluster: &ClusterState, host: &Host, child: LockstepChild, 
         mailbox,
         disk,
         saved_bytes,
-        timers,
-        timers_set,
-        term,
-        raft,
-        self_sends,
+        timers: BTreeMap::new(),
+        timers_set: 0,
+        term: 0,
+        raft: ReportedState::default(),
+        self_sends: 0,
     };
     let Err(stop_reason) = node.event_loop().await;
     stop_reason
@@ -138,6 +148,7 @@ impl RunningNode<'_> {
     async fn event_loop(&mut self) -> Result<Infallible, StopReason> {
         let init = self.init_event();
         self.handle(&init, None).await?;
+
         loop {
             if let Some(name) = self.expired_timer() {
                 self.timers.remove(&name);
@@ -154,9 +165,10 @@ impl RunningNode<'_> {
 
     /// Waits until a message arrives or a timer may be due.
     async fn wait(&self) {
-        let Some((due_ns, _)) = self.timers.values().min() else {
+        let Some(TimerDeadline { due_ns, .. }) = self.timers.values().min() else {
             return self.mailbox.wait_for_message().await;
         };
+
         // With clock drift, a very short sleep can round to zero and never advance time.
         let remaining = Duration::from_nanos(due_ns.saturating_sub(self.host.local_ns())).max(MIN_SLEEP);
         tokio::select! {
@@ -169,10 +181,8 @@ impl RunningNode<'_> {
     /// Returns the name of the expired timer with the earliest deadline.
     fn expired_timer(&self) -> Option<String> {
         let now_ns = self.host.local_ns();
-        let earliest = self.timers.iter().min_by_key(|(_, due)| **due);
-        earliest
-            .filter(|(_, (due_ns, _))| *due_ns <= now_ns)
-            .map(|(name, _)| name.clone())
+        let (name, earliest) = self.timers.iter().min_by_key(|(_, deadline)| **deadline)?;
+        (earliest.due_ns <= now_ns).then(|| name.clone())
     }
 
     /// Formats an event line. Every event includes the node's clock reading and a random number.
@@ -189,19 +199,24 @@ impl RunningNode<'_> {
 
     fn init_event(&self) -> String {
         let name = json_string(self.host.name());
+        let names = serde_json::json!(self.cluster.router.node_names());
+        let body = format!(r#"{{"type":"init","msg_id":0,"node_id":{name},"node_ids":{names}}}"#);
+
         // Keys and values were valid UTF-8 when they were saved.
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let pair = |(key, value): (&Vec<u8>, &Vec<u8>)| format!("{}:{}", json_string(&text(key)), text(value));
         let disk: Vec<String> = self.disk.read(|rows| rows.iter().map(pair).collect());
-        let timing = &self.cluster.deployment;
-        let fields = format!(
-            r#""src":"schism","dest":{name},"body":{{"type":"init","msg_id":0,"node_id":{name},"node_ids":{}}},"disk":{{{}}},"timing":{{"heartbeat_ms":{},"election_min_ms":{},"election_max_ms":{}}}"#,
-            serde_json::json!(self.cluster.router.node_names()),
-            disk.join(","),
-            timing.heartbeat.as_millis(),
-            timing.election_timeout.0.as_millis(),
-            timing.election_timeout.1.as_millis(),
+        let disk = disk.join(",");
+
+        let (election_min, election_max) = self.cluster.deployment.election_timeout;
+        let timing = format!(
+            r#"{{"heartbeat_ms":{},"election_min_ms":{},"election_max_ms":{}}}"#,
+            self.cluster.deployment.heartbeat.as_millis(),
+            election_min.as_millis(),
+            election_max.as_millis()
         );
+
+        let fields = format!(r#""src":"schism","dest":{name},"body":{body},"disk":{{{disk}}},"timing":{timing}"#);
         self.format_event("init", &fields)
     }
 
@@ -214,14 +229,12 @@ impl RunningNode<'_> {
             None => {
                 self.self_sends += 1;
                 if self.self_sends > MAX_SELF_SENDS {
-                    return Err(format!(
-                        "keeps sending messages to itself in an endless loop; the last had type {}",
-                        envelope.header.kind
-                    )
-                    .into());
+                    let message_type = envelope.header.kind.clone();
+                    return Err(ProgramError::EndlessSelfSends { message_type }.into());
                 }
             }
         }
+
         let event = self.format_event("message", &json_members(envelope));
         self.handle(&event, meta.as_ref()).await
     }
@@ -229,54 +242,58 @@ impl RunningNode<'_> {
     /// Sends an event to the process and performs the resulting actions in order.
     async fn handle(&mut self, event: &str, meta: Option<&MessageMeta>) -> Result<(), StopReason> {
         let NodeOutput { actions, reports, .. } = self.cluster.send_event(self.host, &mut self.child, event)?;
+
         // The program changed its state before any of the actions took place.
-        let mut commit = Vec::new();
+        let mut deferred_commit = Vec::new();
         for report in reports {
-            self.record_all(&mut commit);
-            commit = self
-                .record_report(report)
-                .map_err(|reason| format!("reported invalid Raft state: {reason}"))?;
+            self.record_and_clear(&mut deferred_commit);
+            deferred_commit = self.record_report(report)?;
         }
+
+        // A commit is recorded after the syncs that precede the first message.
         for action in actions {
-            match action {
-                NodeAction::Send(message) => {
-                    self.record_all(&mut commit);
-                    let RunningNode {
-                        cluster,
-                        host,
-                        mailbox,
-                        term,
-                        ..
-                    } = *self;
-                    Outbox {
-                        cluster,
-                        host,
-                        mailbox,
-                        term,
-                    }
-                    .send(message, meta)?;
-                }
-                NodeAction::Timer { name, after_ms } => self.set_timer(name, after_ms),
-                NodeAction::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,
-                NodeAction::Sync => {
-                    tokio::time::sleep(self.host.disk_latency()).await;
-                    self.disk.sync()?;
-                }
-                // The Raft state includes the role.
-                NodeAction::Role { .. } if self.raft.role.is_some() => {}
-                NodeAction::Role { name, term } => self.record_role(&name, term),
-                NodeAction::Log(text) => {
-                    let t_ms = self.host.now_ns() / 1_000_000;
-                    tracing::info!(target: "schism::nodes", "{} {t_ms} ms: {text}", self.host.name());
-                }
+            if matches!(action, NodeAction::Send(_)) {
+                self.record_and_clear(&mut deferred_commit);
             }
+            self.perform(action, meta).await?;
         }
-        self.record_all(&mut commit);
+        self.record_and_clear(&mut deferred_commit);
         Ok(())
     }
 
-    fn record_all(&self, events: &mut Vec<EventKind>) {
-        events.drain(..).for_each(|event| self.host.record(event));
+    /// Performs an action. `meta` identifies the message that has caused it, if any.
+    async fn perform(&mut self, action: NodeAction, meta: Option<&MessageMeta>) -> Result<(), StopReason> {
+        match action {
+            NodeAction::Send(message) => {
+                let outbox = Outbox {
+                    cluster: self.cluster,
+                    host: self.host,
+                    mailbox: self.mailbox,
+                    term: self.term,
+                };
+                outbox.send(message, meta)?;
+            }
+            NodeAction::Timer { name, after_ms } => self.set_timer(name, after_ms),
+            NodeAction::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,
+            NodeAction::Sync => {
+                tokio::time::sleep(self.host.disk_latency()).await;
+                self.disk.sync()?;
+            }
+            // The Raft state includes the role.
+            NodeAction::Role { .. } if self.raft.role.is_some() => {}
+            NodeAction::Role { name, term } => self.record_role(&name, term),
+            NodeAction::Log(text) => {
+                let t_ms = self.host.now_ns() / 1_000_000;
+                tracing::info!(target: "schism::nodes", "{} {t_ms} ms: {text}", self.host.name());
+            }
+        }
+        Ok(())
+    }
+
+    fn record_and_clear(&self, events: &mut Vec<EventKind>) {
+        for event in events.drain(..) {
+            self.host.record(event);
+        }
     }
 
     fn record_role(&mut self, name: &str, term: u64) {
@@ -291,8 +308,9 @@ impl RunningNode<'_> {
 
     /// Records a report, except for its commit and compaction, which it returns. Those must wait for the syncs that
     /// precede the output's first message, because a leader may sync its own copy of an entry as it commits it.
-    fn record_report(&mut self, report: RaftReport) -> Result<Vec<EventKind>, String> {
-        let (cluster, node) = (self.cluster, self.host.id());
+    fn record_report(&mut self, report: RaftReport) -> Result<Vec<EventKind>, ProgramError> {
+        let cluster = self.cluster;
+        let node = self.host.id();
         let context = ReportContext {
             node,
             node_by_name: &|name| cluster.router.node_by_name(name),
@@ -301,6 +319,7 @@ impl RunningNode<'_> {
         let events = self
             .raft
             .apply(report, lock(&cluster.raft_logs).entry(node).or_default(), &context)?;
+
         let mut commit = Vec::new();
         for event in events {
             match event {
@@ -312,20 +331,28 @@ impl RunningNode<'_> {
         Ok(commit)
     }
 
-    fn save(&mut self, key: String, value: Option<String>) -> Result<(), StopReason> {
-        if let Some(limit) = self.cluster.deployment.disk_bytes {
-            let size = |value: usize| (key.len() + value) as u64;
-            let freed = self
-                .disk
-                .read(|rows| rows.get(key.as_bytes()).map_or(0, |value| size(value.len())));
-            let new_total = self.saved_bytes - freed + value.as_ref().map_or(0, |value| size(value.len()));
-            if new_total > limit {
-                return Err(
-                    format!("saved {new_total} bytes, but its disk holds only {limit}; remove obsolete data").into(),
-                );
-            }
-            self.saved_bytes = new_total;
+    /// Updates the size of the saved data for a change of `key`, if the disk has a limit.
+    fn account_for_save(&mut self, key: &str, value: Option<&str>) -> Result<(), ProgramError> {
+        let Some(limit) = self.cluster.deployment.disk_bytes else {
+            return Ok(());
+        };
+
+        let row_bytes = |value_bytes: usize| (key.len() + value_bytes) as u64;
+        let old_value_bytes = self.disk.read(|rows| rows.get(key.as_bytes()).map(Vec::len));
+        let freed = old_value_bytes.map_or(0, row_bytes);
+        let added = value.map_or(0, |value| row_bytes(value.len()));
+
+        let saved = self.saved_bytes - freed + added;
+        if saved > limit {
+            return Err(ProgramError::DiskFull { saved, limit });
         }
+        self.saved_bytes = saved;
+        Ok(())
+    }
+
+    fn save(&mut self, key: String, value: Option<String>) -> Result<(), StopReason> {
+        self.account_for_save(&key, value.as_deref())?;
+
         let row = key.into_bytes();
         let change = match value {
             Some(value) => RowChange::Set {
@@ -350,11 +377,15 @@ impl RunningNode<'_> {
             self.timers.remove(&name);
             return;
         };
+
         // A 0 ms timer fires in the next step. Otherwise, a node that keeps resetting such a timer would keep simulated
         // time from advancing.
         let after_ns = ((after_ms * 1e6) as u64).max(1);
         self.timers_set += 1;
-        self.timers
-            .insert(name, (self.host.local_ns() + after_ns, self.timers_set));
+        let deadline = TimerDeadline {
+            due_ns: self.host.local_ns() + after_ns,
+            sequence: self.timers_set,
+        };
+        self.timers.insert(name, deadline);
     }
 }

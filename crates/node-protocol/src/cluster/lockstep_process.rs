@@ -5,12 +5,11 @@
 
 #![allow(clippy::disallowed_methods, reason = "processes that hang are detected in real time")]
 
-use super::abbreviation::abbreviate;
+use super::error::{EnvironmentError, EventExcerpt, InvalidTimeoutError, NodeError, ProgramError};
 use super::interruptible_pipe::InterruptiblePipe;
 use super::output_parser::{self, NodeOutput};
 use super::process_group::ProcessGroup;
-use super::stderr_capture::StderrCapture;
-use super::{EnvironmentError, NodeError};
+use super::stderr_capture::{ProcessExit, StderrCapture};
 use schism::host::lock;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{ChildStdin, ChildStdout};
@@ -41,17 +40,14 @@ const DEFAULT_TIMEOUT_S: u64 = 60;
 ///
 /// # Errors
 /// Returns an error if `SCHISM_NODES_TIMEOUT` is set but is not an integer from 1 to 86400.
-pub fn response_timeout() -> Result<Duration, String> {
+pub fn response_timeout() -> Result<Duration, InvalidTimeoutError> {
     let Some(text) = std::env::var_os(TIMEOUT_VAR) else {
         return Ok(Duration::from_secs(DEFAULT_TIMEOUT_S));
     };
-    let seconds = text
-        .to_str()
-        .and_then(|text| text.parse().ok())
-        .filter(|seconds| (1..=86_400).contains(seconds));
-    seconds
-        .map(Duration::from_secs)
-        .ok_or_else(|| format!("{TIMEOUT_VAR}: expected a number of seconds from 1 to 86400"))
+    match text.to_str().and_then(|text| text.parse().ok()) {
+        Some(seconds @ 1..=86_400) => Ok(Duration::from_secs(seconds)),
+        _ => Err(InvalidTimeoutError),
+    }
 }
 
 /// A running lockstep node process, which is killed on drop.
@@ -82,8 +78,9 @@ impl LockstepChild {
     /// # Errors
     /// Returns an error if the program does not exist or cannot be started.
     pub(crate) fn spawn(argv: &[String], node: &str) -> Result<LockstepChild, EnvironmentError> {
-        let timeout = response_timeout().map_err(EnvironmentError)?;
-        let (group, (stdin, stdout, stderr)) = ProcessGroup::spawn(argv, node)?;
+        let timeout = response_timeout()?;
+        let (group, pipes) = ProcessGroup::spawn(argv, node)?;
+
         let watchdog = Arc::new(WatchdogState {
             group: Mutex::new(group),
             deadline_ms: AtomicU64::new(0),
@@ -96,14 +93,13 @@ impl LockstepChild {
         schism_core::clock::interpose::without_interposition(|| {
             thread::spawn(move || run_watchdog(&thread_state, started_at))
         });
-        let stdout = BufReader::with_capacity(1 << 16, stdout);
-        let stderr = StderrCapture::new(stderr);
+
         Ok(LockstepChild {
             watchdog,
-            stdin,
-            stdout,
+            stdin: pipes.stdin,
+            stdout: BufReader::with_capacity(1 << 16, pipes.stdout),
             line: Vec::new(),
-            stderr,
+            stderr: StderrCapture::new(pipes.stderr),
             event_count: 0,
             timeout,
             started_at,
@@ -120,80 +116,88 @@ impl LockstepChild {
         self.watchdog
             .deadline_ms
             .store(deadline.as_millis() as u64, Ordering::SeqCst);
+
         let output = self.exchange(event);
         self.watchdog.deadline_ms.store(0, Ordering::SeqCst);
+
         if self.watchdog.has_timed_out.load(Ordering::SeqCst) {
-            return Err(NodeError::Environment(EnvironmentError(format!(
-                "did not respond within {} s of real time to event {} ({}); check that it does not hang, omit \
-                 `done` or close its output, or raise SCHISM_NODES_TIMEOUT (seconds) on a slow machine",
-                self.timeout.as_secs(),
-                self.event_count,
-                abbreviate(event)
-            ))));
+            return Err(NodeError::Environment(EnvironmentError::Timeout {
+                event: self.excerpt(event),
+                timeout_s: self.timeout.as_secs(),
+            }));
         }
         output.map_err(NodeError::Program)
     }
 
-    fn exchange(&mut self, event: &str) -> Result<NodeOutput, String> {
+    fn excerpt(&self, current_event: &str) -> EventExcerpt {
+        EventExcerpt::new(self.event_count, current_event)
+    }
+
+    /// Writes an event, and parses the lines of the response up to `done`.
+    fn exchange(&mut self, event: &str) -> Result<NodeOutput, ProgramError> {
         let written = self.stdin.write_all(event.as_bytes()).and_then(|()| self.stdin.flush());
         if written.is_err() {
-            return Err(self.describe_crash(event));
+            return Err(self.wait_for_exit(event).into());
         }
-        let (mut output, mut bytes) = (NodeOutput::default(), 0);
+
+        let mut output = NodeOutput::default();
+        let mut bytes = 0;
         for _ in 0..MAX_LINES_PER_EVENT {
-            self.line.clear();
-            let limit = MAX_LINE_BYTES as u64 + 1;
-            let read = (&mut self.stdout).take(limit).read_until(b'\n', &mut self.line);
-            if self.line.len() > MAX_LINE_BYTES {
-                let start = String::from_utf8_lossy(&self.line[..80]);
-                return Err(format!(
-                    "wrote a line of more than {} MiB: `{start}...`",
-                    MAX_LINE_BYTES >> 20
-                ));
-            }
+            let is_complete = self.read_line()?;
             bytes += self.line.len();
             if bytes > MAX_BYTES_PER_EVENT {
-                let event = abbreviate(event);
-                return Err(format!(
-                    "responded to event {} ({event}) with more than {} MiB",
-                    self.event_count,
-                    MAX_BYTES_PER_EVENT >> 20
-                ));
+                return Err(ProgramError::OutputTooLarge {
+                    event: self.excerpt(event),
+                    max_mib: MAX_BYTES_PER_EVENT >> 20,
+                });
             }
-            if read.is_err() || self.line.last() != Some(&b'\n') {
-                return Err(self.describe_crash(event));
+            if !is_complete {
+                return Err(self.wait_for_exit(event).into());
             }
+
             let text = String::from_utf8_lossy(&self.line);
-            match output_parser::parse_line(&mut output, text.trim()) {
-                Ok(true) => return Ok(output),
-                Ok(false) => {}
-                Err(reason) => {
-                    let line = abbreviate(text.trim());
-                    return Err(format!(
-                        "responded to event {} ({}) with a line that {reason}: `{line}`",
-                        self.event_count,
-                        abbreviate(event)
-                    ));
-                }
+            let is_done =
+                output_parser::parse_line(&mut output, text.trim()).map_err(|error| ProgramError::InvalidAction {
+                    event: self.excerpt(event),
+                    error,
+                    line: text.into_owned(),
+                })?;
+            if is_done {
+                return Ok(output);
             }
         }
-        Err(format!(
-            "responded to event {} ({}) with more than {MAX_LINES_PER_EVENT} lines without writing `done`",
-            self.event_count,
-            abbreviate(event)
-        ))
+
+        Err(ProgramError::TooManyActions {
+            event: self.excerpt(event),
+            max_lines: MAX_LINES_PER_EVENT,
+        })
+    }
+
+    /// Reads the next line into `self.line`. Returns `false` if the output ends before the line does.
+    fn read_line(&mut self) -> Result<bool, ProgramError> {
+        self.line.clear();
+        let limit = MAX_LINE_BYTES as u64 + 1;
+        let read = (&mut self.stdout).take(limit).read_until(b'\n', &mut self.line);
+
+        if self.line.len() > MAX_LINE_BYTES {
+            return Err(ProgramError::ActionTooLong {
+                max_mib: MAX_LINE_BYTES >> 20,
+                start: String::from_utf8_lossy(&self.line[..80]).into_owned(),
+            });
+        }
+        Ok(read.is_ok() && self.line.ends_with(b"\n"))
     }
 
     /// Waits for the process to exit after its output has closed, and returns a description of the exit.
     ///
     /// The verdict includes the exit status and the last lines of standard error, so this function waits for both, even
     /// on a slow machine. If the process keeps running, the watchdog kills it.
-    fn describe_crash(&self, event: &str) -> String {
+    fn wait_for_exit(&self, event: &str) -> ProcessExit {
         while !lock(&self.watchdog.group).has_exited() {
             thread::sleep(EXIT_POLL_INTERVAL);
         }
         let status = lock(&self.watchdog.group).terminate();
-        let event_description = format!("event {} ({})", self.event_count, abbreviate(event));
+        let event_description = self.excerpt(event).to_string();
         self.stderr
             .describe_exit(status, &event_description, self.timeout + 2 * WATCHDOG_INTERVAL)
     }
@@ -211,11 +215,12 @@ impl Drop for LockstepChild {
 fn run_watchdog(state: &WatchdogState, started_at: Instant) {
     while !state.is_dropped.load(Ordering::SeqCst) {
         let deadline_ms = state.deadline_ms.load(Ordering::SeqCst);
-        let is_late = deadline_ms > 0 && started_at.elapsed().as_millis() as u64 > deadline_ms;
+        let is_waiting = deadline_ms > 0;
+        let is_late = is_waiting && started_at.elapsed().as_millis() as u64 > deadline_ms;
         if is_late {
             state.has_timed_out.store(true, Ordering::SeqCst);
         }
-        if is_late || (deadline_ms > 0 && lock(&state.group).has_exited()) {
+        if is_late || (is_waiting && lock(&state.group).has_exited()) {
             let _ = lock(&state.group).terminate();
         }
         thread::sleep(WATCHDOG_INTERVAL);
@@ -227,25 +232,35 @@ fn run_watchdog(state: &WatchdogState, started_at: Instant) {
 /// # Errors
 /// Returns an error if the program does not exist or exits early. The message includes the stderr tail.
 pub(crate) fn check_startup(argv: &[String], event: &str) -> Result<(), EnvironmentError> {
-    let timeout = STARTUP_TIMEOUT.min(response_timeout().map_err(EnvironmentError)?);
-    let (mut group, (mut stdin, mut stdout, stderr)) = ProcessGroup::spawn(argv, "n1")?;
-    let stderr = StderrCapture::new(stderr);
+    let timeout = STARTUP_TIMEOUT.min(response_timeout()?);
+    let (mut group, mut pipes) = ProcessGroup::spawn(argv, "n1")?;
+    let stderr = StderrCapture::new(pipes.stderr);
     // The process may exit without reading its input.
-    let _ = stdin.write_all(event.as_bytes());
+    let _ = pipes.stdin.write_all(event.as_bytes());
+
     // Only an early exit fails this check. A process that hangs or closes stdout is reported later, during a run.
-    let has_responded = !stdout.is_readable(timeout) || stdout.read(&mut [0]).is_ok_and(|read| read > 0);
+    let has_exited = closes_without_output(&mut pipes.stdout, timeout) && exits_within(&mut group, timeout);
+    let status = group.terminate();
+    if has_exited {
+        return Err(EnvironmentError::ExitAtStartup {
+            command: argv.join(" "),
+            exit: stderr.describe_exit(status, "its first event", STARTUP_TIMEOUT),
+        });
+    }
+    Ok(())
+}
+
+fn closes_without_output(stdout: &mut InterruptiblePipe<ChildStdout>, timeout: Duration) -> bool {
+    if !stdout.is_readable(timeout) {
+        return false;
+    }
+    matches!(stdout.read(&mut [0]), Ok(0) | Err(_))
+}
+
+fn exits_within(group: &mut ProcessGroup, timeout: Duration) -> bool {
     let started_at = Instant::now();
-    while !has_responded && !group.has_exited() && started_at.elapsed() < timeout {
+    while !group.has_exited() && started_at.elapsed() < timeout {
         thread::sleep(EXIT_POLL_INTERVAL);
     }
-    let is_alive = has_responded || !group.has_exited();
-    let status = group.terminate();
-    match is_alive {
-        true => Ok(()),
-        false => Err(EnvironmentError(format!(
-            "`{}` {}",
-            argv.join(" "),
-            stderr.describe_exit(status, "its first event", STARTUP_TIMEOUT)
-        ))),
-    }
+    group.has_exited()
 }

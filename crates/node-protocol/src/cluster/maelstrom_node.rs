@@ -5,7 +5,7 @@
 //! starts its clients and faults only afterwards. Here the setup takes simulated time and is repeated after a crash, so
 //! the node is shielded from them instead: requests wait, and its calls to services cannot be lost.
 
-use super::abbreviation::abbreviate;
+use super::error::{MessageError, ProgramError};
 use super::lockstep_process::MAX_LINE_BYTES;
 use super::maelstrom_services::is_service;
 use super::message_router::Mailbox;
@@ -18,7 +18,7 @@ use schism::host::{Host, lock};
 use schism_process::{PipeReader, PipeWriter};
 use serde::Deserialize;
 use serde_json::json;
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
@@ -52,17 +52,51 @@ pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
     };
     let (child, stdin, stdout) = maelstrom_process::spawn(&cluster.program.argv, &host);
     node.send_setup_request(SetupRequest::Init);
-    let reason = tokio::select! {
+
+    let error = tokio::select! {
         biased;
-        Err(reason) = node.route_output(stdout) => reason,
+        Err(error) = node.route_output(stdout) => error,
         status = child.wait() => {
-            describe_simulated_exit(status, &format!("{} ms", host.now_ns() / 1_000_000), &child.output())
+            let time = format!("{} ms", host.now_ns() / 1_000_000);
+            describe_simulated_exit(status, &time, &child.output()).into()
         }
         never = node.write_input(stdin) => never,
     };
-    host.sim_state()
-        .report_program_panic(host.id(), format!("`{}` {reason}", cluster.program.argv.join(" ")));
+
+    cluster.report_program_error(&host, &error);
     pending().await
+}
+
+/// The output of a process in one simulated second.
+#[derive(Default)]
+struct OutputRate {
+    second: u64,
+    lines: usize,
+    bytes: usize,
+}
+
+impl OutputRate {
+    /// Counts a line, and fails if it exceeds a limit for the current second.
+    fn count(&mut self, now_ns: u64, line: &[u8]) -> Result<(), ProgramError> {
+        let second = now_ns / 1_000_000_000;
+        if second != self.second {
+            *self = OutputRate {
+                second,
+                ..OutputRate::default()
+            };
+        }
+        self.lines += 1;
+        self.bytes += line.len();
+
+        if self.lines > MAX_LINES_PER_SECOND || self.bytes > MAX_BYTES_PER_SECOND {
+            return Err(ProgramError::OutputTooFast {
+                max_lines: MAX_LINES_PER_SECOND,
+                max_mib: MAX_BYTES_PER_SECOND >> 20,
+                line: String::from_utf8_lossy(line).into_owned(),
+            });
+        }
+        Ok(())
+    }
 }
 
 /// The connection between one process and the cluster.
@@ -88,21 +122,23 @@ impl MaelstromNode<'_> {
                 self.mailbox.wait_for_message().await;
                 continue;
             };
+
             if let Some(meta) = meta {
                 self.host.record(meta.deliver_event());
             }
+            let line = format!("{{\"id\":{id},{}}}\n", json_members(&envelope));
             // A process that has closed its input is usually about to exit, which `run` reports.
-            let _ = stdin
-                .write_all(format!("{{\"id\":{id},{}}}\n", json_members(&envelope)).as_bytes())
-                .await;
+            let _ = stdin.write_all(line.as_bytes()).await;
             id += 1;
         }
     }
 
     /// Sends the messages that the process writes, until its output ends. Returns an error if it violates the protocol.
-    async fn route_output(&self, stdout: PipeReader) -> Result<(), String> {
-        let (mut stdout, mut line) = (BufReader::new(stdout), Vec::new());
-        let (mut second, mut lines, mut bytes) = (0, 0, 0);
+    async fn route_output(&self, stdout: PipeReader) -> Result<(), ProgramError> {
+        let mut stdout = BufReader::new(stdout);
+        let mut line = Vec::new();
+        let mut rate = OutputRate::default();
+
         loop {
             line.clear();
             let read = (&mut stdout)
@@ -110,52 +146,50 @@ impl MaelstromNode<'_> {
                 .read_until(b'\n', &mut line)
                 .await;
             if line.len() > MAX_LINE_BYTES {
-                return Err(format!("wrote a line of more than {} MiB", MAX_LINE_BYTES >> 20));
+                return Err(ProgramError::MessageTooLong {
+                    max_mib: MAX_LINE_BYTES >> 20,
+                });
             }
             if read.is_err() || line.last() != Some(&b'\n') {
                 return Ok(());
             }
-            let now_s = self.host.now_ns() / 1_000_000_000;
-            if now_s != second {
-                (second, lines, bytes) = (now_s, 0, 0);
-            }
-            (lines, bytes) = (lines + 1, bytes + line.len());
+            rate.count(self.host.now_ns(), &line)?;
+
             let line = String::from_utf8_lossy(&line);
-            if lines > MAX_LINES_PER_SECOND || bytes > MAX_BYTES_PER_SECOND {
-                return Err(format!(
-                    "wrote more than {MAX_LINES_PER_SECOND} lines or {} MiB in one second; the last was `{}`",
-                    MAX_BYTES_PER_SECOND >> 20,
-                    abbreviate(&line)
-                ));
-            }
-            let message = parse_message(&line);
-            self.route(message.map_err(|reason| format!("wrote a line that {reason}: `{}`", abbreviate(&line)))?)?;
+            let message = parse_message(&line).map_err(|error| ProgramError::InvalidMessage {
+                error,
+                line: line.into_owned(),
+            })?;
+            self.route(message)?;
         }
     }
 
-    fn route(&self, message: RawMessage) -> Result<(), String> {
+    fn route(&self, message: RawMessage) -> Result<(), ProgramError> {
         let MaelstromNode { cluster, host, mailbox } = *self;
         if message.to == SETUP_CLIENT {
             return self.handle_setup_response(&message);
         }
+
+        // During the setup, calls to services bypass the network, so that they cannot be lost.
         if is_service(&message.to) && self.pending_setup_request().is_some() {
-            let (src, RawMessage { to, body, header, .. }) = (cluster.router.node_name(host.id()).to_owned(), message);
             let request = Envelope {
-                src,
-                dest: to,
-                body,
-                header,
+                src: cluster.router.node_name(host.id()).to_owned(),
+                dest: message.to,
+                body: message.body,
+                header: message.header,
             };
-            mailbox.push_local(cluster.router.handle_service_request(host.sim_state(), &request));
+            let response = cluster.router.handle_service_request(host.sim_state(), &request);
+            mailbox.push_local(response);
             return Ok(());
         }
-        Outbox {
+
+        let outbox = Outbox {
             cluster,
             host,
             mailbox,
             term: 0,
-        }
-        .send(message, None)
+        };
+        outbox.send(message, None)
     }
 
     fn pending_setup_request(&self) -> Option<SetupRequest> {
@@ -163,40 +197,32 @@ impl MaelstromNode<'_> {
     }
 
     fn send_setup_request(&self, request: SetupRequest) {
-        let (name, names) = (
-            self.cluster.router.node_name(self.host.id()),
-            self.cluster.router.node_names(),
-        );
+        let name = self.cluster.router.node_name(self.host.id());
+        let names = self.cluster.router.node_names();
         let mut body = match request {
             SetupRequest::Init => json!({ "node_id": name, "node_ids": names }),
             SetupRequest::Topology => json!({ "topology": grid_topology(&names) }),
         };
-        (body["type"], body["msg_id"]) = (request.to_string().into(), (request as u64).into());
-        let (header, body) = (
-            BodyHeader::from_body(&body),
-            to_raw_value(&body).expect("a `Value` is valid JSON"),
-        );
+        body["type"] = request.to_string().into();
+        body["msg_id"] = (request as u64).into();
+
         lock(&self.cluster.pending_setup).insert(self.host.id(), request);
-        self.mailbox.push_local(Envelope {
-            src: SETUP_CLIENT.to_owned(),
-            dest: name.to_owned(),
-            body,
-            header,
-        });
+        self.mailbox.push_local(Envelope::new(SETUP_CLIENT, name, &body));
     }
 
     /// Handles a message to [`SETUP_CLIENT`]. Like any Maelstrom client, it ignores all but the response it waits for.
-    fn handle_setup_response(&self, response: &RawMessage) -> Result<(), String> {
+    fn handle_setup_response(&self, response: &RawMessage) -> Result<(), ProgramError> {
         let is_answered = |request: &SetupRequest| response.header.in_reply_to == Some(*request as u64);
         let Some(request) = self.pending_setup_request().filter(is_answered) else {
             return Ok(());
         };
         if response.header.kind != format!("{request}_ok") {
-            let body = abbreviate(response.body.get());
-            return Err(format!(
-                "responded to `{request}` with a message that is not `{request}_ok`: `{body}`"
-            ));
+            return Err(ProgramError::SetupRefused {
+                request: request.to_string(),
+                body: response.body.get().to_owned(),
+            });
         }
+
         if request == SetupRequest::Init && self.cluster.program.service == NodeService::Broadcast {
             self.send_setup_request(SetupRequest::Topology);
         } else {
@@ -207,18 +233,19 @@ impl MaelstromNode<'_> {
     }
 }
 
-/// Parses a line as a message. On failure, returns a description that is meant to follow the words "a line that".
-fn parse_message(line: &str) -> Result<RawMessage, String> {
+fn parse_message(line: &str) -> Result<RawMessage, MessageError> {
     #[derive(Deserialize)]
     struct MessageLine {
         src: Option<String>,
         dest: String,
         body: Box<RawValue>,
     }
-    let MessageLine { src, dest, body } = serde_json::from_str(line).map_err(|error| match error.is_data() {
-        true => "is not a message with `dest` and `body` (start lockstep nodes with `nodes:` instead of `maelstrom:`)",
-        false => "is not JSON (write diagnostics to standard error)",
-    })?;
+
+    let MessageLine { src, dest, body } = match serde_json::from_str(line) {
+        Ok(message) => message,
+        Err(error) if error.is_data() => return Err(MessageError::NotAMessage),
+        Err(_) => return Err(MessageError::NotJson),
+    };
     let header = BodyHeader::from_body(&serde_json::from_str(body.get()).unwrap_or_default());
     Ok(RawMessage {
         from: src,
@@ -232,14 +259,17 @@ fn parse_message(line: &str) -> Result<RawMessage, String> {
 fn grid_topology<'a>(names: &[&'a str]) -> BTreeMap<&'a str, Vec<&'a str>> {
     let side = (names.len() as f64).sqrt().ceil() as usize;
     let neighbours = |index: usize| {
-        let right = Some(index + 1).filter(|right| !right.is_multiple_of(side));
-        let left = (!index.is_multiple_of(side)).then(|| index - 1);
-        let adjacent = [Some(index + side), index.checked_sub(side), right, left];
-        adjacent
+        let column = index % side;
+        let below = Some(index + side);
+        let above = index.checked_sub(side);
+        let right = (column + 1 < side).then_some(index + 1);
+        let left = (column > 0).then(|| index - 1);
+        [below, above, right, left]
             .into_iter()
             .filter_map(|other| names.get(other?).copied())
             .collect()
     };
+
     names
         .iter()
         .enumerate()
@@ -255,14 +285,17 @@ mod tests {
     fn nodes_may_only_write_messages() {
         let RawMessage { to, header, .. } =
             parse_message(r#"{"id":3,"src":"n1","dest":"c1","body":{"type":"echo_ok","in_reply_to":1}}"#).unwrap();
-        assert_eq!((to.as_str(), header.in_reply_to), ("c1", Some(1)));
+        assert_eq!(to, "c1");
+        assert_eq!(header.in_reply_to, Some(1));
         assert!(
             parse_message(r#"{"src":"n1","dest":"n0","body":{"msg_id":"a-1"}}"#).is_ok(),
             "any body is allowed"
         );
-        assert!(parse_message(r#"{"done":true}"#).unwrap_err().contains("`nodes:`"));
-        assert!(parse_message(r#"{"sync":true}"#).unwrap_err().contains("`nodes:`"));
-        assert!(parse_message("listening").unwrap_err().contains("is not JSON"));
+
+        let error = |line| parse_message(line).unwrap_err().to_string();
+        assert!(error(r#"{"done":true}"#).contains("`nodes:`"));
+        assert!(error(r#"{"sync":true}"#).contains("`nodes:`"));
+        assert!(error("listening").contains("is not JSON"));
     }
 
     #[test]

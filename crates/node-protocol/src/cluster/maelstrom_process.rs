@@ -1,13 +1,13 @@
 //! The command and the startup check of a program written for Maelstrom, which runs as a simulated process.
 
-use super::EnvironmentError;
-use super::stderr_capture::describe_simulated_exit;
+use super::error::EnvironmentError;
+use super::stderr_capture::{ProcessExit, describe_simulated_exit};
 use schism::host::Host;
 use schism::systems::ProcessFuture;
 use schism_core::fault::topology::{SiteSpec, Topology};
 use schism_core::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_while};
 use schism_process::{Child, Command, PipeReader, PipeWriter};
-use std::cell::OnceCell;
+use std::cell::RefCell;
 use std::rc::Rc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -27,20 +27,19 @@ fn build_command(argv: &[String]) -> Command {
     if let Ok(dir) = std::env::current_dir() {
         command = command.project_dir(&dir).current_dir(dir);
     }
-    let inherited = INHERITED_VARS
-        .into_iter()
-        .filter_map(|name| Some((name, std::env::var(name).ok()?)));
-    inherited.fold(command, |command, (name, value)| command.env(name, value))
+    for name in INHERITED_VARS {
+        if let Ok(value) = std::env::var(name) {
+            command = command.env(name, value);
+        }
+    }
+    command
 }
 
 /// Starts a process on `host`, and returns it with its standard input and output.
 pub(super) fn spawn(argv: &[String], host: &Host) -> (Child, PipeWriter, PipeReader) {
     let mut child = build_command(argv).spawn(host);
-    let (stdin, stdout) = child
-        .stdin
-        .take()
-        .zip(child.stdout.take())
-        .expect("the command is piped");
+    let stdin = child.stdin.take().expect("the command is piped");
+    let stdout = child.stdout.take().expect("the command is piped");
     (child, stdin, stdout)
 }
 
@@ -49,34 +48,39 @@ pub(super) fn spawn(argv: &[String], host: &Host) -> (Child, PipeWriter, PipeRea
 /// # Errors
 /// Returns an error if this machine cannot simulate processes, or if the program does not exist, exits or stays silent.
 pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentError> {
-    let to_error = |reason| EnvironmentError(format!("`{}` {reason}", argv.join(" ")));
-    build_command(argv).check().map_err(|error| match error {
-        schism_process::ProcessError::NotFound => to_error(format!("cannot start: {error}")),
-        _ => to_error(format!(
-            "cannot start: {error}\nPrograms that use the lockstep protocol (`nodes:`) run on every machine."
-        )),
-    })?;
-    let result = Rc::new(OnceCell::new());
+    let command = argv.join(" ");
+    if let Err(error) = build_command(argv).check() {
+        return Err(EnvironmentError::CannotSimulate { command, error });
+    }
+
+    let result = Rc::new(RefCell::new(None));
     let node_result = result.clone();
     let node = move |host: Host| -> ProcessFuture {
         let result = node_result.clone();
-        Box::pin(async move { drop(result.set(wait_for_output(argv, &host).await)) })
+        Box::pin(async move {
+            let started = wait_for_output(argv, &host).await;
+            result.replace(Some(started));
+        })
     };
-    let simulated = simulate_while(&single_node_spec(), &Rc::new(node), &|| result.get().is_none());
-    match result.get() {
-        // A limit of the simulator or of the machine is not an error in the command line. The first run reports it.
-        _ if matches!(simulated, Err(SimulationError::Aborted(..))) => Ok(()),
-        Some(result) => result.clone().map_err(to_error),
+    let simulated = simulate_while(&single_node_spec(), &Rc::new(node), &|| result.borrow().is_none());
+
+    // A limit of the simulator or of the machine is not an error in the command line. The first run reports it.
+    if matches!(simulated, Err(SimulationError::Aborted(..))) {
+        return Ok(());
+    }
+    match result.take() {
+        Some(Ok(())) => Ok(()),
+        Some(Err(exit)) => Err(EnvironmentError::ExitAtStartup { command, exit }),
         None if simulated.is_err() => Ok(()),
-        None => Err(to_error(format!(
-            "wrote nothing within {STARTUP_TIMEOUT_S} simulated seconds of `init`; check that it responds with \
-             `init_ok` and flushes standard output"
-        ))),
+        None => Err(EnvironmentError::SilentAtStartup {
+            command,
+            timeout_s: STARTUP_TIMEOUT_S,
+        }),
     }
 }
 
 /// Sends `init` to a new process and waits for its first output. Returns an error if it exits instead.
-async fn wait_for_output(argv: &[String], host: &Host) -> Result<(), String> {
+async fn wait_for_output(argv: &[String], host: &Host) -> Result<(), ProcessExit> {
     let (child, mut stdin, mut stdout) = spawn(argv, host);
     // The process may exit without reading its input.
     let _ = stdin.write_all(INIT_LINE.as_bytes()).await;
@@ -94,6 +98,7 @@ fn single_node_spec() -> SimulationSpec {
         has_clients: false,
         is_witness: false,
     }]);
+
     SimulationSpec {
         seed: 0,
         simulator: SimulatorKind::Fast,

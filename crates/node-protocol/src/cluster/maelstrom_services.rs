@@ -4,9 +4,9 @@
 //! The services are reachable from every node regardless of partitions. Their messages have the latency of a link
 //! within a data centre and are subject to per-message faults. All nondeterministic choices are derived from the seed.
 
-use super::output_parser::{BodyHeader, Envelope};
+use super::lin_kv_workload::{KEY_DOES_NOT_EXIST, PRECONDITION_FAILED};
+use super::output_parser::Envelope;
 use schism::rng;
-use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -15,6 +15,10 @@ use std::collections::BTreeMap;
 const SEQ_KV_WINDOW: u64 = 32;
 /// The number of replicas of the last-write-wins store.
 const LWW_REPLICAS: usize = 5;
+/// The key of the services' random choices: "serv" in ASCII.
+const RANDOM_KEY: u64 = 0x7365_7276;
+/// Maelstrom's error code for an unknown kind of request.
+const NOT_SUPPORTED: u64 = 10;
 
 /// Returns `true` if `name` is the name of a built-in service.
 pub(crate) fn is_service(name: &str) -> bool {
@@ -35,41 +39,56 @@ impl BuiltinServices {
     /// Handles a request and returns the response. As in Maelstrom, the request needs no `msg_id`.
     pub(crate) fn handle(&mut self, seed: u64, request: &Envelope) -> Envelope {
         self.request_count += 1;
-        let samples = [0, 1, 2].map(|index| rng::hash(seed, &[0x7365_7276, self.request_count, index]));
         let request_body: Value = serde_json::from_str(request.body.get()).unwrap_or_default();
         let store_request = StoreRequest::parse(&request.header.kind, &request_body);
+
         let mut body = match (request.dest.as_str(), store_request) {
             ("lin-tso", _) if request.header.kind == "ts" => {
+                let timestamp = self.next_timestamp;
                 self.next_timestamp += 1;
-                json!({ "type": "ts_ok", "ts": self.next_timestamp - 1 })
+                json!({ "type": "ts_ok", "ts": timestamp })
             }
-            ("lin-kv", Some(store_request)) => {
-                let (change, body) = store_request.evaluate(self.linearizable.get(&store_request.key));
-                self.linearizable.extend(change.map(|value| (store_request.key, value)));
-                body
+            ("lin-kv", Some(store_request)) => self.handle_linearizable(store_request),
+            ("seq-kv", Some(store_request)) => {
+                let sample = self.sample(seed, 0);
+                self.sequential.handle(&request.src, store_request, sample)
             }
-            ("seq-kv", Some(store_request)) => self.sequential.handle(&request.src, store_request, samples[0]),
-            ("lww-kv", Some(store_request)) => {
-                let [from, to, replica] = samples.map(|sample| rng::scale_below(sample, LWW_REPLICAS as u64) as usize);
-                let gossip = std::mem::take(&mut self.replicas[from]);
-                self.replicas[to].merge(&gossip);
-                self.replicas[from] = gossip;
-                self.replicas[replica].handle(store_request)
-            }
+            ("lww-kv", Some(store_request)) => self.handle_last_write_wins(seed, store_request),
             (service, _) => error_body(
-                10,
+                NOT_SUPPORTED,
                 format!("{service} does not support requests of type {}", request.header.kind),
             ),
         };
+
         body["in_reply_to"] = request_body["msg_id"].clone();
-        let header = BodyHeader::from_body(&body);
-        let body = RawValue::from_string(body.to_string()).expect("a serialized `Value` is valid JSON");
-        Envelope {
-            src: request.dest.clone(),
-            dest: request.src.clone(),
-            body,
-            header,
+        Envelope::new(&request.dest, &request.src, &body)
+    }
+
+    /// Returns the random number with this index for the current request.
+    fn sample(&self, seed: u64, index: u64) -> u64 {
+        rng::hash(seed, &[RANDOM_KEY, self.request_count, index])
+    }
+
+    fn handle_linearizable(&mut self, request: StoreRequest) -> Value {
+        let (change, body) = request.evaluate(self.linearizable.get(&request.key));
+        if let Some(value) = change {
+            self.linearizable.insert(request.key, value);
         }
+        body
+    }
+
+    /// Lets one random replica gossip to another, and then passes the request to a random replica.
+    fn handle_last_write_wins(&mut self, seed: u64, request: StoreRequest) -> Value {
+        let random_replica = |index| rng::scale_below(self.sample(seed, index), LWW_REPLICAS as u64) as usize;
+        let from = random_replica(0);
+        let to = random_replica(1);
+        let serving = random_replica(2);
+
+        let gossip = std::mem::take(&mut self.replicas[from]);
+        self.replicas[to].merge(&gossip);
+        self.replicas[from] = gossip;
+
+        self.replicas[serving].handle(request)
     }
 }
 
@@ -116,24 +135,26 @@ impl StoreRequest {
 
     /// Evaluates the request against the key's current value. Returns the new value, if it changes, and the response.
     fn evaluate(&self, current: Option<&Value>) -> (Option<Value>, Value) {
-        match (&self.op, current) {
-            (StoreOp::Write(value), _) => (Some(value.clone()), json!({ "type": "write_ok" })),
-            (StoreOp::Read, Some(value)) => (None, json!({ "type": "read_ok", "value": value })),
-            (
-                StoreOp::Cas {
-                    to,
-                    create_if_missing: true,
-                    ..
-                },
-                None,
-            ) => (Some(to.clone()), json!({ "type": "cas_ok" })),
-            (StoreOp::Read | StoreOp::Cas { .. }, None) => (None, error_body(20, "key does not exist".to_owned())),
-            (StoreOp::Cas { from, to, .. }, Some(value)) if from == value => {
-                (Some(to.clone()), json!({ "type": "cas_ok" }))
-            }
-            (StoreOp::Cas { from, .. }, Some(value)) => {
-                (None, error_body(22, format!("current value {value} is not {from}")))
-            }
+        let missing = || (None, error_body(KEY_DOES_NOT_EXIST, "key does not exist".to_owned()));
+
+        match &self.op {
+            StoreOp::Write(value) => (Some(value.clone()), json!({ "type": "write_ok" })),
+            StoreOp::Read => match current {
+                Some(value) => (None, json!({ "type": "read_ok", "value": value })),
+                None => missing(),
+            },
+            StoreOp::Cas {
+                from,
+                to,
+                create_if_missing,
+            } => match current {
+                None if !create_if_missing => missing(),
+                Some(value) if value != from => {
+                    let text = format!("current value {value} is not {from}");
+                    (None, error_body(PRECONDITION_FAILED, text))
+                }
+                _ => (Some(to.clone()), json!({ "type": "cas_ok" })),
+            },
         }
     }
 }
@@ -152,7 +173,6 @@ struct SequentialStore {
 impl SequentialStore {
     fn handle(&mut self, client: &str, request: StoreRequest, sample: u64) -> Value {
         let seen = self.seen.entry(client.to_owned()).or_default();
-        let oldest = (*seen).max(self.latest.saturating_sub(SEQ_KV_WINDOW - 1));
         let versions = self.versions.entry(request.key.clone()).or_default();
         let value_at = |state: u64| {
             versions
@@ -161,12 +181,17 @@ impl SequentialStore {
                 .find(|(since, _)| *since <= state)
                 .map(|(_, value)| value)
         };
+
+        // A request that changes nothing may be served from a random recent state.
+        let oldest = (*seen).max(self.latest.saturating_sub(SEQ_KV_WINDOW - 1));
         let chosen = oldest + rng::scale_below(sample, self.latest - oldest + 1);
         let (change, body) = request.evaluate(value_at(chosen));
         if change.is_none() || change.as_ref() == value_at(chosen) {
             *seen = chosen;
             return body;
         }
+
+        // An update applies to the latest state.
         let (change, body) = request.evaluate(value_at(self.latest));
         if let Some(value) = change {
             self.latest += 1;
@@ -188,29 +213,41 @@ impl SequentialStore {
 #[derive(Default)]
 struct LwwReplica {
     clock: u64,
-    values: BTreeMap<String, (u64, Value)>,
+    values: BTreeMap<String, TimestampedValue>,
+}
+
+#[derive(Clone)]
+struct TimestampedValue {
+    timestamp: u64,
+    value: Value,
+}
+
+impl TimestampedValue {
+    fn wins_over(&self, other: &TimestampedValue) -> bool {
+        let text = |value: &Value| value.to_string();
+        match self.timestamp.cmp(&other.timestamp) {
+            // Break ties by the serialized value, so that all replicas pick the same winner.
+            Ordering::Equal => self.value != other.value && text(&self.value) > text(&other.value),
+            order => order.is_gt(),
+        }
+    }
 }
 
 impl LwwReplica {
     fn merge(&mut self, other: &LwwReplica) {
         self.clock = self.clock.max(other.clock);
         for (key, theirs) in &other.values {
-            // Break ties by the serialized value, so that all replicas pick the same winner.
-            let text = |value: &Value| value.to_string();
-            let is_newer = |ours: &(u64, Value)| match theirs.0.cmp(&ours.0) {
-                Ordering::Equal => theirs.1 != ours.1 && text(&theirs.1) > text(&ours.1),
-                order => order.is_gt(),
-            };
-            if self.values.get(key).is_none_or(is_newer) {
+            if self.values.get(key).is_none_or(|ours| theirs.wins_over(ours)) {
                 self.values.insert(key.clone(), theirs.clone());
             }
         }
     }
 
     fn handle(&mut self, request: StoreRequest) -> Value {
-        let (change, body) = request.evaluate(self.values.get(&request.key).map(|(_, value)| value));
+        let (change, body) = request.evaluate(self.values.get(&request.key).map(|stored| &stored.value));
         if let Some(value) = change {
-            self.values.insert(request.key, (self.clock, value));
+            let timestamp = self.clock;
+            self.values.insert(request.key, TimestampedValue { timestamp, value });
             self.clock += 1;
         }
         body
@@ -224,23 +261,11 @@ mod tests {
     /// Sends a request from node `src` and returns the response body without `in_reply_to`.
     fn call(services: &mut BuiltinServices, src: &str, service: &str, mut body: Value) -> Value {
         body["msg_id"] = 4.into();
-        let header = BodyHeader::from_body(&body);
-        let body = RawValue::from_string(body.to_string()).unwrap();
-        let request = Envelope {
-            src: src.to_owned(),
-            dest: service.to_owned(),
-            body,
-            header,
-        };
-        let response = services.handle(7, &request);
-        assert_eq!(
-            (
-                response.src.as_str(),
-                response.dest.as_str(),
-                response.header.in_reply_to
-            ),
-            (service, src, Some(4))
-        );
+        let response = services.handle(7, &Envelope::new(src, service, &body));
+        assert_eq!(response.src, service);
+        assert_eq!(response.dest, src);
+        assert_eq!(response.header.in_reply_to, Some(4));
+
         let mut body: Value = serde_json::from_str(response.body.get()).unwrap();
         body.as_object_mut().unwrap().remove("in_reply_to");
         body
@@ -252,7 +277,16 @@ mod tests {
             let services = &mut BuiltinServices::default();
             let code = |response: Value| response["code"].as_u64();
             let mut send = |body| call(services, "n1", service, body);
-            let cas = |from: Value, creates: bool| json!({ "type": "cas", "key": "k", "from": from, "to": [1], "create_if_not_exists": creates });
+            let cas = |from: Value, creates: bool| {
+                json!({
+                    "type": "cas",
+                    "key": "k",
+                    "from": from,
+                    "to": [1],
+                    "create_if_not_exists": creates,
+                })
+            };
+
             assert_eq!(code(send(json!({ "type": "read", "key": "k" }))), Some(20));
             assert_eq!(code(send(cas(json!(null), false))), Some(20));
             assert_eq!(send(cas(json!(null), true)), json!({ "type": "cas_ok" }));
@@ -268,10 +302,10 @@ mod tests {
     #[test]
     fn timestamps_increase() {
         let services = &mut BuiltinServices::default();
-        let ts: Vec<Value> = (0..3)
-            .map(|_| call(services, "n1", "lin-tso", json!({ "type": "ts" }))["ts"].take())
-            .collect();
-        assert_eq!(ts, [json!(0), json!(1), json!(2)]);
+        for expected in 0..3 {
+            let response = call(services, "n1", "lin-tso", json!({ "type": "ts" }));
+            assert_eq!(response["ts"], json!(expected));
+        }
     }
 
     /// Writes 1, 2, 3, ... from one node and returns the values that each node reads after each write.
@@ -279,19 +313,12 @@ mod tests {
         let services = &mut BuiltinServices::default();
         let mut seen = vec![Vec::new(); 3];
         for value in 1..=200 {
-            call(
-                services,
-                "n0",
-                service,
-                json!({ "type": "write", "key": 1, "value": value }),
-            );
+            let write = json!({ "type": "write", "key": 1, "value": value });
+            call(services, "n0", service, write);
+
             for (node, seen) in seen.iter_mut().enumerate() {
-                let response = call(
-                    services,
-                    &format!("n{node}"),
-                    service,
-                    json!({ "type": "read", "key": 1 }),
-                );
+                let read = json!({ "type": "read", "key": 1 });
+                let response = call(services, &format!("n{node}"), service, read);
                 seen.push(response["value"].as_u64().unwrap_or(0));
             }
         }
@@ -311,10 +338,12 @@ mod tests {
             sequential[1].iter().zip(1..).any(|(seen, written)| *seen < written),
             "other nodes may lag"
         );
+
         assert!(
             !observed_values("lww-kv").iter().any(|values| values.is_sorted()),
             "last-write-wins reads are not monotonic"
         );
+
         assert!(
             observed_values("lin-kv")
                 .iter()

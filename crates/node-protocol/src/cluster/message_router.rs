@@ -18,6 +18,8 @@ use tokio::sync::{Notify, oneshot};
 
 /// The maximum size of a message's description in the trace, in bytes.
 const MAX_DESCRIPTION_BYTES: usize = 1024;
+/// The maximum size of a field that the description of a larger message keeps, in bytes.
+const MAX_FIELD_BYTES: usize = MAX_DESCRIPTION_BYTES / 8;
 
 /// A client request that has been sent to a node.
 pub(crate) struct PendingRequest {
@@ -156,9 +158,9 @@ impl MessageRouter {
     pub(crate) fn open_mailbox(&self, node: &Host) -> Arc<Mailbox> {
         let mailbox = Arc::<Mailbox>::default();
         let previous = lock(&self.mailboxes).insert(node.id(), mailbox.clone());
-        let undelivered = previous
-            .map(|previous| std::mem::take(&mut *lock(&previous.queue)))
-            .unwrap_or_default();
+        let Some(previous) = previous else { return mailbox };
+
+        let undelivered = std::mem::take(&mut *lock(&previous.queue));
         for meta in undelivered.into_iter().filter_map(|(meta, _)| meta) {
             node.sim_state()
                 .recorder()
@@ -194,32 +196,28 @@ impl MessageRouter {
     /// Sends a message as a datagram, which may be delayed, duplicated or lost. Messages to `HostId::WORLD` go to a
     /// built-in service.
     pub(crate) fn send(self: &Arc<Self>, sim_state: &SimState, from: HostId, to: HostId, outgoing: OutgoingEnvelope) {
-        let OutgoingEnvelope {
-            envelope,
-            class,
-            cause,
-            attempt_key: attempt_number,
-            term,
-        } = outgoing;
+        let envelope = outgoing.envelope;
         let payload = envelope.body.get().as_bytes();
         let sent = sim_state.network().record_send(OutgoingMessage {
             from,
             to,
-            class,
-            cause,
+            class: outgoing.class,
+            cause: outgoing.cause,
             payload,
-            attempt_number,
+            attempt_number: outgoing.attempt_number,
         });
+
         sim_state.recorder().label_last_event(from, &envelope.header.kind);
         if sim_state.describes_messages() {
             sim_state
                 .recorder()
                 .describe_message(payload, || describe_body(envelope.body.get()));
         }
+
         let message = InFlightMessage {
             router: Arc::downgrade(self),
             envelope: Arc::new(envelope),
-            term,
+            term: outgoing.term,
         };
         // No process runs on `HostId::WORLD` to receive a datagram.
         let policy = if to == HostId::WORLD {
@@ -241,39 +239,37 @@ impl MessageRouter {
             return false;
         };
         let response_tx = self.with_request(&envelope.dest, msg_id, |request| request.response_tx.take());
+        let Some(response_tx) = response_tx.flatten() else {
+            return false;
+        };
+
         let reply = NodeResponse {
             envelope: envelope.clone(),
             responder,
             term,
         };
-        response_tx
-            .flatten()
-            .is_some_and(|response_tx| response_tx.send(reply).is_ok())
+        response_tx.send(reply).is_ok()
     }
 
     /// Passes a request to a built-in service and sends its response.
     fn call_service(self: &Arc<Self>, sim_state: &SimState, meta: &MessageMeta, request: &Envelope) {
         sim_state.recorder().record(HostId::WORLD, meta.deliver_event());
         let envelope = self.handle_service_request(sim_state, request);
+
         let Some(to) = self
             .node_by_name(&envelope.dest)
             .or_else(|| self.client_host(&envelope.dest))
         else {
             return;
         };
-        let (class, cause) = (meta.class.reply(), Some(meta.message));
-        self.send(
-            sim_state,
-            HostId::WORLD,
-            to,
-            OutgoingEnvelope {
-                envelope,
-                class,
-                cause,
-                attempt_key: None,
-                term: 0,
-            },
-        );
+        let outgoing = OutgoingEnvelope {
+            envelope,
+            class: meta.class.reply(),
+            cause: Some(meta.message),
+            attempt_number: None,
+            term: 0,
+        };
+        self.send(sim_state, HostId::WORLD, to, outgoing);
     }
 }
 
@@ -282,17 +278,11 @@ fn describe_body(body: &str) -> String {
     if body.len() <= MAX_DESCRIPTION_BYTES {
         return body.to_owned();
     }
-    let summarize = |text: &str| match text.len() <= MAX_DESCRIPTION_BYTES / 8 {
-        true => serde_json::from_str(text).unwrap_or_default(),
-        false => Value::String(match serde_json::from_str::<Vec<&RawValue>>(text) {
-            Ok(items) => format!("{} items", items.len()),
-            Err(_) => format!("{} bytes", text.len()),
-        }),
-    };
+
     let fields: BTreeMap<String, &RawValue> = serde_json::from_str(body).unwrap_or_default();
     let fields: Map<_, _> = fields
         .into_iter()
-        .map(|(name, value)| (name, summarize(value.get())))
+        .map(|(name, value)| (name, summarize_field(value.get())))
         .collect();
     let summary = Value::Object(fields).to_string();
     if summary.len() <= MAX_DESCRIPTION_BYTES {
@@ -300,6 +290,16 @@ fn describe_body(body: &str) -> String {
     } else {
         format!(r#"{{"body":"{} bytes"}}"#, body.len())
     }
+}
+
+fn summarize_field(text: &str) -> Value {
+    if text.len() <= MAX_FIELD_BYTES {
+        return serde_json::from_str(text).unwrap_or_default();
+    }
+    Value::String(match serde_json::from_str::<Vec<&RawValue>>(text) {
+        Ok(items) => format!("{} items", items.len()),
+        Err(_) => format!("{} bytes", text.len()),
+    })
 }
 
 /// A message to send, with its routing metadata.
@@ -312,7 +312,7 @@ pub(crate) struct OutgoingEnvelope {
     pub cause: Option<MessageId>,
     /// The number that identifies the client's attempt on the network. Set only for client requests and their
     /// responses.
-    pub attempt_key: Option<u64>,
+    pub attempt_number: Option<u64>,
     /// For a response, the term that the sender last reported.
     pub term: u64,
 }
@@ -325,18 +325,23 @@ impl MessageBody for InFlightMessage {
         if meta.to == HostId::WORLD {
             return router.call_service(host.sim_state(), meta, &self.envelope);
         }
-        if !host.sim_state().is_node(host.id()) {
-            let event = match router.deliver_response(meta.from, &self.envelope, self.term) {
-                true => meta.deliver_event(),
-                false => schism::trace::EventKind::Discard {
+
+        let is_client = !host.sim_state().is_node(host.id());
+        if is_client {
+            let is_delivered = router.deliver_response(meta.from, &self.envelope, self.term);
+            let event = if is_delivered {
+                meta.deliver_event()
+            } else {
+                schism::trace::EventKind::Discard {
                     from: meta.from,
                     message: meta.message,
                     class: meta.class,
-                },
+                }
             };
             recorder.record(meta.to, event);
             return;
         }
+
         let mailbox = lock(&router.mailboxes).get(&host.id()).cloned();
         match mailbox {
             Some(mailbox) => {

@@ -4,7 +4,7 @@
 //! * `lockstep_node`, `lockstep_process`: the event loop and the process of a node that uses the lockstep protocol.
 //! * `maelstrom_node`, `maelstrom_process`: the same for a node written for Maelstrom.
 //! * `output_parser`, `stderr_capture`: the standard output and standard error of a node process.
-//! * `abbreviation`: excerpts of that output for error messages.
+//! * `error`, `abbreviation`: the failures of a node process, and excerpts of its output for their messages.
 //! * `raft_report`: the Raft state that a node reports.
 //! * `process_group`, `orphan_guard`, `interruptible_pipe`: ensure that no process outlives a run, and that an escaped
 //!   process cannot block the simulator.
@@ -18,6 +18,7 @@
 pub(crate) mod abbreviation;
 mod client_requests;
 mod determinism_check;
+pub(crate) mod error;
 mod interruptible_pipe;
 pub(crate) mod lin_kv_workload;
 mod lockstep_node;
@@ -39,6 +40,7 @@ pub(crate) mod workload_trait;
 
 use client_requests::RequestTracker;
 use determinism_check::NodeTranscript;
+use error::{NodeError, ProgramError};
 use lockstep_process::LockstepChild;
 use maelstrom_node::SetupRequest;
 use message_router::MessageRouter;
@@ -59,18 +61,6 @@ use workload_trait::{ClientInvocation, NodeWorkload, RequestExchange};
 
 /// The time that Maelstrom allows gossiping replicas to converge after the last fault.
 const MAELSTROM_CONVERGENCE_TIME: Duration = Duration::from_secs(10);
-
-/// An error that leaves a run without a verdict. It is caused by the environment, not by the seed.
-pub(crate) struct EnvironmentError(pub String);
-
-/// The reason why a node process can no longer be used.
-pub(crate) enum NodeError {
-    /// The program crashed or violated the protocol. This is a bug in the program, so it recurs whenever the run is
-    /// repeated.
-    Program(String),
-    /// The environment failed; see [`EnvironmentError`].
-    Environment(EnvironmentError),
-}
 
 /// A cluster whose nodes are external processes. Clones share the same state.
 #[derive(Clone)]
@@ -140,8 +130,10 @@ impl NodesCluster {
 
     /// Returns the operation ID of the last final read that was sent to each node that answered none, and its name.
     pub(crate) fn unanswered_final_reads(&self) -> Vec<(u32, String)> {
-        let (answered, exchanges) = (self.answered_final_reads(), self.exchanges());
+        let answered = self.answered_final_reads();
+        let exchanges = self.exchanges();
         let reads = lock(&self.shared.final_reads);
+
         let unanswered = reads
             .iter()
             .filter(|(read, node)| exchanges.contains_key(read) && !answered.contains_key(node));
@@ -154,7 +146,8 @@ impl NodesCluster {
 
     /// Returns the operation ID of the last final read that each node answered.
     fn answered_final_reads(&self) -> BTreeMap<HostId, u32> {
-        let (exchanges, reads) = (self.exchanges(), lock(&self.shared.final_reads));
+        let exchanges = self.exchanges();
+        let reads = lock(&self.shared.final_reads);
         let is_answered = |read: &u32| exchanges.get(read).is_some_and(|exchange| exchange.outcome.is_some());
         reads
             .iter()
@@ -173,6 +166,26 @@ impl ClusterState {
     /// Aborts the run without a verdict. Only the first reason is kept.
     pub(crate) fn abort(&self, reason: String) {
         lock(&self.abort_reason).get_or_insert(reason);
+    }
+
+    /// Reports that the program on `host` has crashed or violated the protocol.
+    pub(crate) fn report_program_error(&self, host: &Host, error: &ProgramError) {
+        let message = format!("`{}` {error}", self.program.argv.join(" "));
+        host.sim_state().report_program_panic(host.id(), message);
+    }
+
+    fn promised_consistency(&self) -> PromisedConsistency {
+        if !self.requests.workload().is_eventually_consistent() {
+            return PromisedConsistency::Linearizable;
+        }
+
+        let (_, election_max) = self.deployment.election_timeout;
+        let gossip_time = 3 * election_max;
+        let within = match self.program.protocol {
+            NodeProtocol::Lockstep => gossip_time,
+            NodeProtocol::Maelstrom => gossip_time.max(MAELSTROM_CONVERGENCE_TIME),
+        };
+        PromisedConsistency::Eventual { within }
     }
 
     /// Records that `host` has reported being leader in `term`.
@@ -207,22 +220,8 @@ impl ClusterState {
 
 impl Cluster for NodesCluster {
     fn properties(&self) -> SystemProperties {
-        let ClusterState {
-            program,
-            deployment,
-            requests,
-            ..
-        } = &*self.shared;
-        let gossip_time = 3 * deployment.election_timeout.1;
-        let consistency = match (requests.workload().is_eventually_consistent(), program.protocol) {
-            (false, _) => PromisedConsistency::Linearizable,
-            (true, NodeProtocol::Lockstep) => PromisedConsistency::Eventual { within: gossip_time },
-            (true, NodeProtocol::Maelstrom) => PromisedConsistency::Eventual {
-                within: gossip_time.max(MAELSTROM_CONVERGENCE_TIME),
-            },
-        };
         SystemProperties {
-            consistency,
+            consistency: self.shared.promised_consistency(),
             availability: PromisedAvailability::EventuallyWithMajority,
             needs_warm_up: false,
             exposes_state: false,
@@ -231,7 +230,7 @@ impl Cluster for NodesCluster {
             must_fail_over: true,
             deduplicates_requests: false,
             capabilities: SystemCapabilities {
-                disks: program.protocol == NodeProtocol::Lockstep,
+                disks: self.shared.program.protocol == NodeProtocol::Lockstep,
                 ..SystemCapabilities::ALL
             },
             observability: Observability::NodeProtocol,
@@ -242,7 +241,8 @@ impl Cluster for NodesCluster {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        let (cluster, program) = (self.shared.clone(), self.shared.program);
+        let cluster = self.shared.clone();
+        let program = cluster.program;
         match program.protocol {
             NodeProtocol::Lockstep => {
                 host.run_local::<schism_process::CpuPin>();
@@ -265,7 +265,11 @@ impl Cluster for NodesCluster {
             op,
         });
         // The `from` of a cas is chosen during the run.
-        (request["type"] != "cas").then(|| OperationText {
+        if request["type"] == "cas" {
+            return None;
+        }
+
+        Some(OperationText {
             key: op.key().0.into(),
             request: request.to_string(),
             response: None,
@@ -286,45 +290,35 @@ impl Cluster for NodesCluster {
 
     /// Replays one node's events in a fresh process and describes the first difference in its output.
     fn find_nondeterminism(&self) -> Option<String> {
-        let ClusterState {
-            program, transcript, ..
-        } = &*self.shared;
-        let transcript = lock(transcript).take()?;
-        transcript
-            .find_divergence(&program.argv)
-            .unwrap_or_else(|EnvironmentError(reason)| {
-                self.shared
-                    .abort(format!("{}, during the determinism check: {reason}", transcript.node()));
+        let transcript = lock(&self.shared.transcript).take()?;
+        match transcript.find_divergence(&self.shared.program.argv) {
+            Ok(divergence) => divergence,
+            Err(error) => {
+                let reason = format!("{}, during the determinism check: {error}", transcript.node());
+                self.shared.abort(reason);
                 None
-            })
+            }
+        }
     }
 
     fn find_untested(&self) -> Vec<String> {
-        let ClusterState {
-            deployment,
-            router,
-            requests,
-            pending_setup,
-            ..
-        } = &*self.shared;
-        let exchanges = requests.exchanges();
-        let mut untested = request_coverage::find_unsuccessful_requests(&exchanges);
-        untested.extend(lock(pending_setup).first_key_value().map(|(node, request)| {
-            format!(
-                "{} did not respond to `{request}` with `{request}_ok` and `in_reply_to`",
-                router.describe_node(*node)
-            )
-        }));
-        if requests.workload().is_eventually_consistent() {
+        let cluster = &self.shared;
+        let mut untested = request_coverage::find_unsuccessful_requests(&self.exchanges());
+
+        if let Some((node, request)) = lock(&cluster.pending_setup).first_key_value() {
+            let node = cluster.router.describe_node(*node);
+            untested.push(format!(
+                "{node} did not respond to `{request}` with `{request}_ok` and `in_reply_to`"
+            ));
+        }
+
+        if cluster.requests.workload().is_eventually_consistent() {
             let reads = self.answered_final_reads();
             // A client reads the nodes in order, and does not get past one that does not respond.
-            let unread = deployment.nodes().find(|node| !reads.contains_key(node));
-            untested.extend(unread.map(|node| {
-                format!(
-                    "convergence was not checked: {} answered no final `read`",
-                    router.describe_node(node)
-                )
-            }));
+            if let Some(unread) = cluster.deployment.nodes().find(|node| !reads.contains_key(node)) {
+                let node = cluster.router.describe_node(unread);
+                untested.push(format!("convergence was not checked: {node} answered no final `read`"));
+            }
         }
         untested
     }

@@ -1,6 +1,6 @@
 //! The external program that implements the nodes, and the workload that it serves.
 
-use super::{EnvironmentError, lockstep_process, maelstrom_process};
+use super::{lockstep_process, maelstrom_process};
 use schism::kv::{Key, Op};
 use schism::run::SystemError;
 use serde::{Deserialize, Serialize};
@@ -79,7 +79,11 @@ pub(crate) struct NodeProgram {
 }
 
 /// The `init` event of a lockstep node in a single-node cluster.
-const INIT_EVENT: &str = r#"{"event":"init","now_ms":0.000,"random":1,"src":"schism","dest":"n1","body":{"type":"init","msg_id":0,"node_id":"n1","node_ids":["n1"]},"disk":{},"timing":{"heartbeat_ms":150,"election_min_ms":750,"election_max_ms":1500}}"#;
+const INIT_EVENT: &str = concat!(
+    r#"{"event":"init","now_ms":0.000,"random":1,"src":"schism","dest":"n1","#,
+    r#""body":{"type":"init","msg_id":0,"node_id":"n1","node_ids":["n1"]},"disk":{},"#,
+    r#""timing":{"heartbeat_ms":150,"election_min_ms":750,"election_max_ms":1500}}"#,
+);
 
 /// The lowest value that replaces one too large for a Maelstrom node. It exceeds all scripted values.
 const FIRST_REDUCED_VALUE: u64 = 1 << 30;
@@ -88,39 +92,32 @@ impl NodeProgram {
     /// Returns the operation that clients perform in place of `op`, so that the history records what the nodes receive.
     pub(crate) fn adapt_operation(&self, mut op: Op) -> Op {
         let is_maelstrom = self.protocol == NodeProtocol::Maelstrom;
+
         // Maelstrom's values are small, so a node may store them in signed 32-bit integers.
-        if let Op::Put {
-            value: value @ FIRST_REDUCED_VALUE..,
-            ..
-        }
-        | Op::Cas {
-            new: value @ FIRST_REDUCED_VALUE..,
-            ..
-        } = &mut op
-            && is_maelstrom
+        if is_maelstrom
+            && let Op::Put { value, .. } | Op::Cas { new: value, .. } = &mut op
+            && *value >= FIRST_REDUCED_VALUE
         {
             *value = FIRST_REDUCED_VALUE + *value % FIRST_REDUCED_VALUE;
         }
-        match (self.service, op) {
-            // Maelstrom has no delete, and no cas that expects an absent key. Generated scripts never write 0.
-            (NodeService::LinKv, Op::Delete { key }) if is_maelstrom => Op::Get { key },
-            (
-                NodeService::LinKv,
-                Op::Cas {
-                    key,
-                    expected: None,
-                    new,
-                },
-            ) if is_maelstrom => Op::Cas {
+
+        // Only the key-value store has keys, and more than one kind of update.
+        if self.service != NodeService::LinKv {
+            return match op.written_value() {
+                Some(value) => Op::Put { key: Key(0), value },
+                None => Op::Get { key: Key(0) },
+            };
+        }
+
+        // Maelstrom has no delete, and no cas that expects an absent key. Generated scripts never write 0.
+        match op {
+            Op::Delete { key } if is_maelstrom => Op::Get { key },
+            Op::Cas { key, expected, new } if is_maelstrom => Op::Cas {
                 key,
-                expected: Some(0),
+                expected: expected.or(Some(0)),
                 new,
             },
-            (NodeService::LinKv, _) => op,
-            // The other services have no keys, and at most one kind of update.
-            _ => op
-                .written_value()
-                .map_or(Op::Get { key: Key(0) }, |value| Op::Put { key: Key(0), value }),
+            _ => op,
         }
     }
 
@@ -130,6 +127,6 @@ impl NodeProgram {
             NodeProtocol::Lockstep => lockstep_process::check_startup(&self.argv, &format!("{INIT_EVENT}\n")),
             NodeProtocol::Maelstrom => maelstrom_process::check_startup(&self.argv),
         };
-        result.map_err(|EnvironmentError(reason)| SystemError::StartFailed(reason))
+        result.map_err(|error| SystemError::StartFailed(error.to_string()))
     }
 }

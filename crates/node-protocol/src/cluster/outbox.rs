@@ -1,12 +1,12 @@
 //! Routes the messages that a node sends to other nodes, clients, services or itself.
 
 use super::ClusterState;
-use super::abbreviation::abbreviate;
+use super::error::ProgramError;
 use super::maelstrom_services::is_service;
 use super::message_router::{Mailbox, OutgoingEnvelope};
 use super::output_parser::{BodyHeader, Envelope, RawMessage};
 use schism::host::Host;
-use schism::trace::{HostId, MessageKind};
+use schism::trace::{HostId, MessageId, MessageKind};
 use schism_core::network::sim_network::MessageMeta;
 
 /// The sending side of a node.
@@ -27,73 +27,79 @@ impl Outbox<'_> {
     ///
     /// # Errors
     /// Returns an error if the sender or the receiver is unknown.
-    pub(crate) fn send(&self, message: RawMessage, meta: Option<&MessageMeta>) -> Result<(), String> {
-        let (router, sim_state) = (&self.cluster.router, self.host.sim_state());
-        let own_name = router.node_name(self.host.id());
-        let RawMessage { from, to, body, header } = message;
-        let src = from.unwrap_or_else(|| own_name.to_owned());
-        if router.node_by_name(&src).is_none() && router.client_host(&src).is_none() && !is_service(&src) {
-            let body = abbreviate(body.get());
-            return Err(format!(
-                "sent a message with `src` set to `{}`, which is neither a node nor a client: `{body}`",
-                abbreviate(&src)
-            ));
+    pub(crate) fn send(&self, message: RawMessage, meta: Option<&MessageMeta>) -> Result<(), ProgramError> {
+        let router = &self.cluster.router;
+        let envelope = self.resolve_sender(message)?;
+        let dest = envelope.dest.as_str();
+        let cause = meta.map(|meta| meta.message);
+
+        if dest == router.node_name(self.host.id()) {
+            self.mailbox.push_local(envelope);
+        } else if let Some(node) = router.node_by_name(dest) {
+            self.send_to_peer(node, envelope, cause);
+        } else if is_service(dest) {
+            self.send_to_peer(HostId::WORLD, envelope, cause);
+        } else if dest == "schism" {
+            // The response to `init` has no receiver and can be dropped.
+        } else if let Some(client) = router.client_host(dest) {
+            self.send_to_client(client, envelope, cause);
+        } else {
+            return Err(ProgramError::UnknownReceiver {
+                name: envelope.dest,
+                body: envelope.body.get().to_owned(),
+            });
         }
-        let envelope = Envelope {
+        Ok(())
+    }
+
+    /// Checks the sender that the program has specified. The default is this node.
+    fn resolve_sender(&self, message: RawMessage) -> Result<Envelope, ProgramError> {
+        let router = &self.cluster.router;
+        let RawMessage { from, to, body, header } = message;
+        let src = from.unwrap_or_else(|| router.node_name(self.host.id()).to_owned());
+
+        let is_known = router.node_by_name(&src).is_some() || router.client_host(&src).is_some() || is_service(&src);
+        if !is_known {
+            return Err(ProgramError::UnknownSender {
+                name: src,
+                body: body.get().to_owned(),
+            });
+        }
+        Ok(Envelope {
             src,
             dest: to,
             body,
             header,
+        })
+    }
+
+    /// Sends a message to another node or to a service.
+    fn send_to_peer(&self, to: HostId, envelope: Envelope, cause: Option<MessageId>) {
+        let class = infer_message_kind(&envelope.header);
+        let outgoing = OutgoingEnvelope {
+            envelope,
+            class,
+            cause,
+            attempt_number: None,
+            term: 0,
         };
-        let to = envelope.dest.as_str();
-        if to == own_name {
-            self.mailbox.push_local(envelope);
-            return Ok(());
-        }
-        let cause = meta.map(|meta| meta.message);
-        let service = is_service(to).then_some(HostId::WORLD);
-        if let Some(to) = router.node_by_name(to).or(service) {
-            let class = infer_message_kind(&envelope.header);
-            router.send(
-                sim_state,
-                self.host.id(),
-                to,
-                OutgoingEnvelope {
-                    envelope,
-                    class,
-                    cause,
-                    attempt_key: None,
-                    term: 0,
-                },
-            );
-            return Ok(());
-        }
-        // The response to `init` has no receiver and can be dropped.
-        if to == "schism" {
-            return Ok(());
-        }
-        let Some(client) = router.client_host(to) else {
-            let body = abbreviate(envelope.body.get());
-            return Err(format!(
-                "sent a message to `{}`, which is not a node, client or service: `{body}`",
-                abbreviate(to)
-            ));
-        };
+        self.cluster
+            .router
+            .send(self.host.sim_state(), self.host.id(), to, outgoing);
+    }
+
+    fn send_to_client(&self, to: HostId, envelope: Envelope, cause: Option<MessageId>) {
         let attempt_number = self.acknowledge(&envelope);
-        let (class, term) = (MessageKind::RequestReply, self.term);
-        router.send(
-            sim_state,
-            self.host.id(),
-            client,
-            OutgoingEnvelope {
-                envelope,
-                class,
-                cause,
-                attempt_key: attempt_number,
-                term,
-            },
-        );
-        Ok(())
+        let outgoing = OutgoingEnvelope {
+            envelope,
+            class: MessageKind::RequestReply,
+            cause,
+            attempt_number,
+            term: self.term,
+        };
+        self.cluster
+            .router
+            .send(self.host.sim_state(), self.host.id(), to, outgoing);
     }
 
     /// Records the acknowledgement of a client operation, unless the response is an error. Returns the number that
@@ -123,11 +129,13 @@ fn infer_message_kind(header: &BodyHeader) -> MessageKind {
         ("gossip", MessageKind::AntiEntropy),
         ("sync", MessageKind::AntiEntropy),
     ];
+
     let kind = header.kind.to_ascii_lowercase();
     let inferred = KEYWORDS
         .iter()
         .find(|(keyword, _)| kind.contains(keyword))
         .map_or(MessageKind::Other, |(_, class)| *class);
+
     let is_response = ["_ok", "_reply", "_response", "_result", "_ack"]
         .iter()
         .any(|suffix| kind.ends_with(suffix));
@@ -164,6 +172,7 @@ mod tests {
             msg_id: None,
             in_reply_to,
         };
+
         assert_eq!(infer_message_kind(&header("request_vote", None)), MessageKind::Vote);
         assert_eq!(
             infer_message_kind(&header("request_vote_reply", None)),

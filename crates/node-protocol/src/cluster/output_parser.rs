@@ -3,10 +3,29 @@
 use super::raft_report::RaftReport;
 use serde::Deserialize;
 use serde_json::Value;
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 
 /// The maximum timer duration, in milliseconds (about a month).
 const MAX_TIMER_MS: f64 = 3e9;
+
+/// A mistake in a line that a lockstep node has written. The message follows the words "a line that".
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LineError {
+    #[error("is not JSON (write diagnostics to standard error or use a `log` action)")]
+    NotJson,
+    #[error("does not match the protocol ({})", describe_json_error(.0))]
+    InvalidField(serde_json::Error),
+    #[error("does not have exactly one of the fields dest, timer, save, sync, role, raft, log, done")]
+    NotOneAction,
+    #[error("sets `done` to false")]
+    DoneIsFalse,
+    #[error("has no `body`")]
+    MissingBody,
+    #[error("has a `body` without a `type` or with invalid IDs ({})", describe_json_error(.0))]
+    InvalidBody(serde_json::Error),
+    #[error("sets a timer for {after_ms} ms, outside the range 0 to {MAX_TIMER_MS:e}")]
+    TimerOutOfRange { after_ms: f64 },
+}
 
 /// The output of a node in response to one event.
 #[derive(Debug, Default)]
@@ -77,6 +96,17 @@ pub(crate) struct Envelope {
     pub header: BodyHeader,
 }
 
+impl Envelope {
+    pub(crate) fn new(src: impl Into<String>, dest: impl Into<String>, body: &Value) -> Envelope {
+        Envelope {
+            src: src.into(),
+            dest: dest.into(),
+            body: to_raw_value(body).expect("a `Value` is valid JSON"),
+            header: BodyHeader::from_body(body),
+        }
+    }
+}
+
 /// The reserved fields of a message body (see Maelstrom's `doc/protocol.md`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(expecting = "an object")]
@@ -125,87 +155,83 @@ struct OutputLine {
     done: Option<bool>,
 }
 
+impl OutputLine {
+    /// Returns the number of fields that each select a kind of line.
+    fn kind_count(&self) -> usize {
+        let present = [
+            self.dest.is_some(),
+            self.timer.is_some(),
+            self.save.is_some(),
+            self.sync.is_some(),
+            self.role.is_some(),
+            self.raft.is_some(),
+            self.log.is_some(),
+            self.done.is_some(),
+        ];
+        present.iter().filter(|is_present| **is_present).count()
+    }
+
+    /// Converts a line of exactly one kind, other than `raft` and `done`.
+    fn into_action(self) -> Result<NodeAction, LineError> {
+        if let Some(to) = self.dest {
+            let from = self.src;
+            let body = self.body.ok_or(LineError::MissingBody)?;
+            let header = serde_json::from_str(body.get()).map_err(LineError::InvalidBody)?;
+            return Ok(NodeAction::Send(RawMessage { from, to, body, header }));
+        }
+
+        if let Some(name) = self.timer {
+            return match self.after {
+                Some(after_ms) if !(0.0..=MAX_TIMER_MS).contains(&after_ms) => {
+                    Err(LineError::TimerOutOfRange { after_ms })
+                }
+                after_ms => Ok(NodeAction::Timer { name, after_ms }),
+            };
+        }
+
+        if let Some(key) = self.save {
+            let value = self.value.filter(|value| value.get() != "null");
+            return Ok(NodeAction::Save { key, value });
+        }
+
+        if let Some(name) = self.role {
+            let term = self.term.unwrap_or(0);
+            return Ok(NodeAction::Role { name, term });
+        }
+
+        match self.log {
+            Some(text) => Ok(NodeAction::Log(text)),
+            None => Ok(NodeAction::Sync),
+        }
+    }
+}
+
 /// Parses one line and appends its action to the output. Returns `true` if the line ends the output.
 ///
 /// # Errors
-/// Returns an error if the line is invalid. The error message is meant to follow the words "a line that".
-pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, String> {
+/// Returns an error if the line is invalid.
+pub(crate) fn parse_line(output: &mut NodeOutput, text: &str) -> Result<bool, LineError> {
+    // The most frequent line needs no parsing.
     if text == r#"{"done":true}"# {
         return Ok(true);
     }
-    let line: OutputLine = serde_json::from_str(text).map_err(|error| match error.classify() {
-        serde_json::error::Category::Data => format!("does not match the protocol ({})", describe_json_error(&error)),
-        _ => "is not JSON (write diagnostics to standard error or use a `log` action)".to_owned(),
-    })?;
-    let present = [
-        line.dest.is_some(),
-        line.timer.is_some(),
-        line.save.is_some(),
-        line.sync.is_some(),
-        line.role.is_some(),
-        line.raft.is_some(),
-        line.log.is_some(),
-        line.done.is_some(),
-    ];
-    if present.iter().filter(|present| **present).count() != 1 {
-        return Err("does not have exactly one of the fields dest, timer, save, sync, role, raft, log, done".into());
-    }
-    let action = match line {
-        OutputLine { done: Some(done), .. } => {
-            return if done {
-                Ok(true)
-            } else {
-                Err("sets `done` to false".into())
-            };
-        }
-        OutputLine {
-            src: from,
-            dest: Some(to),
-            body,
-            ..
-        } => {
-            let body = body.ok_or("has no `body`")?;
-            let header: BodyHeader = serde_json::from_str(body.get()).map_err(|error| {
-                format!(
-                    "has a `body` without a `type` or with invalid IDs ({})",
-                    describe_json_error(&error)
-                )
-            })?;
-            NodeAction::Send(RawMessage { from, to, body, header })
-        }
-        OutputLine {
-            timer: Some(name),
-            after,
-            ..
-        } => {
-            if let Some(after) = after.filter(|after| !(0.0..=MAX_TIMER_MS).contains(after)) {
-                return Err(format!(
-                    "sets a timer for {after} ms, outside the range 0 to {MAX_TIMER_MS:e}"
-                ));
-            }
-            NodeAction::Timer { name, after_ms: after }
-        }
-        OutputLine {
-            save: Some(key), value, ..
-        } => NodeAction::Save {
-            key,
-            value: value.filter(|value| value.get() != "null"),
-        },
-        OutputLine {
-            role: Some(role), term, ..
-        } => NodeAction::Role {
-            name: role,
-            term: term.unwrap_or(0),
-        },
-        OutputLine { raft: Some(report), .. } => {
-            output.reports.push(report);
-            output.text.extend([text, " "]);
-            return Ok(false);
-        }
-        OutputLine { log: Some(text), .. } => NodeAction::Log(text),
-        _ => NodeAction::Sync,
+
+    let line: OutputLine = match serde_json::from_str(text) {
+        Ok(line) => line,
+        Err(error) if error.is_data() => return Err(LineError::InvalidField(error)),
+        Err(_) => return Err(LineError::NotJson),
     };
-    output.actions.push(action);
+    if line.kind_count() != 1 {
+        return Err(LineError::NotOneAction);
+    }
+    if let Some(done) = line.done {
+        return if done { Ok(true) } else { Err(LineError::DoneIsFalse) };
+    }
+
+    match line.raft {
+        Some(report) => output.reports.push(report),
+        None => output.actions.push(line.into_action()?),
+    }
     output.text.extend([text, " "]);
     Ok(false)
 }
@@ -217,6 +243,7 @@ pub(crate) fn describe_json_error(error: &serde_json::Error) -> String {
     let Some((found, expected)) = problem.rsplit_once(", expected ") else {
         return problem.to_owned();
     };
+
     let expected = match expected {
         "u64" => "a non-negative integer",
         "i64" => "an integer",
@@ -232,7 +259,9 @@ mod tests {
     use super::*;
 
     fn parse_error(text: &str) -> String {
-        parse_line(&mut NodeOutput::default(), text).expect_err(text)
+        parse_line(&mut NodeOutput::default(), text)
+            .expect_err(text)
+            .to_string()
     }
 
     #[test]
@@ -248,16 +277,21 @@ mod tests {
             r#"{"role": "leader", "term": 4}"#,
             r#"{"log": "hello"}"#,
         ];
-        assert!(lines.iter().all(|line| parse_line(&mut output, line) == Ok(false)));
-        assert_eq!(parse_line(&mut output, r#"{"done": true}"#), Ok(true));
+
+        for line in lines {
+            let is_done = parse_line(&mut output, line).unwrap();
+            assert!(!is_done, "{line}");
+        }
+        let is_done = parse_line(&mut output, r#"{"done": true}"#).unwrap();
+        assert!(is_done);
         assert_eq!(output.actions.len(), lines.len());
+
         let NodeAction::Send(RawMessage { from, to, body, header }) = &output.actions[0] else {
             panic!("{output:?}")
         };
-        assert_eq!(
-            (from.as_deref(), to.as_str(), body.get()),
-            (Some("n1"), "n2", r#"{"type": "ping", "msg_id": 3, "x": [1, 2]}"#)
-        );
+        assert_eq!(from.as_deref(), Some("n1"));
+        assert_eq!(to, "n2");
+        assert_eq!(body.get(), r#"{"type": "ping", "msg_id": 3, "x": [1, 2]}"#);
         assert_eq!(
             *header,
             BodyHeader {
@@ -266,6 +300,7 @@ mod tests {
                 in_reply_to: None
             }
         );
+
         assert!(matches!(&output.actions[2], NodeAction::Timer { after_ms: None, .. }));
         assert!(matches!(&output.actions[4], NodeAction::Save { value: None, .. }));
     }

@@ -1,13 +1,12 @@
 //! A process group, which contains a process and its descendants. The group is killed on request, or at the latest when
 //! the simulator exits for any reason.
 
-use super::EnvironmentError;
+use super::error::EnvironmentError;
 use super::interruptible_pipe::InterruptiblePipe;
 #[cfg(unix)]
 use super::orphan_guard::GuardedGroup;
 #[cfg(unix)]
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
-use std::ffi::OsStr;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
@@ -19,11 +18,25 @@ use std::sync::{Arc, OnceLock};
 pub const SALT_VAR: &str = "SCHISM_COURSE_SALT";
 
 /// The standard input, output and error of a process.
-pub(crate) type StdioPipes = (
-    InterruptiblePipe<ChildStdin>,
-    InterruptiblePipe<ChildStdout>,
-    InterruptiblePipe<ChildStderr>,
-);
+pub(crate) struct StdioPipes {
+    pub stdin: InterruptiblePipe<ChildStdin>,
+    pub stdout: InterruptiblePipe<ChildStdout>,
+    pub stderr: InterruptiblePipe<ChildStderr>,
+}
+
+impl StdioPipes {
+    fn take(process: &mut Child, is_terminated: &Arc<AtomicBool>) -> io::Result<StdioPipes> {
+        let stdin = process.stdin.take().expect("the stream is a pipe");
+        let stdout = process.stdout.take().expect("the stream is a pipe");
+        let stderr = process.stderr.take().expect("the stream is a pipe");
+
+        Ok(StdioPipes {
+            stdin: InterruptiblePipe::new_writer(stdin, is_terminated)?,
+            stdout: InterruptiblePipe::new(stdout, is_terminated),
+            stderr: InterruptiblePipe::new(stderr, is_terminated),
+        })
+    }
+}
 
 /// A wrapper that starts programs in a sandbox.
 pub struct SandboxLauncher {
@@ -38,6 +51,39 @@ static LAUNCHER: OnceLock<SandboxLauncher> = OnceLock::new();
 /// Sets the launcher for all subsequently started programs. Only the first call has an effect.
 pub fn set_launcher(launcher: SandboxLauncher) {
     LAUNCHER.get_or_init(|| launcher);
+}
+
+/// Returns the command that runs `argv` as `node`, behind the arguments `prefix` of a launcher.
+fn node_command(prefix: &[String], argv: &[String], node: &str) -> Command {
+    // Resolving an interpreter runs it without the launcher, so a path into a submission must not be resolved.
+    let program = PathBuf::from(&argv[0]);
+    let program = if argv[0].contains('/') {
+        program
+    } else {
+        schism_process::resolve_interpreter(program)
+    };
+
+    let mut command = match prefix {
+        [] => Command::new(program),
+        [launcher, launcher_arguments @ ..] => {
+            let mut command = Command::new(launcher);
+            command.args(launcher_arguments).arg(program);
+            command
+        }
+    };
+    command
+        .args(&argv[1..])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+
+    // Without a fixed hash seed, Python iterates over sets of strings in a different order in each run.
+    command.env("PYTHONHASHSEED", "0").env("SCHISM_NODE", node);
+    // Graded programs must not be able to derive the held-out seeds.
+    command.env_remove(SALT_VAR);
+    #[cfg(unix)]
+    std::os::unix::process::CommandExt::process_group(&mut command, 0);
+    command
 }
 
 /// A running process and, on Unix, the process group that it leads.
@@ -56,64 +102,31 @@ impl ProcessGroup {
     /// # Errors
     /// Returns an error if the program does not exist or cannot be started.
     pub(crate) fn spawn(argv: &[String], node: &str) -> Result<(ProcessGroup, StdioPipes), EnvironmentError> {
-        let launcher = LAUNCHER.get();
-        // Resolving an interpreter runs it without the launcher, so a path into a submission must not be resolved.
-        let program = PathBuf::from(&argv[0]);
-        let program = if argv[0].contains('/') {
-            program
-        } else {
-            schism_process::resolve_interpreter(program)
+        let spawned = match LAUNCHER.get() {
+            Some(launcher) => (launcher.spawn)(&mut node_command(&launcher.prefix, argv, node)),
+            None => node_command(&[], argv, node).spawn(),
         };
-        let prefix = launcher
-            .into_iter()
-            .flat_map(|launcher| &launcher.prefix)
-            .map(OsStr::new);
-        let mut arguments = prefix
-            .chain([program.as_os_str()])
-            .chain(argv[1..].iter().map(OsStr::new));
-        let mut command = Command::new(arguments.next().expect("the command line is not empty"));
-        command
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        // Without a fixed hash seed, Python iterates over sets of strings in a different order in each run.
-        command.env("PYTHONHASHSEED", "0").env("SCHISM_NODE", node);
-        // Graded programs must not be able to derive the held-out seeds.
-        command.env_remove(SALT_VAR);
-        #[cfg(unix)]
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let spawn = launcher.map_or(Command::spawn as fn(&mut Command) -> io::Result<Child>, |launcher| {
-            launcher.spawn
-        });
-        let mut process = spawn(&mut command).map_err(|error| match error.kind() {
-            ErrorKind::NotFound => EnvironmentError(format!(
-                "program `{}` not found; install it, add it to PATH or specify its full path",
-                argv[0]
-            )),
-            _ => EnvironmentError(format!("cannot start `{}`: {error}", argv.join(" "))),
+        let mut process = spawned.map_err(|error| match error.kind() {
+            ErrorKind::NotFound => EnvironmentError::NotFound {
+                program: argv[0].clone(),
+            },
+            _ => EnvironmentError::Spawn {
+                command: argv.join(" "),
+                error,
+            },
         })?;
-        let streams = (process.stdin.take(), process.stdout.take(), process.stderr.take());
-        let (Some(stdin), Some(stdout), Some(stderr)) = streams else {
-            unreachable!("all three streams are pipes")
-        };
         #[cfg(unix)]
         let guarded = Some(GuardedGroup::new(Pid::from_child(&process)));
+
         let is_terminated = Arc::default();
-        let stdin = InterruptiblePipe::new_writer(stdin, &is_terminated)
-            .map_err(|error| EnvironmentError(format!("cannot set up the pipe to a node: {error}")))?;
-        let streams = (
-            stdin,
-            InterruptiblePipe::new(stdout, &is_terminated),
-            InterruptiblePipe::new(stderr, &is_terminated),
-        );
+        let pipes = StdioPipes::take(&mut process, &is_terminated).map_err(EnvironmentError::Pipe)?;
         let group = ProcessGroup {
             process,
             #[cfg(unix)]
             guarded,
             is_terminated,
         };
-        Ok((group, streams))
+        Ok((group, pipes))
     }
 
     /// Returns `true` if the process has exited. The process is not reaped, so its ID stays reserved and its group can

@@ -11,6 +11,39 @@ use std::collections::BTreeMap;
 /// The maximum number of entries after the snapshot.
 const MAX_LOG_ENTRIES: usize = 100_000;
 
+/// A report that is incomplete or contradicts itself.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReportError {
+    #[error("the first report of a process must have `role`, `term` and `voted_for`")]
+    MissingElectionState,
+    #[error("the first report of a process must have the whole log; leave out `log_from`")]
+    PartialFirstLog,
+    #[error("`{field}` names `{}`, which is not a node", abbreviate(name))]
+    UnknownNode { field: &'static str, name: String },
+    #[error("`log_from` is {from}, but must be from {min} to {max}")]
+    LogFromOutOfRange { from: u64, min: u64, max: u64 },
+    #[error("the log has more than {MAX_LOG_ENTRIES} entries after the snapshot")]
+    LogTooLong,
+    #[error("`log` has an entry of term 0; leave out the placeholder at index 0")]
+    PlaceholderEntry,
+    #[error(
+        "the entry `{}` is neither a list that starts with its term nor an object with a `term`",
+        abbreviate(entry)
+    )]
+    EntryWithoutTerm { entry: String },
+    #[error(
+        "`commit_index` is {commit_index}, but the log ends at index {last_index}; the first entry has index 1, and a \
+         node commits only entries that it has (Raft paper, figure 2)"
+    )]
+    CommitBeyondLog { commit_index: u64, last_index: u64 },
+    #[error("`snapshot_index` {index} and `snapshot_term` {term} do not identify a log entry")]
+    InvalidSnapshot { index: u64, term: u64 },
+    #[error(
+        "`snapshot_index` went from {old} back to {new}; a node must ignore an older snapshot (Raft paper, figure 13)"
+    )]
+    OlderSnapshot { old: u64, new: u64 },
+}
+
 /// The body of a `raft` action. A missing field is unchanged.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object")]
@@ -30,6 +63,32 @@ pub(crate) struct RaftReport {
     election_timer: Option<String>,
 }
 
+impl RaftReport {
+    /// Returns the snapshot that the node has after this report.
+    fn snapshot(&self, previous: SnapshotEnd) -> Result<SnapshotEnd, ReportError> {
+        let index = self.snapshot_index.unwrap_or(previous.index);
+        let term = self.snapshot_term.unwrap_or(previous.term);
+
+        if index > u64::from(u32::MAX) || (index > 0 && term == 0) {
+            return Err(ReportError::InvalidSnapshot { index, term });
+        }
+        if index < previous.index {
+            return Err(ReportError::OlderSnapshot {
+                old: previous.index,
+                new: index,
+            });
+        }
+        Ok(SnapshotEnd { index, term })
+    }
+}
+
+/// The last entry that a snapshot covers. Index 0 means that there is no snapshot.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+struct SnapshotEnd {
+    index: u64,
+    term: u64,
+}
+
 /// Distinguishes a field that is `null` from one that is missing.
 fn deserialize_present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<String>>, D::Error> {
     Option::deserialize(field).map(Some)
@@ -46,14 +105,18 @@ pub(crate) struct ReportContext<'a> {
 }
 
 impl ReportContext<'_> {
-    fn resolve(&self, field: &str, name: &str) -> Result<HostId, String> {
-        (self.node_by_name)(name).ok_or_else(|| format!("`{field}` names `{}`, which is not a node", abbreviate(name)))
+    fn resolve(&self, field: &'static str, name: String) -> Result<HostId, ReportError> {
+        (self.node_by_name)(&name).ok_or(ReportError::UnknownNode { field, name })
     }
 
-    fn resolve_keys(&self, field: &str, indices: BTreeMap<String, u64>) -> Result<BTreeMap<HostId, u64>, String> {
+    fn resolve_keys(
+        &self,
+        field: &'static str,
+        indices: BTreeMap<String, u64>,
+    ) -> Result<BTreeMap<HostId, u64>, ReportError> {
         indices
             .into_iter()
-            .map(|(name, index)| Ok((self.resolve(field, &name)?, index)))
+            .map(|(name, index)| Ok((self.resolve(field, name)?, index)))
             .collect()
     }
 
@@ -70,62 +133,59 @@ impl ReportContext<'_> {
 /// A reported log.
 #[derive(Debug, Default)]
 pub(crate) struct ReportedLog {
-    snapshot_index: u64,
-    snapshot_term: u64,
+    snapshot: SnapshotEnd,
     /// The entries after the snapshot.
     entries: Vec<Entry>,
 }
 
 impl ReportedLog {
     fn last_index(&self) -> u64 {
-        self.snapshot_index + self.entries.len() as u64
+        self.snapshot.index + self.entries.len() as u64
     }
 
     fn entry(&self, index: u64) -> Option<Entry> {
-        self.entries
-            .get(index.checked_sub(self.snapshot_index + 1)? as usize)
-            .copied()
+        let offset = index.checked_sub(self.snapshot.index + 1)?;
+        self.entries.get(offset as usize).copied()
     }
 
     fn term_at(&self, index: u64) -> Option<u64> {
-        if index == self.snapshot_index {
-            Some(self.snapshot_term)
+        if index == self.snapshot.index {
+            Some(self.snapshot.term)
         } else {
             self.entry(index).map(|entry| entry.term)
         }
     }
 
     fn position(&self, index: u64, context: &ReportContext) -> Option<LogPosition> {
-        self.term_at(index)
-            .filter(|_| index > 0)
-            .map(|term| context.position(term, index))
+        if index == 0 {
+            return None;
+        }
+        Some(context.position(self.term_at(index)?, index))
     }
 
     /// Replaces the snapshot, and returns `true` if it ends at an entry of this log.
-    fn replace_snapshot(&mut self, index: u64, term: u64) -> bool {
-        let is_compaction = self.term_at(index) == Some(term);
-        let covered = index.checked_sub(self.snapshot_index).unwrap_or(u64::MAX);
+    fn replace_snapshot(&mut self, snapshot: SnapshotEnd) -> bool {
+        let is_compaction = self.term_at(snapshot.index) == Some(snapshot.term);
+
+        // After a restart, the snapshot may be an older one. No entry follows that directly.
+        let covered = snapshot.index.checked_sub(self.snapshot.index).unwrap_or(u64::MAX);
         self.entries.drain(..covered.min(self.entries.len() as u64) as usize);
-        (self.snapshot_index, self.snapshot_term) = (index, term);
+        self.snapshot = snapshot;
         is_compaction
     }
 
     /// Replaces the entries from index `from` onwards. Returns the last index that is unchanged.
-    fn replace_entries(&mut self, from: u64, entries: &[Entry]) -> Result<u64, String> {
-        let allowed = self.snapshot_index + 1..=self.last_index() + 1;
-        if !allowed.contains(&from) {
-            return Err(format!(
-                "`log_from` is {from}, but must be from {} to {}",
-                allowed.start(),
-                allowed.end()
-            ));
+    fn replace_entries(&mut self, from: u64, entries: &[Entry]) -> Result<u64, ReportError> {
+        let min = self.snapshot.index + 1;
+        let max = self.last_index() + 1;
+        if !(min..=max).contains(&from) {
+            return Err(ReportError::LogFromOutOfRange { from, min, max });
         }
-        let kept = (from - allowed.start()) as usize;
+        let kept = (from - min) as usize;
         if kept + entries.len() > MAX_LOG_ENTRIES {
-            return Err(format!(
-                "the log has more than {MAX_LOG_ENTRIES} entries after the snapshot"
-            ));
+            return Err(ReportError::LogTooLong);
         }
+
         let unchanged = (from..)
             .zip(entries)
             .take_while(|(index, entry)| self.entry(*index) == Some(**entry))
@@ -134,6 +194,73 @@ impl ReportedLog {
         self.entries.extend(entries);
         Ok(from - 1 + unchanged as u64)
     }
+
+    /// Applies the first report of a process, and returns the events that describe what has survived its restart.
+    fn recover(&mut self, report: &RaftReport, context: &ReportContext) -> Result<Vec<EventKind>, ReportError> {
+        let snapshot = report.snapshot(SnapshotEnd::default())?;
+        let first_index = snapshot.index + 1;
+        if report.log_from.is_some_and(|from| from != first_index) {
+            return Err(ReportError::PartialFirstLog);
+        }
+
+        let mut events = Vec::new();
+        if snapshot != self.snapshot || snapshot.index > 0 {
+            self.replace_snapshot(snapshot);
+            let upto = self.position(snapshot.index, context);
+            events.push(EventKind::Restored { upto });
+        }
+
+        let unchanged = self.replace_entries(first_index, report.log.as_deref().unwrap_or_default())?;
+        let last = self.position(unchanged, context);
+        events.push(EventKind::FoundLog { last });
+        events.extend(self.appends_after(unchanged, context));
+        Ok(events)
+    }
+
+    /// Applies a later report of a process.
+    fn update(&mut self, report: &RaftReport, context: &ReportContext) -> Result<LogChanges, ReportError> {
+        let mut events = Vec::new();
+        let mut purge = None;
+
+        let snapshot = report.snapshot(self.snapshot)?;
+        if snapshot != self.snapshot {
+            let is_compaction = self.replace_snapshot(snapshot);
+            match self.position(snapshot.index, context) {
+                Some(upto) if is_compaction => purge = Some(EventKind::Purge { upto }),
+                upto => events.push(EventKind::SnapshotInstalled { upto, payload: 0 }),
+            }
+        }
+
+        if let Some(entries) = &report.log {
+            let old_last = self.last_index();
+            let unchanged = self.replace_entries(report.log_from.unwrap_or(snapshot.index + 1), entries)?;
+            if unchanged < old_last {
+                // Entries that conflict with a snapshot must be gone when it is installed, and one report shows both at
+                // once.
+                events.insert(0, EventKind::Truncate { from: unchanged + 1 });
+            }
+            events.extend(self.appends_after(unchanged, context));
+        }
+        Ok(LogChanges { events, purge })
+    }
+
+    /// Returns an `Append` event for each entry after the index `last`.
+    fn appends_after(&self, last: u64, context: &ReportContext) -> impl Iterator<Item = EventKind> {
+        let entries = &self.entries[(last - self.snapshot.index) as usize..];
+        (last + 1..).zip(entries).map(|(index, entry)| EventKind::Append {
+            at: context.position(entry.term, index),
+            payload: entry.hash,
+            command: None,
+        })
+    }
+}
+
+/// The effect of one report on a log.
+struct LogChanges {
+    /// The changes that precede a commit.
+    events: Vec<EventKind>,
+    /// The compaction that follows it.
+    purge: Option<EventKind>,
 }
 
 /// A log entry, reduced while it is parsed so that a large report takes little memory.
@@ -145,25 +272,23 @@ struct Entry {
 }
 
 impl TryFrom<Value> for Entry {
-    type Error = String;
+    type Error = ReportError;
 
-    fn try_from(entry: Value) -> Result<Entry, String> {
+    fn try_from(entry: Value) -> Result<Entry, ReportError> {
         let term = entry
             .get(0)
             .or_else(|| entry.get("term"))
             .or_else(|| entry.get("Term"))
             .and_then(Value::as_u64);
+
         let text = entry.to_string();
         match term {
             Some(term @ 1..) => Ok(Entry {
                 term,
                 hash: schism::rng::hash_bytes(0, text.as_bytes()),
             }),
-            Some(0) => Err("`log` has an entry of term 0; leave out the placeholder at index 0".to_owned()),
-            None => Err(format!(
-                "the entry `{}` is neither a list that starts with its term nor an object with a `term`",
-                abbreviate(&text)
-            )),
+            Some(0) => Err(ReportError::PlaceholderEntry),
+            None => Err(ReportError::EntryWithoutTerm { entry: text }),
         }
     }
 }
@@ -194,65 +319,92 @@ impl ReportedState {
         mut report: RaftReport,
         log: &mut ReportedLog,
         context: &ReportContext,
-    ) -> Result<Vec<EventKind>, String> {
+    ) -> Result<Vec<EventKind>, ReportError> {
         let is_first = self.role.is_none();
-        if is_first && (report.role.is_none() || report.term.is_none() || report.voted_for.is_none()) {
-            return Err("the first report of a process must have `role`, `term` and `voted_for`".to_owned());
+        let has_election_state = report.role.is_some() && report.term.is_some() && report.voted_for.is_some();
+        if is_first && !has_election_state {
+            return Err(ReportError::MissingElectionState);
         }
-        let old_commit = self.commit_index;
+
+        // A process recovers its log before it takes a role. Afterwards, the role changes before the log.
         let election = self.update_election_state(&mut report, context)?;
-        let (changes, purge) = update_log(log, &report, is_first, context)?;
-        let mut events = if is_first {
-            [changes, election]
+        let (mut events, purge) = if is_first {
+            let recovery = log.recover(&report, context)?;
+            ([recovery, election].concat(), None)
         } else {
-            [election, changes]
-        }
-        .concat();
-        // A snapshot holds only committed entries.
-        self.commit_index = report.commit_index.unwrap_or(old_commit).max(log.snapshot_index);
-        if self.commit_index > log.last_index() {
-            return Err(format!(
-                "`commit_index` is {}, but the log ends at index {}; the first entry has index 1, and a node commits \
-                 only entries that it has (Raft paper, figure 2)",
-                self.commit_index,
-                log.last_index()
-            ));
-        }
+            let changes = log.update(&report, context)?;
+            ([election, changes.events].concat(), changes.purge)
+        };
+
+        let old_commit = self.commit_index;
+        self.update_commit_index(&report, log)?;
         self.update_progress(report, context, &mut events)?;
-        if self.commit_index != old_commit {
-            events.extend(
-                log.position(self.commit_index, context)
-                    .map(|upto| EventKind::Commit { upto }),
-            );
+
+        if self.commit_index != old_commit
+            && let Some(upto) = log.position(self.commit_index, context)
+        {
+            events.push(EventKind::Commit { upto });
         }
-        events.extend(purge);
+        if let Some(purge) = purge {
+            events.push(purge);
+        }
         Ok(events)
+    }
+
+    fn update_commit_index(&mut self, report: &RaftReport, log: &ReportedLog) -> Result<(), ReportError> {
+        // A snapshot holds only committed entries.
+        self.commit_index = report.commit_index.unwrap_or(self.commit_index).max(log.snapshot.index);
+        if self.commit_index > log.last_index() {
+            return Err(ReportError::CommitBeyondLog {
+                commit_index: self.commit_index,
+                last_index: log.last_index(),
+            });
+        }
+        Ok(())
+    }
+
+    fn vote_event(&self, node: HostId) -> EventKind {
+        EventKind::Vote {
+            term: self.term,
+            candidate: self.voted_for.unwrap_or(HostId::WORLD),
+            committed: self.is_leader() && self.voted_for == Some(node),
+        }
     }
 
     fn is_leader(&self) -> bool {
         self.role.as_deref().map(parse_role) == Some(Role::Leader)
     }
 
+    /// Takes the term, role, vote and election timer from a report, and returns the events for their changes.
     fn update_election_state(
         &mut self,
         report: &mut RaftReport,
         context: &ReportContext,
-    ) -> Result<Vec<EventKind>, String> {
-        let vote = |state: &ReportedState| EventKind::Vote {
-            term: state.term,
-            candidate: state.voted_for.unwrap_or(HostId::WORLD),
-            committed: state.is_leader() && state.voted_for == Some(context.node),
-        };
-        let (old_vote, old_role, old_term) = (vote(self), self.role.clone(), self.term);
+    ) -> Result<Vec<EventKind>, ReportError> {
+        let old_vote = self.vote_event(context.node);
+        let old_role = self.role.clone();
+        let old_term = self.term;
+
         self.term = report.term.unwrap_or(self.term);
-        self.role = report.role.take().or(self.role.take());
-        self.election_timer = report.election_timer.take().or(self.election_timer.take());
-        if let Some(name) = report.voted_for.take() {
-            let name = name.filter(|name| !name.is_empty());
-            self.voted_for = name.map(|name| context.resolve("voted_for", &name)).transpose()?;
+        if let Some(role) = report.role.take() {
+            self.role = Some(role);
         }
-        let mut events = Vec::from_iter((old_role.is_none() || vote(self) != old_vote).then(|| vote(self)));
-        if (&self.role, self.term) != (&old_role, old_term) {
+        if let Some(timer) = report.election_timer.take() {
+            self.election_timer = Some(timer);
+        }
+        if let Some(candidate) = report.voted_for.take() {
+            self.voted_for = match candidate {
+                Some(name) if !name.is_empty() => Some(context.resolve("voted_for", name)?),
+                _ => None,
+            };
+        }
+
+        let mut events = Vec::new();
+        let vote = self.vote_event(context.node);
+        if old_role.is_none() || vote != old_vote {
+            events.push(vote);
+        }
+        if self.role != old_role || self.term != old_term {
             let role = parse_role(self.role.as_deref().unwrap_or_default());
             events.push(EventKind::Role {
                 role,
@@ -264,18 +416,20 @@ impl ReportedState {
         Ok(events)
     }
 
+    /// Takes the indices of the followers from a report. A leader adds an event for each follower whose indices are new.
     fn update_progress(
         &mut self,
         report: RaftReport,
         context: &ReportContext,
         events: &mut Vec<EventKind>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ReportError> {
         if let Some(indices) = report.next_index {
             self.next_index = context.resolve_keys("next_index", indices)?;
         }
         if let Some(indices) = report.match_index {
             self.match_index = context.resolve_keys("match_index", indices)?;
         }
+
         if !self.is_leader() {
             return Ok(());
         }
@@ -288,71 +442,13 @@ impl ReportedState {
                 next_index,
                 match_index,
             };
-            events.extend((self.progress.insert(follower, event) != Some(event)).then_some(event));
+            let previous = self.progress.insert(follower, event);
+            if previous != Some(event) {
+                events.push(event);
+            }
         }
         Ok(())
     }
-}
-
-/// Applies a report to `log`. Returns the changes that precede a commit, and the compaction that follows it.
-fn update_log(
-    log: &mut ReportedLog,
-    report: &RaftReport,
-    is_first: bool,
-    context: &ReportContext,
-) -> Result<(Vec<EventKind>, Option<EventKind>), String> {
-    let old_snapshot = (log.snapshot_index, log.snapshot_term);
-    let default = if is_first { (0, 0) } else { old_snapshot };
-    let (index, term) = (
-        report.snapshot_index.unwrap_or(default.0),
-        report.snapshot_term.unwrap_or(default.1),
-    );
-    if index > u64::from(u32::MAX) || index > 0 && term == 0 {
-        return Err(format!(
-            "`snapshot_index` {index} and `snapshot_term` {term} do not identify a log entry"
-        ));
-    }
-    if index < default.0 {
-        return Err(format!(
-            "`snapshot_index` went from {} back to {index}; a node must ignore an older snapshot (Raft paper, \
-             figure 13)",
-            default.0
-        ));
-    }
-    if is_first && report.log_from.is_some_and(|from| from != index + 1) {
-        return Err("the first report of a process must have the whole log; leave out `log_from`".to_owned());
-    }
-    let (mut events, mut purge) = (Vec::new(), None);
-    if (index, term) != old_snapshot || is_first && index > 0 {
-        let is_compaction = log.replace_snapshot(index, term);
-        match log.position(index, context) {
-            upto if is_first => events.push(EventKind::Restored { upto }),
-            Some(upto) if is_compaction => purge = Some(EventKind::Purge { upto }),
-            upto => events.push(EventKind::SnapshotInstalled { upto, payload: 0 }),
-        }
-    }
-    let old_last = log.last_index();
-    let unchanged = match report.log.as_deref().or(is_first.then_some(&[])) {
-        Some(entries) => log.replace_entries(report.log_from.unwrap_or(index + 1), entries)?,
-        None => old_last,
-    };
-    if is_first {
-        events.push(EventKind::FoundLog {
-            last: log.position(unchanged, context),
-        });
-    } else if unchanged < old_last {
-        // Entries that conflict with a snapshot must be gone when it is installed, and one report shows both at once.
-        events.insert(0, EventKind::Truncate { from: unchanged + 1 });
-    }
-    let appended = (unchanged + 1..).zip(&log.entries[(unchanged - index) as usize..]);
-    events.extend(
-        appended.map(|(index, &Entry { term, hash: payload })| EventKind::Append {
-            at: context.position(term, index),
-            payload,
-            command: None,
-        }),
-    );
-    Ok((events, purge))
 }
 
 /// Converts a role name reported by a node to a [`Role`]. Unrecognized names are treated as follower.
@@ -371,22 +467,32 @@ mod tests {
     const START: &str = r#"{"role":"follower","term":2,"voted_for":null,"log":[[1,"a"],[1,"b"],[2,"c"]]}"#;
 
     /// Applies the reports of n1, each list in a new process, and summarizes the events of the last report.
-    fn last_events(processes: &[&[&str]]) -> Result<String, String> {
+    fn last_events(processes: &[&[&str]]) -> Result<String, Box<dyn std::error::Error>> {
         let node_by_name = |name: &str| name.strip_prefix('n')?.parse().ok().map(HostId);
         let context = ReportContext {
             node: HostId(1),
             node_by_name: &node_by_name,
             leader_of: &|_| None,
         };
-        let (mut log, mut events) = (ReportedLog::default(), Vec::new());
+
+        let mut log = ReportedLog::default();
+        let mut events = Vec::new();
         for reports in processes {
             let mut state = ReportedState::default();
             for report in *reports {
-                let report = serde_json::from_str(report).map_err(|error| error.to_string())?;
+                let report = serde_json::from_str(report)?;
                 events = state.apply(report, &mut log, &context)?;
             }
         }
-        let summarize = |event: &EventKind| match *event {
+        Ok(events.iter().map(summarize).collect::<Vec<_>>().join(", "))
+    }
+
+    fn error_message(processes: &[&[&str]]) -> String {
+        last_events(processes).unwrap_err().to_string()
+    }
+
+    fn summarize(event: &EventKind) -> String {
+        match *event {
             EventKind::Vote { term, candidate, .. } => format!("vote {term}/{}", candidate.0),
             EventKind::Role { role, .. } => format!("{role:?}"),
             EventKind::Append { at, .. } => format!("append {}", at.index),
@@ -399,8 +505,7 @@ mod tests {
                 follower, match_index, ..
             } => format!("match {follower} {match_index}"),
             other => panic!("unexpected {other:?}"),
-        };
-        Ok(events.iter().map(summarize).collect::<Vec<_>>().join(", "))
+        }
     }
 
     #[test]
@@ -429,41 +534,34 @@ mod tests {
 
     #[test]
     fn first_report_after_a_restart_shows_what_survived() {
-        let empty = r#"{"role":"follower","term":0,"voted_for":null}"#;
         assert_eq!(
             last_events(&[&[START], &[START]]).unwrap(),
             "found 3, vote 2/0, Follower"
         );
+
+        let empty = r#"{"role":"follower","term":0,"voted_for":null}"#;
         assert_eq!(
             last_events(&[&[START], &[empty]]).unwrap(),
             "found 0, vote 0/0, Follower"
         );
+
         let replaced = r#"{"log_from":3,"log":[[3,"d"]]}"#;
         assert_eq!(
             last_events(&[&[START, replaced], &[START]]).unwrap(),
             "found 2, append 3, vote 2/0, Follower"
         );
+
         let inherited = r#"{"role":"follower","term":2,"voted_for":null,"log_from":4,"log":[]}"#;
-        assert!(
-            last_events(&[&[START], &[inherited]])
-                .unwrap_err()
-                .contains("the whole log")
-        );
+        assert!(error_message(&[&[START], &[inherited]]).contains("the whole log"));
     }
 
     #[test]
     fn invalid_reports_are_rejected_with_a_reason() {
-        assert!(
-            last_events(&[&[r#"{"role":"follower","term":0}"#]])
-                .unwrap_err()
-                .contains("`voted_for`")
-        );
+        assert!(error_message(&[&[r#"{"role":"follower","term":0}"#]]).contains("`voted_for`"));
+
         let long = serde_json::json!({ "log_from": 2, "log": vec![[1]; MAX_LOG_ENTRIES] }).to_string();
-        assert!(
-            last_events(&[&[START, &long]])
-                .unwrap_err()
-                .contains("more than 100000 entries")
-        );
+        assert!(error_message(&[&[START, &long]]).contains("more than 100000 entries"));
+
         for (report, expected) in [
             (r#"{"voted_for":"me"}"#, "`me`, which is not a node"),
             (r#"{"log":[[0,null]]}"#, "placeholder"),
@@ -472,7 +570,7 @@ mod tests {
             (r#"{"commit_index":4}"#, "the log ends at index 3"),
             (r#"{"snapshot_index":2}"#, "`snapshot_term` 0"),
         ] {
-            let error = last_events(&[&[START, report]]).unwrap_err();
+            let error = error_message(&[&[START, report]]);
             assert!(error.contains(expected), "{report}: {error}");
         }
     }

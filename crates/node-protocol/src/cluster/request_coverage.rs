@@ -10,12 +10,14 @@ use std::collections::BTreeMap;
 pub(super) fn find_unsuccessful_requests(exchanges: &BTreeMap<u32, RequestExchange>) -> Vec<String> {
     let mut has_succeeded: BTreeMap<String, bool> = BTreeMap::new();
     for exchange in exchanges.values() {
-        let (kind, is_success) = match exchange.request_type() {
-            "cas" => ("`cas`".to_owned(), exchange.outcome == Some(Response::Swapped)),
-            other => (format!("`{other}`"), exchange.outcome.is_some()),
+        let kind = exchange.request_type();
+        let is_success = match kind {
+            "cas" => exchange.outcome == Some(Response::Swapped),
+            _ => exchange.outcome.is_some(),
         };
-        *has_succeeded.entry(kind).or_default() |= is_success;
+        *has_succeeded.entry(format!("`{kind}`")).or_default() |= is_success;
     }
+
     // A cas that creates a key says nothing about one that replaces a value, unless all of those were answered.
     let replacing = || {
         exchanges
@@ -26,6 +28,7 @@ pub(super) fn find_unsuccessful_requests(exchanges: &BTreeMap<u32, RequestExchan
         let has_swapped = replacing().any(|cas| cas.outcome == Some(Response::Swapped));
         has_succeeded.insert("value-replacing `cas`".to_owned(), has_swapped);
     }
+
     let unsuccessful = has_succeeded.into_iter().filter(|(_, has_succeeded)| !has_succeeded);
     unsuccessful
         .map(|(kind, _)| format!("no {kind} request succeeded"))

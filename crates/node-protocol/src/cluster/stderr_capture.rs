@@ -1,6 +1,7 @@
 //! Logs the standard error of a process and keeps its tail for crash reports.
 
 use schism_core::sweep::stderr_tail::StderrTail;
+use std::fmt;
 use std::io::{self, Read};
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -22,32 +23,49 @@ impl StderrCapture {
     }
 
     /// Describes an exit. Waits up to `timeout` for remaining stderr output.
-    pub(crate) fn describe_exit(&self, exit_status: io::Result<ExitStatus>, at: &str, timeout: Duration) -> String {
-        format_exit(exit_status, at, &self.0.wait_for_lines(timeout))
+    pub(crate) fn describe_exit(&self, status: io::Result<ExitStatus>, at: &str, timeout: Duration) -> ProcessExit {
+        ProcessExit {
+            status,
+            at: at.to_owned(),
+            stderr_tail: self.0.wait_for_lines(timeout),
+        }
     }
 }
 
 /// Describes the exit of a simulated process that has written `stderr`.
-pub(crate) fn describe_simulated_exit(exit_status: ExitStatus, at: &str, stderr: &str) -> String {
+pub(crate) fn describe_simulated_exit(status: ExitStatus, at: &str, stderr: &str) -> ProcessExit {
     let lines: Vec<String> = stderr.lines().map(truncate).filter(|line| !line.is_empty()).collect();
-    format_exit(Ok(exit_status), at, &lines[lines.len().saturating_sub(TAIL_LINES)..])
+    ProcessExit {
+        status: Ok(status),
+        at: at.to_owned(),
+        stderr_tail: lines[lines.len().saturating_sub(TAIL_LINES)..].to_vec(),
+    }
 }
 
 fn truncate(line: &str) -> String {
     line.trim().chars().take(MAX_LINE_CHARS).collect()
 }
 
-/// Formats the exit status as a message that is platform-independent where possible.
-fn format_exit(exit_status: io::Result<ExitStatus>, at: &str, stderr_tail: &[String]) -> String {
-    let exit = match exit_status {
-        Ok(status) => match status.code() {
-            Some(code) => format!("exited with status {code}"),
-            None => "was terminated by a signal".to_owned(),
-        },
-        Err(error) => format!("exited with an unknown status ({error})"),
-    };
-    match stderr_tail {
-        [] => format!("{exit} at {at}; stderr was empty"),
-        lines => format!("{exit} at {at}; stderr: {}", lines.join(" | ")),
+/// The unexpected exit of a node process. Its message is platform-independent where possible.
+#[derive(Debug, thiserror::Error)]
+pub(crate) struct ProcessExit {
+    status: io::Result<ExitStatus>,
+    /// The time or the event at which the process exited.
+    at: String,
+    stderr_tail: Vec<String>,
+}
+
+impl fmt::Display for ProcessExit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.status.as_ref().map(ExitStatus::code) {
+            Ok(Some(code)) => write!(f, "exited with status {code}")?,
+            Ok(None) => write!(f, "was terminated by a signal")?,
+            Err(error) => write!(f, "exited with an unknown status ({error})")?,
+        }
+
+        match &self.stderr_tail[..] {
+            [] => write!(f, " at {}; stderr was empty", self.at),
+            lines => write!(f, " at {}; stderr: {}", self.at, lines.join(" | ")),
+        }
     }
 }

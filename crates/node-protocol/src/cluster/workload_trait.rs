@@ -9,6 +9,26 @@ use schism::trace::HostId;
 use serde::Deserialize;
 use serde_json::Value;
 
+/// A mistake in a node's response to a client. The message follows the words "a message that".
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(crate) enum ResponseError {
+    /// The JSON parser has rejected the body with this message.
+    #[error("{0}")]
+    Json(String),
+    #[error("does not match any request")]
+    UnknownRequest,
+    #[error("is neither `{request_type}_ok` nor `error`")]
+    WrongType { request_type: String },
+    #[error("has no `{0}`")]
+    MissingField(&'static str),
+    #[error("has an invalid `{name}` ({problem})")]
+    InvalidField { name: &'static str, problem: String },
+    #[error("has a null `id`")]
+    NullId,
+    #[error("reports a cas mismatch although `found` equals the expected value")]
+    ContradictoryMismatch,
+}
+
 /// An operation that a client invokes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClientInvocation {
@@ -31,13 +51,13 @@ pub(crate) trait NodeWorkload: Send + Sync {
     /// Converts a response of the expected type into the result recorded in the history.
     ///
     /// # Errors
-    /// Returns an error if the response is invalid. The message completes the phrase "a message that".
+    /// Returns an error if the response is invalid.
     fn parse_response(
         &self,
         invocation: ClientInvocation,
         request: &Value,
         response: &Value,
-    ) -> Result<Response, String>;
+    ) -> Result<Response, ResponseError>;
 
     /// Returns the result that an error response represents, or `None` if the error is a refusal to execute the
     /// operation.
@@ -49,7 +69,7 @@ pub(crate) trait NodeWorkload: Send + Sync {
         _invocation: ClientInvocation,
         _code: u64,
         _response: &Value,
-    ) -> Result<Option<Response>, String> {
+    ) -> Result<Option<Response>, ResponseError> {
         Ok(None)
     }
 
@@ -80,8 +100,14 @@ impl RequestExchange {
 /// Deserializes a field of a response.
 ///
 /// # Errors
-/// Returns an error if the field is missing or has the wrong type. The message completes the phrase "a message that".
-pub(crate) fn response_field<'a, T: Deserialize<'a>>(response: &'a Value, name: &str) -> Result<T, String> {
-    let value = response.get(name).ok_or_else(|| format!("has no `{name}`"))?;
-    T::deserialize(value).map_err(|error| format!("has an invalid `{name}` ({})", describe_json_error(&error)))
+/// Returns an error if the field is missing or has the wrong type.
+pub(crate) fn response_field<'a, T: Deserialize<'a>>(
+    response: &'a Value,
+    name: &'static str,
+) -> Result<T, ResponseError> {
+    let value = response.get(name).ok_or(ResponseError::MissingField(name))?;
+    T::deserialize(value).map_err(|error| ResponseError::InvalidField {
+        name,
+        problem: describe_json_error(&error),
+    })
 }

@@ -2,7 +2,7 @@
 //! must contain all acknowledged elements.
 
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, check_eventual_consistency};
-use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
 use schism::check::models::{self, SetOp, SetResponse};
 use schism::kv::Response;
 use serde_json::{Value, json};
@@ -43,12 +43,19 @@ impl NodeWorkload for SetWorkload {
         request["type"] == "read"
     }
 
-    fn parse_response(&self, _: ClientInvocation, request: &Value, response: &Value) -> Result<Response, String> {
-        match request["type"] == "read" {
-            // Maelstrom accepts `null` for an empty list, which is how Go encodes one.
-            true => response_field::<Option<Vec<u64>>>(response, self.elements_field).map(|_| Response::Value(None)),
-            false => Ok(Response::Done),
+    fn parse_response(
+        &self,
+        _: ClientInvocation,
+        request: &Value,
+        response: &Value,
+    ) -> Result<Response, ResponseError> {
+        if request["type"] != "read" {
+            return Ok(Response::Done);
         }
+
+        // Maelstrom accepts `null` for an empty list, which is how Go encodes one.
+        response_field::<Option<Vec<u64>>>(response, self.elements_field)?;
+        Ok(Response::Value(None))
     }
 
     fn is_eventually_consistent(&self) -> bool {

@@ -4,6 +4,11 @@ use super::*;
 use schism::kv::{Key, Op, Response};
 use serde_json::json;
 
+const ACKNOWLEDGED: OperationStatus = OperationStatus::Ok {
+    outcome: Response::Done,
+    by: None,
+};
+
 /// Checks a history of calls from client 0 to n1 and returns the violation messages. Calls start a second apart and
 /// take half a second. A call without a response has an unknown outcome. The last call is the final read.
 fn violations(service: NodeService, calls: &[(Value, Option<Value>)]) -> Vec<String> {
@@ -21,32 +26,22 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
     for (id, (request, response)) in (0..).zip(calls) {
         let start_ns = u64::from(id) * 1_000_000_000;
         let (status, end_ns) = match response {
-            Some(_) => (
-                OperationStatus::Ok {
-                    outcome: Response::Done,
-                    by: None,
-                },
-                start_ns + 500_000_000,
-            ),
+            Some(_) => (ACKNOWLEDGED, start_ns + 500_000_000),
             None => (OperationStatus::Info, u64::MAX),
         };
         history.operations.push(Operation {
             id,
             ..Operation::new(0, Op::Get { key: Key(0) }, start_ns..end_ns, status)
         });
-        let response = response
-            .as_ref()
-            .map(|response| (HostId(1), response.to_string().into()));
-        let request = request.clone();
-        exchanges.insert(
-            id,
-            RequestExchange {
-                request,
-                outcome: None,
-                response,
-            },
-        );
+
+        let exchange = RequestExchange {
+            request: request.clone(),
+            outcome: None,
+            response: response.as_ref().map(|body| (HostId(1), body.to_string().into())),
+        };
+        exchanges.insert(id, exchange);
     }
+
     let workload = find_checked_workload(service).expect("the service has its own checker");
     workload
         .check(&recorded_calls(&history, &exchanges), context)
@@ -55,26 +50,26 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
         .collect()
 }
 
-/// Asserts that some violation message contains `expected`. If `expected` is empty, asserts that there are no
-/// violations.
+#[track_caller]
+fn assert_passes(service: NodeService, calls: &[(Value, Option<Value>)]) {
+    let found = violations(service, calls);
+    assert!(found.is_empty(), "{found:?}");
+}
+
+/// Asserts that some violation message contains `expected`.
 #[track_caller]
 fn assert_violation(service: NodeService, calls: &[(Value, Option<Value>)], expected: &str) {
     let found = violations(service, calls);
-    let is_as_expected = if expected.is_empty() {
-        found.is_empty()
-    } else {
-        found.iter().any(|message| message.contains(expected))
-    };
+    let is_as_expected = found.iter().any(|message| message.contains(expected));
     assert!(is_as_expected, "expected `{expected}`, found {found:?}");
 }
 
 #[test]
 fn echo_must_return_the_sent_value() {
     let echo = |response| (json!({ "type": "echo", "echo": "Please echo 7" }), response);
-    assert_violation(
+    assert_passes(
         NodeService::Echo,
         &[echo(Some(json!({ "echo": "Please echo 7" }))), echo(None)],
-        "",
     );
     assert_violation(
         NodeService::Echo,
@@ -86,10 +81,9 @@ fn echo_must_return_the_sent_value() {
 #[test]
 fn generated_ids_must_be_unique() {
     let id = |id: Value| (json!({ "type": "generate" }), Some(json!({ "id": id })));
-    assert_violation(
+    assert_passes(
         NodeService::UniqueIds,
         &[id(json!(1)), id(json!("1")), (json!({ "type": "generate" }), None)],
-        "",
     );
     assert_violation(
         NodeService::UniqueIds,
@@ -108,9 +102,11 @@ fn final_set_reads_contain_exactly_the_added_elements() {
         let request = |value: u64| json!({ "type": add, element: value });
         let sent = |value| (request(value), Some(json!({})));
         let read = |values: &[u64]| (json!({ "type": "read" }), Some(json!({ elements: values })));
-        assert_violation(service, &[sent(1), read(&[]), sent(2), read(&[2, 1])], "");
-        assert_violation(service, &[sent(1), (request(2), None), read(&[1])], "");
-        assert_violation(service, &[sent(1), (request(2), None), read(&[1, 2])], "");
+
+        assert_passes(service, &[sent(1), read(&[]), sent(2), read(&[2, 1])]);
+        assert_passes(service, &[sent(1), (request(2), None), read(&[1])]);
+        assert_passes(service, &[sent(1), (request(2), None), read(&[1, 2])]);
+
         assert_violation(
             service,
             &[sent(1), sent(2), read(&[2])],
@@ -118,6 +114,7 @@ fn final_set_reads_contain_exactly_the_added_elements() {
         );
         assert_violation(service, &[read(&[2]), sent(2), read(&[2])], "no client had sent");
         assert_violation(service, &[sent(1), read(&[1, 1])], "twice");
+
         let read_null = (json!({ "type": "read" }), Some(json!({ elements: null })));
         assert_violation(service, &[sent(1), read_null], "is missing from the final read");
     }
@@ -128,18 +125,16 @@ fn counter_reads_must_match_the_added_deltas() {
     let request = |delta: i64| json!({ "type": "add", "delta": delta });
     let add = |delta| (request(delta), Some(json!({})));
     let read = |sum: i64| (json!({ "type": "read" }), Some(json!({ "value": sum })));
+
     for service in [NodeService::GCounter, NodeService::PnCounter] {
-        assert_violation(service, &[add(2), read(0), (request(3), None), read(2)], "");
-        assert_violation(service, &[add(2), read(2), (request(3), None), read(5)], "");
+        assert_passes(service, &[add(2), read(0), (request(3), None), read(2)]);
+        assert_passes(service, &[add(2), read(2), (request(3), None), read(5)]);
         assert_violation(service, &[add(2), read(3)], "at most 2");
         assert_violation(service, &[add(2), add(1), read(2)], "the acknowledged adds sum to 3");
         assert_violation(service, &[add(2), (request(3), None), read(4)], "do not explain");
     }
-    assert_violation(
-        NodeService::PnCounter,
-        &[add(2), add(-3), read(-3), add(1), read(0)],
-        "",
-    );
+
+    assert_passes(NodeService::PnCounter, &[add(2), add(-3), read(-3), add(1), read(0)]);
     assert_violation(NodeService::PnCounter, &[add(2), add(-3), read(-4)], "at least -3");
 }
 
@@ -157,6 +152,7 @@ fn each_term_has_at_most_one_leader() {
         (json!({ "type": "leader" }), None),
     ];
     let check = |by_term| violations_with(NodeService::Leader, &calls, &context(by_term));
+
     assert!(check(&[(1, &[2]), (2, &[1])]).is_empty());
     assert!(check(&[(1, &[2])])[0].contains("had not reported"));
     assert!(check(&[(2, &[1, 3])])[0].contains("n1 and n3 were leaders in the same term (2)"));

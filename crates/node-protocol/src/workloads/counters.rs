@@ -2,7 +2,7 @@
 //! node's final read must include all acknowledged deltas.
 
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, check_eventual_consistency};
-use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
 use schism::check::models::{PnCounter, PnCounterOp};
 use schism::kv::Response;
 use serde_json::{Value, json};
@@ -26,11 +26,18 @@ impl NodeWorkload for CounterWorkload {
         request["type"] == "read"
     }
 
-    fn parse_response(&self, _: ClientInvocation, request: &Value, response: &Value) -> Result<Response, String> {
-        match request["type"] == "read" {
-            true => response_field::<i64>(response, "value").map(|_| Response::Value(None)),
-            false => Ok(Response::Done),
+    fn parse_response(
+        &self,
+        _: ClientInvocation,
+        request: &Value,
+        response: &Value,
+    ) -> Result<Response, ResponseError> {
+        if request["type"] != "read" {
+            return Ok(Response::Done);
         }
+
+        response_field::<i64>(response, "value")?;
+        Ok(Response::Value(None))
     }
 
     fn is_eventually_consistent(&self) -> bool {
@@ -41,9 +48,8 @@ impl NodeWorkload for CounterWorkload {
 impl CheckedWorkload for CounterWorkload {
     fn check(&self, calls: &[RecordedCall], context: &CheckContext) -> Vec<Violation> {
         let parse_call = |call: &RecordedCall| match call.request_field("delta").as_i64() {
-            Some(delta) => call
-                .may_have_taken_effect()
-                .then(|| (PnCounterOp::Add(delta), call.is_acknowledged().then_some(None))),
+            Some(_) if !call.may_have_taken_effect() => None,
+            Some(delta) => Some((PnCounterOp::Add(delta), call.is_acknowledged().then_some(None))),
             None => Some((PnCounterOp::Read, Some(Some(call.response("value")?)))),
         };
         check_eventual_consistency(calls, context, parse_call, |history, final_reads| {

@@ -1,7 +1,7 @@
 //! The `echo` workload: every response must contain the value that was sent.
 
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, service_violation};
-use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
 use schism::kv::Response;
 use serde_json::{Value, json};
 
@@ -17,26 +17,22 @@ impl NodeWorkload for EchoWorkload {
         true
     }
 
-    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, String> {
+    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, ResponseError> {
         response_field::<Value>(response, "echo").map(|_| Response::Done)
     }
 }
 
 impl CheckedWorkload for EchoWorkload {
     fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
-        let check_call = |call: &RecordedCall| {
-            let echoed: Value = call
-                .response("echo")
-                .filter(|echoed| echoed != call.request_field("echo"))?;
-            Some(service_violation(
-                format!(
-                    "{} sent {} but received {echoed}",
-                    call.describe_client(),
-                    call.request_field("echo")
-                ),
-                &[call],
-            ))
-        };
-        calls.iter().find_map(check_call).into_iter().collect()
+        for call in calls {
+            let sent = call.request_field("echo");
+            if let Some(echoed) = call.response::<Value>("echo")
+                && echoed != *sent
+            {
+                let message = format!("{} sent {sent} but received {echoed}", call.describe_client());
+                return vec![service_violation(message, &[call])];
+            }
+        }
+        Vec::new()
     }
 }

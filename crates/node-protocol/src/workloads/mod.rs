@@ -69,24 +69,28 @@ impl ModelChecker for WorkloadChecker {
     }
 
     fn check(&self, history: &History, _budget: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
-        let (leaders, final_reads) = (self.cluster.leaders(), self.cluster.final_reads());
-        let context = CheckContext { leaders, final_reads };
+        let context = CheckContext {
+            leaders: self.cluster.leaders(),
+            final_reads: self.cluster.final_reads(),
+        };
         let mut violations = self
             .workload
             .check(&recorded_calls(history, &self.cluster.exchanges()), &context);
         let linearizable = Some(violations.is_empty());
-        violations.extend(self.cluster.unanswered_final_reads().into_iter().map(|(read, node)| {
+
+        for (read, node) in self.cluster.unanswered_final_reads() {
             let explanation = format!("{node} did not respond to its final read");
             let certificate = Certificate {
                 finding: explanation.into(),
                 operations: vec![read],
                 ..Certificate::default()
             };
-            Violation {
+            violations.push(Violation {
                 check: CheckName::Convergence,
                 certificate,
-            }
-        }));
+            });
+        }
+
         Ok(ModelCheckResult {
             linearizable,
             violations,
@@ -119,12 +123,14 @@ impl RecordedCall<'_> {
 
     /// Returns the node that responded.
     fn node(&self) -> Option<HostId> {
-        Some(self.exchange.response.as_ref()?.0)
+        let (node, _) = self.exchange.response.as_ref()?;
+        Some(*node)
     }
 
     /// Returns a field of the response, if there was a response. The field's type was validated on receipt.
     fn response<T: DeserializeOwned>(&self, field: &str) -> Option<T> {
-        let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(&self.exchange.response.as_ref()?.1).ok()?;
+        let (_, body) = self.exchange.response.as_ref()?;
+        let fields: BTreeMap<&str, &RawValue> = serde_json::from_str(body).ok()?;
         serde_json::from_str(fields.get(field)?.get()).ok()
     }
 
@@ -177,37 +183,36 @@ fn check_eventual_consistency<Op, Ret>(
     parse_call: impl Fn(&RecordedCall) -> Option<(Op, Option<Ret>)>,
     check: EventualCheck<Op, Ret>,
 ) -> Vec<Violation> {
-    let (mut operations, mut history, mut final_reads) = (Vec::new(), Vec::new(), Vec::new());
-    let is_final = |call: &&RecordedCall| context.final_reads.contains_key(&call.operation.id);
-    let first_start_ns = calls
+    let reads: Vec<&Operation> = calls
         .iter()
-        .filter(is_final)
-        .map(|read| read.operation.start_ns)
-        .min()
-        .unwrap_or(u64::MAX);
-    let last_end_ns = calls
-        .iter()
-        .filter(is_final)
-        .map(|read| read.operation.end_ns)
-        .max()
-        .unwrap_or(u64::MAX);
-    // The requests of the liveness check follow the final reads.
-    for call in calls
-        .iter()
-        .filter(|call| call.operation.start_ns < last_end_ns || is_final(call))
-    {
-        let Some((op, ret)) = parse_call(call) else { continue };
-        // A final read need not show an update that was still in flight.
-        let ret = ret.filter(|_| call.operation.end_ns <= first_start_ns || is_final(&call));
-        final_reads.extend(
-            context
-                .final_reads
-                .get(&call.operation.id)
-                .map(|node| (history.len(), node.clone())),
-        );
+        .map(|call| call.operation)
+        .filter(|operation| context.final_reads.contains_key(&operation.id))
+        .collect();
+    let reads_start_ns = reads.iter().map(|read| read.start_ns).min().unwrap_or(u64::MAX);
+    let reads_end_ns = reads.iter().map(|read| read.end_ns).max().unwrap_or(u64::MAX);
+
+    let mut operations = Vec::new();
+    let mut history = Vec::new();
+    let mut final_reads = Vec::new();
+    for call in calls {
+        let Some((op, mut ret)) = parse_call(call) else {
+            continue;
+        };
+
+        if let Some(node) = context.final_reads.get(&call.operation.id) {
+            final_reads.push((history.len(), node.clone()));
+        } else if call.operation.start_ns >= reads_end_ns {
+            // The requests of the liveness check follow the final reads.
+            continue;
+        } else if call.operation.end_ns > reads_start_ns {
+            // A final read need not show an update that was still in flight.
+            ret = None;
+        }
+
         operations.push(call.operation);
         history.push(Invocation::from_operation(call.operation, op, ret));
     }
+
     let evidence = check(&history, &final_reads);
     evidence
         .into_iter()

@@ -1,7 +1,7 @@
 //! The `unique-ids` workload: all generated IDs must be distinct.
 
 use super::{CheckContext, CheckedWorkload, RecordedCall, Violation, service_violation};
-use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, response_field};
+use crate::cluster::workload_trait::{ClientInvocation, NodeWorkload, ResponseError, response_field};
 use schism::kv::Response;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -20,9 +20,9 @@ impl NodeWorkload for UniqueIdsWorkload {
         true
     }
 
-    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, String> {
+    fn parse_response(&self, _: ClientInvocation, _: &Value, response: &Value) -> Result<Response, ResponseError> {
         match response_field(response, "id")? {
-            Value::Null => Err("has a null `id`".to_owned()),
+            Value::Null => Err(ResponseError::NullId),
             _ => Ok(Response::Done),
         }
     }
@@ -31,19 +31,23 @@ impl NodeWorkload for UniqueIdsWorkload {
 impl CheckedWorkload for UniqueIdsWorkload {
     fn check(&self, calls: &[RecordedCall], _: &CheckContext) -> Vec<Violation> {
         let mut seen: BTreeMap<String, &RecordedCall> = BTreeMap::new();
-        let duplicate = calls.iter().find_map(|call| {
-            let id = canonical_text(&call.response::<Box<RawValue>>("id")?);
-            let earlier = seen.insert(id.clone(), call)?;
-            Some(service_violation(
-                format!(
+        for call in calls {
+            let Some(id) = call.response::<Box<RawValue>>("id") else {
+                continue;
+            };
+            let id = canonical_text(&id);
+
+            if let Some(earlier) = seen.get(&id) {
+                let message = format!(
                     "duplicate ID: {} received {id}, which {} had already received",
                     call.describe_client(),
                     earlier.describe_client()
-                ),
-                &[earlier, call],
-            ))
-        });
-        duplicate.into_iter().collect()
+                );
+                return vec![service_violation(message, &[earlier, call])];
+            }
+            seen.insert(id, call);
+        }
+        Vec::new()
     }
 }
 

@@ -1,13 +1,8 @@
 //! Tests of Maelstrom compatibility: forwarding with the original sender, and built-in services.
 
-use super::{PARTITION, THREE_NODES, failed_checks, run_program, write_python_program};
+use super::{PARTITION, THREE_NODES, assert_passes, failed_checks, run_program, write_python_program};
 use schism::check::CheckName;
-use schism::run::{CompletedRun, Verdict};
 use schism_node_protocol::NodeService;
-
-pub(crate) fn diagnostics(run: &CompletedRun) -> String {
-    format!("{:?} {:?}", run.outcome.violations, run.outcome.inconclusive)
-}
 
 /// A program that forwards every request to the first node. It keeps the client as the sender, so the first node
 /// responds directly to the client.
@@ -40,8 +35,10 @@ def write(message):
 
 node.run()"#
     ));
+
     let run = run_program(&format!("{THREE_NODES}cas = 0\n"), &command, NodeService::LinKv, 3).expect("the run failed");
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
+
+    assert_passes(&run);
     assert_eq!(run.outcome.acks_by_node["n1"], 120, "{:?}", run.outcome.acks_by_node);
 }
 
@@ -63,18 +60,15 @@ node.run()"#
         ));
         run_program(&format!("{THREE_NODES}{PARTITION}"), &command, NodeService::LinKv, 3).expect("the run failed")
     };
+
     let linearizable = run_with("lin-kv");
-    assert_eq!(
-        linearizable.outcome.verdict,
-        Verdict::Pass,
-        "{}",
-        diagnostics(&linearizable)
-    );
+    assert_passes(&linearizable);
     assert_eq!(
         run_with("lin-kv").outcome.digest,
         linearizable.outcome.digest,
         "runs with built-in services are deterministic"
     );
+
     for service in ["seq-kv", "lww-kv"] {
         assert!(
             failed_checks(&run_with(service)).contains(&CheckName::Linearizability),

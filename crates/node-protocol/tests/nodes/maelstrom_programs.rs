@@ -1,7 +1,6 @@
 //! Tests of unmodified Maelstrom programs, which run as simulated processes.
 
-use super::maelstrom_compatibility::diagnostics;
-use super::{THREE_NODES, failed_checks, parse_scenario};
+use super::{THREE_NODES, assert_passes, diagnostics, failed_checks, parse_scenario};
 use schism::check::CheckName;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
 use schism::trace::{EventKind, HostId};
@@ -41,7 +40,8 @@ const GOSSIP: &str = include_str!("gossip.py");
 #[test]
 fn pause_stops_every_thread() {
     let run = Project::new("python3", GOSSIP, &with_fault("fault = 'pause'")).run(NodeService::Broadcast);
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
+    assert_passes(&run);
+
     let sends_in_second = |second: u64| {
         let mut events = run
             .trace
@@ -50,7 +50,10 @@ fn pause_stops_every_thread() {
             .filter(|event| event.t_ns / 1_000_000_000 == second);
         events.any(|event| event.host == HostId(1) && matches!(event.kind, EventKind::Send { .. }))
     };
-    assert_eq!([0, 1, 2, 3].map(sends_in_second), [true, true, false, true]);
+    assert!(sends_in_second(0));
+    assert!(sends_in_second(1));
+    assert!(!sends_in_second(2), "n1 is paused");
+    assert!(sends_in_second(3));
 }
 
 /// An ID generator in JavaScript that responds from a timer.
@@ -70,15 +73,19 @@ fn crashes_and_clock_faults_expose_duplicate_ids() {
     let run_with = |id: &str, fault: &str| {
         Project::new("node", &UNIQUE_IDS.replace("ID", id), &with_fault(fault)).run(NodeService::UniqueIds)
     };
-    let (crash, clock) = ("fault = 'crash'", "fault = 'clock'\noffset_ms = -1000");
+    let crash = "fault = 'crash'";
+    let clock = "fault = 'clock'\noffset_ms = -1000";
+
     let random = || run_with("require('crypto').randomUUID()", crash);
     let correct = random();
-    assert_eq!(correct.outcome.verdict, Verdict::Pass, "{}", diagnostics(&correct));
+    assert_passes(&correct);
     assert_eq!(random().outcome.digest, correct.outcome.digest);
+
     assert_eq!(
         failed_checks(&run_with("dest + ' ' + counter++", crash)),
         [CheckName::Service]
     );
+
     // The sequence number starts again whenever the time differs from that of the last ID.
     let timestamp =
         "[dest, (counter = (Date.now() >> 9) == this.last ? counter + 1 : 0), (this.last = Date.now() >> 9)]";
@@ -137,7 +144,9 @@ while True:
     request = receive("read", "broadcast")
     reply(request, messages=None) if request["body"]["type"] == "read" else reply(request)
 "#;
+
     let run = run_after_setup(NodeService::Broadcast, code, THREE_NODES);
+
     assert!(
         !failed_checks(&run).contains(&CheckName::Panic),
         "{}",
@@ -152,8 +161,10 @@ fn node_must_accept_init() {
         let code = STRICT_SETUP.replace("reply(init)", &format!("{reply}\nsys.stdin.read()"));
         Project::new("python3", &code, THREE_NODES).run(NodeService::Echo)
     };
+
     let refused = diagnostics(&run_with("reply(init, type='error', code=10)"));
     assert!(refused.contains("a message that is not `init_ok`"), "{refused}");
+
     let ignored = run_with("send(init['src'], type='init_ok')");
     assert_ne!(ignored.outcome.verdict, Verdict::Pass, "{}", diagnostics(&ignored));
     assert!(
@@ -173,9 +184,12 @@ while True:
     assert all(0 <= value < 2**31 for value in numbers.values()), request
     reply(request) if request["body"]["type"] == "write" else reply(request, type="error", code=20)
 "#;
+
     let run = run_after_setup(NodeService::LinKv, code, &format!("{THREE_NODES}delete = 2\n"));
+
+    assert!(run.outcome.acked > 0, "{}", diagnostics(&run));
     assert!(
-        run.outcome.acked > 0 && !failed_checks(&run).contains(&CheckName::Panic),
+        !failed_checks(&run).contains(&CheckName::Panic),
         "{}",
         diagnostics(&run)
     );
@@ -193,8 +207,9 @@ while True:
     request = receive("echo")
     reply(request, echo=request["body"]["echo"])
 "#;
+
     let run = run_after_setup(NodeService::Echo, code, THREE_NODES);
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(&run));
+    assert_passes(&run);
 }
 
 #[test]
@@ -211,6 +226,7 @@ fn exit_and_invalid_output_are_panics() {
     ] {
         let code = format!("if name == 'n0':\n    {code}\nsys.stdin.read()");
         let run = run_after_setup(NodeService::Echo, &code, THREE_NODES);
+
         assert!(
             failed_checks(&run).contains(&CheckName::Panic),
             "{code}: {}",

@@ -66,42 +66,40 @@ fn failed_checks(run: &CompletedRun) -> Vec<CheckName> {
     run.outcome.violations.iter().map(|violation| violation.check).collect()
 }
 
+fn diagnostics(run: &CompletedRun) -> String {
+    format!("{:?} {:?}", run.outcome.violations, run.outcome.inconclusive)
+}
+
+#[track_caller]
+fn assert_passes(run: &CompletedRun) {
+    assert_eq!(run.outcome.verdict, Verdict::Pass, "{}", diagnostics(run));
+}
+
 #[test]
 fn python_raft_passes_where_dual_primary_fails() {
     let text = format!("{THREE_NODES}{PARTITION}");
     let run_file = |file: &str| {
-        run_program(
-            &text,
-            &format!("python3 '{}'", example_path(file)),
-            NodeService::LinKv,
-            3,
-        )
-        .expect("the run failed")
+        let command = format!("python3 '{}'", example_path(file));
+        run_program(&text, &command, NodeService::LinKv, 3).expect("the run failed")
     };
+
     let raft = run_file(COURSE_RAFT);
-    assert_eq!(
-        raft.outcome.verdict,
-        Verdict::Pass,
-        "{:?} {:?}",
-        raft.outcome.violations,
-        raft.outcome.inconclusive
-    );
+    assert_passes(&raft);
+
+    // The program's message types and roles appear as labels.
     let labels: Vec<_> = raft
         .trace
         .events
         .iter()
         .filter_map(|event| raft.trace.labels.get(event))
         .collect();
-    assert!(
-        labels.contains(&"request_vote") && labels.contains(&"leader"),
-        "the program's message types and roles appear as labels"
-    );
+    assert!(labels.contains(&"request_vote"));
+    assert!(labels.contains(&"leader"));
+
     let dual_primary = run_file("python/dual_primary.py");
     let failed = failed_checks(&dual_primary);
-    assert!(
-        failed.contains(&CheckName::SplitBrain) && failed.contains(&CheckName::LostWrite),
-        "{failed:?}"
-    );
+    assert!(failed.contains(&CheckName::SplitBrain), "{failed:?}");
+    assert!(failed.contains(&CheckName::LostWrite), "{failed:?}");
     assert!(dual_primary.reasons.is_empty(), "{:?}", dual_primary.reasons);
 }
 
@@ -109,13 +107,7 @@ fn python_raft_passes_where_dual_primary_fails() {
 fn javascript_register_passes() {
     let command = format!("node '{}'", example_path("javascript/register.mjs"));
     let run = run_program(ONE_NODE, &command, NodeService::LinKv, 3).expect("the run failed");
-    assert_eq!(
-        run.outcome.verdict,
-        Verdict::Pass,
-        "{:?} {:?}",
-        run.outcome.violations,
-        run.outcome.inconclusive
-    );
+    assert_passes(&run);
 }
 
 /// Compiles the given example sources and asserts that the resulting echo node passes.
@@ -123,19 +115,12 @@ fn assert_compiled_echo_passes(compiler: &str, arguments: &[&str], sources: [&st
     let status = Command::new(compiler)
         .args(arguments)
         .args(sources.map(example_path))
-        .status();
-    assert!(
-        status
-            .unwrap_or_else(|error| panic!("install `{compiler}`: {error}"))
-            .success()
-    );
+        .status()
+        .unwrap_or_else(|error| panic!("install `{compiler}`: {error}"));
+    assert!(status.success());
+
     let run = run_program(THREE_NODES, command, NodeService::Echo, 1).expect("the run failed");
-    assert_eq!(
-        run.outcome.verdict,
-        Verdict::Pass,
-        "{command}: {:?}",
-        run.outcome.inconclusive
-    );
+    assert_passes(&run);
 }
 
 #[test]
@@ -201,63 +186,27 @@ fn saved_data_survives_a_crash_and_synced_data_a_power_loss() {
     let fault = |name: &str| {
         format!("{ONE_NODE}\n[[faults]]\nat_ms = 1500\nfor_ms = 500\nfault = \"{name}\"\ntarget = \"n1\"\n")
     };
-    let verdict = |sync: &str, name: &str| {
+    let run_with = |sync: &str, name: &str| {
         let (_dir, command) = single_node_store(sync);
-        let run = run_program(&fault(name), &command, NodeService::LinKv, 1).expect("the run failed");
-        assert!(
-            run.outcome.violations.is_empty() || failed_checks(&run).contains(&CheckName::LostWrite),
-            "{:?}",
-            failed_checks(&run)
-        );
-        (run.outcome.verdict, run.outcome.inconclusive.join("; "))
+        run_program(&fault(name), &command, NodeService::LinKv, 1).expect("the run failed")
     };
-    assert_eq!(verdict("node.sync()", "power_loss"), (Verdict::Pass, String::new()));
-    assert_eq!(verdict("pass", "crash"), (Verdict::Pass, String::new()));
-    assert_eq!(verdict("pass", "power_loss").0, Verdict::Violation);
+
+    for (sync, fault) in [("node.sync()", "power_loss"), ("pass", "crash")] {
+        let run = run_with(sync, fault);
+        assert_passes(&run);
+        assert!(run.outcome.violations.is_empty(), "{}", diagnostics(&run));
+        assert!(run.outcome.inconclusive.is_empty(), "{}", diagnostics(&run));
+    }
+
+    let unsynced = run_with("pass", "power_loss");
+    assert_eq!(unsynced.outcome.verdict, Verdict::Violation);
+    let failed = failed_checks(&unsynced);
+    assert!(failed.contains(&CheckName::LostWrite), "{failed:?}");
 }
 
-#[test]
-fn program_errors_are_reported_with_the_offending_line() {
-    let cases = [
-        (
-            "node.on('read')(lambda message: 1 / 0)\nnode.run()",
-            "exited with status 1",
-        ),
-        (
-            "node.on('read')(lambda message: 1 / 0)\nnode.run()",
-            "ZeroDivisionError",
-        ),
-        (
-            "node.on('read')(lambda message: print('hello'))\nnode.run()",
-            "is not JSON",
-        ),
-        ("node.on('read')(lambda message: print('hello'))\nnode.run()", "`hello`"),
-        (
-            "node.on('read')(lambda message: node.send('n9', type='x'))\nnode.run()",
-            "`n9`, which is not a node, client or service",
-        ),
-        (
-            "node.on('read')(lambda message: node.reply(message, type='read_ok', value='a'))\nnode.run()",
-            r#"has an invalid `value` (invalid type: string "a", expected a non-negative integer)"#,
-        ),
-        (
-            "node.on('read')(lambda message: [node.log('x') for _ in range(20000)])\nnode.run()",
-            "more than 10000 lines",
-        ),
-        (
-            "node.on('read')(lambda message: node.log('x' * 5000000))\nnode.run()",
-            "more than 4 MiB",
-        ),
-        (
-            "node.on('a')(lambda message: node.send(node.id, type='a'))\nnode.on('read')(node._handlers['a'])\nnode.run()",
-            "to itself in an endless loop",
-        ),
-        ("print('{\"dset\": 1}', flush=True)\nnode.run()", "unknown field `dset`"),
-        (
-            "print('{\"src\": \"n9\", \"dest\": \"n1\", \"body\": {\"type\": \"x\"}}')\nnode.run()",
-            "sent a message with `src` set to `n9`, which is neither a node nor a client",
-        ),
-    ];
+/// Runs a node with this Python code, and asserts that it is reported as a panic with each of the `expected` texts.
+#[track_caller]
+fn assert_panic_message(code: &str, expected: &[&str]) {
     // Keep the run short, because the program is restarted every second.
     let short = ONE_NODE
         .replace("duration_ms = 3000", "duration_ms = 900")
@@ -266,32 +215,64 @@ fn program_errors_are_reported_with_the_offending_line() {
         "[timing]",
         "[timing]\nattempt_timeout_ms = 100\noperation_timeout_ms = 100",
     );
-    let mut messages = std::collections::BTreeMap::new();
-    for (code, expected) in cases {
-        let message = messages.entry(code).or_insert_with(|| {
-            let (_dir, command) = write_python_program(code);
-            let run = run_program(&short, &command, NodeService::LinKv, 1).expect("the run failed");
-            let panic = run
-                .outcome
-                .violations
-                .iter()
-                .find(|violation| violation.check == CheckName::Panic);
-            panic
-                .map(|violation| violation.certificate.to_string())
-                .unwrap_or_default()
-        });
-        assert!(message.contains(expected), "{code}: {message}");
+
+    let (_dir, command) = write_python_program(&format!("{code}\nnode.run()"));
+    let run = run_program(&short, &command, NodeService::LinKv, 1).expect("the run failed");
+
+    let panic = run
+        .outcome
+        .violations
+        .iter()
+        .find(|violation| violation.check == CheckName::Panic);
+    let message = panic.expect(code).certificate.to_string();
+    for text in expected {
+        assert!(message.contains(text), "{code}: {message}");
     }
 }
 
 #[test]
+fn program_errors_are_reported_with_the_offending_line() {
+    let on_read = |expression: &str| format!("node.on('read')(lambda message: {expression})");
+
+    assert_panic_message(&on_read("1 / 0"), &["exited with status 1", "ZeroDivisionError"]);
+    assert_panic_message(&on_read("print('hello')"), &["is not JSON", "`hello`"]);
+    assert_panic_message(
+        &on_read("node.send('n9', type='x')"),
+        &["`n9`, which is not a node, client or service"],
+    );
+    assert_panic_message(
+        &on_read("node.reply(message, type='read_ok', value='a')"),
+        &[r#"has an invalid `value` (invalid type: string "a", expected a non-negative integer)"#],
+    );
+
+    assert_panic_message(
+        &on_read("[node.log('x') for _ in range(20000)]"),
+        &["more than 10000 lines"],
+    );
+    assert_panic_message(&on_read("node.log('x' * 5000000)"), &["more than 4 MiB"]);
+    assert_panic_message(
+        "node.on('a')(lambda message: node.send(node.id, type='a'))\nnode.on('read')(node._handlers['a'])",
+        &["to itself in an endless loop"],
+    );
+
+    assert_panic_message(r#"print('{"dset": 1}', flush=True)"#, &["unknown field `dset`"]);
+    assert_panic_message(
+        r#"print('{"src": "n9", "dest": "n1", "body": {"type": "x"}}')"#,
+        &["sent a message with `src` set to `n9`, which is neither a node nor a client"],
+    );
+}
+
+#[test]
 fn nondeterministic_node_is_reported_with_the_first_difference() {
-    let responder = "node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo=message['body']['echo'], at=time.time_ns()))\nnode.run()";
+    let responder = "node.on('echo')(lambda message: \
+        node.reply(message, type='echo_ok', echo=message['body']['echo'], at=time.time_ns()))\nnode.run()";
     // The difference must be found even after a large amount of output.
     let large_output = "for _ in range(17):\n    print('{\"log\": \"' + 'x' * 3_000_000 + '\"}', flush=True)\n";
+
     for code in [responder.to_owned(), format!("{large_output}{responder}")] {
         let (_dir, command) = write_python_program(&code);
         let run = run_program(ONE_NODE, &command, NodeService::Echo, 1).expect("the run failed");
+
         let reason = run
             .reasons
             .iter()
@@ -368,48 +349,68 @@ fn pn_counter() -> String {
     );
     let sum = add.replace("sum(seen.values())", "sum(value for _, value in seen.values())");
     format!(
-        "def next_sum(delta):\n    count, value = seen.get(node.id, [0, 0])\n    return [count + 1, value + delta]\n{merge}{sum}"
+        "def next_sum(delta):
+    count, value = seen.get(node.id, [0, 0])
+    return [count + 1, value + delta]
+{merge}{sum}"
     )
+}
+
+/// Asserts that the Python code `correct` passes the checks of `service`, and that its model rejects `faulty`.
+#[track_caller]
+fn assert_model_distinguishes(service: NodeService, correct: &str, faulty: &str) {
+    let run_code = |code| {
+        let (_dir, command) = write_python_program(code);
+        let run = run_program(THREE_NODES, &command, service, 2).expect("the run failed");
+        assert!(run.reasons.is_empty(), "{service:?}: {:?}", run.reasons);
+        run
+    };
+
+    let violations = run_code(correct).outcome.violations;
+    assert!(violations.is_empty(), "{service:?}: {violations:?}");
+
+    let failed = failed_checks(&run_code(faulty));
+    assert!(failed.contains(&CheckName::Service), "{service:?}: {failed:?}");
 }
 
 #[test]
 fn each_service_is_checked_against_its_own_model() {
-    let without_gossip = GOSSIP.replace("node.broadcast(type='gossip', seen=seen)", "pass");
-    let ids = |id: &str| {
-        format!(
-            "count = itertools.count()\nnode.on('generate')(lambda message: node.reply(message, type='generate_ok', id={id}))\nnode.run()"
-        )
-    };
     let echo = |response: &str| {
         format!("node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo={response}))\nnode.run()")
     };
-    let cases = [
-        (NodeService::Echo, echo("message['body']['echo']"), true),
-        (NodeService::Echo, echo("'Please echo 7'"), false),
-        (NodeService::UniqueIds, ids("f'{node.id}-{next(count)}'"), true),
-        (NodeService::UniqueIds, ids("next(count)"), false),
-        (NodeService::Broadcast, format!("{GOSSIP}{BROADCAST}"), true),
-        (NodeService::Broadcast, format!("{without_gossip}{BROADCAST}"), false),
-        (NodeService::GCounter, format!("{GOSSIP}{COUNTER}"), true),
-        (NodeService::GCounter, format!("{without_gossip}{COUNTER}"), false),
-        (NodeService::GSet, format!("{GOSSIP}{SET}"), true),
-        (NodeService::GSet, format!("{without_gossip}{SET}"), false),
-        (NodeService::PnCounter, pn_counter(), true),
-        (NodeService::PnCounter, format!("{GOSSIP}{COUNTER}"), false),
-    ];
-    for (service, code, is_correct) in cases {
-        let (_dir, command) = write_python_program(&code);
-        let run = run_program(THREE_NODES, &command, service, 2).expect("the run failed");
-        assert!(run.reasons.is_empty(), "{service:?}: {:?}", run.reasons);
-        let failed = failed_checks(&run);
-        assert_eq!(
-            failed.is_empty(),
-            is_correct,
-            "{service:?}: {:?}\n{code}",
-            run.outcome.violations
+    assert_model_distinguishes(
+        NodeService::Echo,
+        &echo("message['body']['echo']"),
+        &echo("'Please echo 7'"),
+    );
+
+    let ids = |id: &str| {
+        format!(
+            "count = itertools.count()\n\
+             node.on('generate')(lambda message: node.reply(message, type='generate_ok', id={id}))\nnode.run()"
+        )
+    };
+    assert_model_distinguishes(
+        NodeService::UniqueIds,
+        &ids("f'{node.id}-{next(count)}'"),
+        &ids("next(count)"),
+    );
+
+    let without_gossip = GOSSIP.replace("node.broadcast(type='gossip', seen=seen)", "pass");
+    for (service, handlers) in [
+        (NodeService::Broadcast, BROADCAST),
+        (NodeService::GCounter, COUNTER),
+        (NodeService::GSet, SET),
+    ] {
+        assert_model_distinguishes(
+            service,
+            &format!("{GOSSIP}{handlers}"),
+            &format!("{without_gossip}{handlers}"),
         );
-        assert!(is_correct || failed.contains(&CheckName::Service), "{failed:?}");
     }
+
+    let grow_only_counter = format!("{GOSSIP}{COUNTER}");
+    assert_model_distinguishes(NodeService::PnCounter, &pn_counter(), &grow_only_counter);
 }
 
 /// Regression test: with clock drift, the remaining time of a timer could round to zero and loop forever.
@@ -417,11 +418,13 @@ fn each_service_is_checked_against_its_own_model() {
 fn timers_fire_under_clock_drift() {
     let (_dir, command) = write_python_program(
         "def tick():\n    node.after(7, 'tick', tick)\nnode.on_init(tick)\n\
-         node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo=message['body']['echo']))\nnode.run()",
+         node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo=message['body']['echo']))\n\
+         node.run()",
     );
     let drift = "\n[[faults]]\nat_ms = 500\nfor_ms = 2000\nfault = \"clock\"\ntarget = \"n1\"\ndrift_ppm = 33_333\n";
+
     let run = run_program(&format!("{ONE_NODE}{drift}"), &command, NodeService::Echo, 1).expect("the run failed");
-    assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.inconclusive);
+    assert_passes(&run);
 }
 
 #[test]
@@ -442,6 +445,7 @@ fn parsing_a_system_name_rejects_external_programs() {
     let name = "nodes:python3 raft.py";
     assert!(name.parse::<System>().is_err());
     assert_eq!(System::from_trusted_name(name).map(System::name), Ok(name));
+
     System::register([RAFT]);
     assert_eq!(System::from_trusted_name("raft"), Ok(RAFT));
     assert!(

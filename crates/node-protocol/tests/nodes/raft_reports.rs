@@ -67,21 +67,13 @@ public class Main {
 /// Writes a program and a library to a temporary directory, and runs `compile` there unless it is empty.
 fn build(library: &str, file: &str, code: &str, compile: &[&str]) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    std::fs::copy(
-        example_path(library),
-        dir.path().join(library.rsplit('/').next().unwrap()),
-    )
-    .unwrap();
+    let library_name = library.rsplit('/').next().unwrap();
+    std::fs::copy(example_path(library), dir.path().join(library_name)).unwrap();
     std::fs::write(dir.path().join(file), code).unwrap();
+
     if let [compiler, arguments @ ..] = compile {
-        assert!(
-            Command::new(compiler)
-                .args(arguments)
-                .current_dir(&dir)
-                .status()
-                .unwrap()
-                .success()
-        );
+        let status = Command::new(compiler).args(arguments).current_dir(&dir).status();
+        assert!(status.unwrap().success());
     }
     dir
 }
@@ -89,32 +81,23 @@ fn build(library: &str, file: &str, code: &str, compile: &[&str]) -> TempDir {
 fn assert_reports_each_entry_once(command: &str) {
     let run = run_program(ONE_SECOND, command, NodeService::Echo, 1).expect("the run failed");
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.violations);
-    let indices = |select: fn(EventKind) -> Option<u64>| -> Vec<u64> {
-        run.trace.events.iter().filter_map(|event| select(event.kind)).collect()
-    };
+
+    let mut appended = Vec::new();
+    let mut committed = Vec::new();
+    let mut purged = Vec::new();
+    for event in &run.trace.events {
+        match event.kind {
+            EventKind::Append { at, .. } => appended.push(at.index),
+            EventKind::Commit { upto } => committed.push(upto.index),
+            EventKind::Purge { upto } => purged.push(upto.index),
+            _ => {}
+        }
+    }
+
     let requests = run.history.operations.len() as u64;
-    let appended = indices(|kind| {
-        if let EventKind::Append { at, .. } = kind {
-            Some(at.index)
-        } else {
-            None
-        }
-    });
-    let committed = indices(|kind| {
-        if let EventKind::Commit { upto } = kind {
-            Some(upto.index)
-        } else {
-            None
-        }
-    });
-    let purged = indices(|kind| {
-        if let EventKind::Purge { upto } = kind {
-            Some(upto.index)
-        } else {
-            None
-        }
-    });
-    assert_eq!((&appended, &committed), (&Vec::from_iter(1..=requests), &appended));
+    let one_per_request: Vec<u64> = (1..=requests).collect();
+    assert_eq!(appended, one_per_request);
+    assert_eq!(committed, one_per_request);
     assert_eq!(purged[..3], [3, 6, 9]);
 }
 
@@ -122,6 +105,7 @@ fn assert_reports_each_entry_once(command: &str) {
 fn python_and_javascript_report_their_state() {
     let (_dir, command) = write_python_program(PYTHON);
     assert_reports_each_entry_once(&command);
+
     let dir = build("javascript/node.mjs", "main.mjs", JAVASCRIPT, &[]);
     assert_reports_each_entry_once(&format!("node '{}/main.mjs'", dir.path().display()));
 }
@@ -136,6 +120,7 @@ fn go_and_java_report_their_state() {
         &["go", "build", "-o", "main", "main.go", "node.go"],
     );
     assert_reports_each_entry_once(&format!("'{}/main'", dir.path().display()));
+
     let dir = build(
         "java/Node.java",
         "Main.java",
@@ -156,6 +141,7 @@ node.run()"#
         let run = run_program(&format!("{prefix}{ONE_SECOND}"), &command, NodeService::LinKv, 1).unwrap();
         run.outcome.violations.first().map(|violation| violation.check)
     };
+
     let required = "requires_raft_state = true\n";
     assert_eq!(first_check(required, "[[1, None]]"), Some(CheckName::ReportedState));
     assert_eq!(
@@ -176,6 +162,7 @@ fn read_rule_is_not_listed_for_a_service_without_reads() {
         1,
     )
     .unwrap();
-    let held = [CheckName::LogMatching, CheckName::ReadIndex].map(|check| run.outcome.properties.has_held(check));
-    assert_eq!(held, [Some(true), None]);
+
+    assert_eq!(run.outcome.properties.has_held(CheckName::LogMatching), Some(true));
+    assert_eq!(run.outcome.properties.has_held(CheckName::ReadIndex), None);
 }

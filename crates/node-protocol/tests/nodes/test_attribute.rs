@@ -35,6 +35,7 @@ fn failure_report(name: &str, variables: &[(&str, &str)]) -> String {
     for variable in ["SEED", "SEEDS", "REPLAY", "SAVE", "HTML", "SHRINK", "JOBS"] {
         process.env_remove(format!("SCHISM_{variable}"));
     }
+
     let output = process
         .env_remove("NEXTEST")
         .envs(variables.iter().copied())
@@ -54,38 +55,37 @@ fn failing_program_is_shrunk_and_replayed() {
             .unwrap_or_else(|| panic!("{report}"));
         line.trim().to_owned()
     };
+
     assert!(
         report.contains("dual_primary failed with seed 0 (1 of 2): split_brain"),
         "{report}"
     );
-    assert!(
-        value_after("minimized to ").contains(" of 40 operations") && report.contains("\n> client "),
-        "{report}"
-    );
+    assert!(value_after("minimized to ").contains(" of 40 operations"), "{report}");
+    assert!(report.contains("\n> client "), "{report}");
+
     let html_path = value_after("report:    ");
-    assert!(
-        std::fs::read_to_string(&html_path)
-            .unwrap()
-            .contains("data-verdict=\"violation\"")
-    );
+    let html = std::fs::read_to_string(&html_path).unwrap();
+    assert!(html.contains("data-verdict=\"violation\""));
     std::fs::remove_file(html_path).unwrap();
+
     let command = value_after("minimized:");
     assert!(
         command.contains("cargo test -p schism-node-protocol --test nodes"),
         "{command}"
     );
-    let (name, value) = command.split(' ').next().and_then(|word| word.split_once('=')).unwrap();
-    let replayed = failure_report("dual_primary", &[(name, value)]);
-    assert!(
-        replayed.contains(" failed on replay of ") && replayed.contains("split_brain"),
-        "{replayed}"
-    );
+
+    // The command starts with the environment variable that selects the replay.
+    let variable = command.split(' ').next().and_then(|word| word.split_once('=')).unwrap();
+    let replayed = failure_report("dual_primary", &[variable]);
+    assert!(replayed.contains(" failed on replay of "), "{replayed}");
+    assert!(replayed.contains("split_brain"), "{replayed}");
 }
 
 #[test]
 fn unusable_program_is_reported_with_the_reason() {
     let missing = failure_report("not_installed", &[]).replace('\n', " ");
     assert!(missing.contains("n2: program `no-such-program` not found"), "{missing}");
+
     let wrong_service = failure_report("echo_as_unique_ids", &[("SCHISM_SHRINK", "0")]);
     assert!(
         wrong_service.contains("failed with seed 0 (1 of 2): liveness"),

@@ -41,6 +41,7 @@ def cas(message):
 
 node.run()"#
     );
+
     run_code(
         &format!("{ONE_NODE}get = 1\nput = 5\ncas = 4\n"),
         NodeService::LinKv,
@@ -51,11 +52,9 @@ node.run()"#
 #[test]
 fn cas_errors_are_checked_against_the_stored_value() {
     let correct = run_store("").outcome;
-    assert_eq!(
-        (correct.verdict, correct.acked),
-        (Verdict::Pass, 90),
-        "a mismatch counts as acknowledged"
-    );
+    assert_eq!(correct.verdict, Verdict::Pass);
+    assert_eq!(correct.acked, 90, "a mismatch counts as acknowledged");
+
     for prelude in [
         "if found is not None: raise Error(22)",
         "if found is not None: raise Error(20)",
@@ -93,7 +92,7 @@ fn store_whose_cas_only_creates_keys_is_inconclusive() {
 
 #[test]
 fn every_node_must_answer_a_final_read() {
-    let run_with = |condition: &str| {
+    let run_ignoring_reads_if = |condition: &str| {
         let read = format!("def read(message):\n    if node.id == 'n2' and {condition}: return\n");
         let code = format!(
             "skips = iter(range(9))\n{GOSSIP}{}",
@@ -101,18 +100,19 @@ fn every_node_must_answer_a_final_read() {
         );
         run_code(THREE_NODES, NodeService::Broadcast, &code).outcome
     };
-    let silent = run_with("node.now > 5000");
-    let explanations = Vec::from_iter(
-        silent
-            .violations
-            .iter()
-            .map(|violation| violation.certificate.to_string()),
-    );
+
+    let silent = run_ignoring_reads_if("node.now > 5000");
+    let explanations: Vec<_> = silent
+        .violations
+        .iter()
+        .map(|violation| violation.certificate.to_string())
+        .collect();
     assert!(
         explanations.contains(&"n2 did not respond to its final read".to_owned()),
         "{explanations:?}"
     );
-    let late = run_with("node.now > 5000 and next(skips, None) is not None");
+
+    let late = run_ignoring_reads_if("node.now > 5000 and next(skips, None) is not None");
     assert_eq!(
         late.verdict,
         Verdict::Pass,
@@ -134,7 +134,9 @@ def add(message):
 def read(message):
     raise Error(Error.NOT_SUPPORTED)
 node.run()";
+
     let outcome = run_code(&scenario, NodeService::GCounter, code).outcome;
+
     assert_eq!(outcome.verdict, Verdict::Inconclusive);
     assert!(
         outcome.inconclusive.contains(&"no `read` request succeeded".to_owned()),
@@ -148,13 +150,13 @@ fn comparison_shows_the_request_that_one_node_refused() {
         let code = format!("@node.on('echo')\ndef echo(message):\n    {handler}\nnode.run()");
         run_code(ONE_NODE, NodeService::Echo, &code)
     };
+
     let answers = run_with("node.reply(message, type='echo_ok', echo=message['body']['echo'])");
     let comparison = compare_runs(vec![answers, run_with("raise Error(10)")]);
+
     let text = describe_system_difference(&comparison.first_availability_difference.unwrap());
-    assert!(
-        text.contains(r#""type":"echo""#) && text.contains(" ok at n1"),
-        "{text}"
-    );
+    assert!(text.contains(r#""type":"echo""#), "{text}");
+    assert!(text.contains(" ok at n1"), "{text}");
 }
 
 #[test]
@@ -162,6 +164,7 @@ fn node_that_needs_no_peers_passes_under_link_faults() {
     let code = "count = itertools.count()
 node.on('generate')(lambda message: node.reply(message, type='generate_ok', id=[node.id, next(count)]))
 node.run()";
+
     for fault in [
         "fault = 'partition'\ngroups = [['n1'], ['n2', 'n3']]",
         "fault = 'messages'\nfrom = ['n1']\nto = ['n2']\nloss_ppm = 500000",
