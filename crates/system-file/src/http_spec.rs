@@ -1,10 +1,12 @@
 //! The `[protocol]` table of a key-value store with an HTTP interface.
 
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
+use hyper::http::uri::InvalidUri;
 use hyper::{Method, Request, Response, Uri};
 use schism::kv::Op;
-use schism_process::Placeholders;
+use schism_process::{PlaceholderError, Placeholders};
 use serde::Deserialize;
+use serde_json::Value as Json;
 use std::collections::BTreeMap;
 
 /// The requests of each operation, and the meaning of the responses.
@@ -65,7 +67,7 @@ pub(crate) struct BodyCondition {
     /// The JSON pointer of a field that is present and not `null`.
     pub field: Option<String>,
     /// The value of that field, or of the whole body as JSON.
-    pub equals: Option<serde_json::Value>,
+    pub equals: Option<Json>,
     /// Text in that field, or in the body.
     pub contains: Option<String>,
 }
@@ -77,36 +79,68 @@ impl BodyCondition {
                 .expand(text)
                 .expect("the condition should have been validated")
         };
-        let json = serde_json::from_str::<serde_json::Value>(response.body()).ok();
-        let value = json
-            .as_ref()
-            .and_then(|json| json.pointer(&expand(self.field.as_deref().unwrap_or_default())));
+
+        // Without `field`, the conditions apply to the whole body.
+        let pointer = expand(self.field.as_deref().unwrap_or_default());
+        let json = serde_json::from_str::<Json>(response.body()).ok();
+        let value = json.as_ref().and_then(|json| json.pointer(&pointer));
         let text = match (&self.field, value) {
             (None, _) => response.body().clone(),
-            (Some(_), None | Some(serde_json::Value::Null)) => return false,
-            (Some(_), Some(value)) => value.as_str().map_or_else(|| value.to_string(), str::to_owned),
+            (Some(_), None | Some(Json::Null)) => return false,
+            (Some(_), Some(Json::String(text))) => text.clone(),
+            (Some(_), Some(value)) => value.to_string(),
         };
-        let wanted = self
-            .equals
-            .as_ref()
-            .map(|wanted| wanted.as_str().map_or(wanted.clone(), |text| expand(text).into()));
-        self.status.is_none_or(|status| status == response.status())
-            && wanted.is_none_or(|wanted| value == Some(&wanted))
-            && self.contains.as_ref().is_none_or(|part| text.contains(&expand(part)))
+
+        let has_status = self.status.is_none_or(|status| status == response.status());
+        let has_value = match &self.equals {
+            None => true,
+            Some(Json::String(wanted)) => value == Some(&Json::String(expand(wanted))),
+            Some(wanted) => value == Some(wanted),
+        };
+        let has_text = self.contains.as_ref().is_none_or(|part| text.contains(&expand(part)));
+        has_status && has_value && has_text
     }
 }
 
-/// Returns `true` if `response` meets one of `conditions`. `by_body` selects only those on the body, or only the others.
-pub(crate) fn matches_any(
-    conditions: &[ResponseCondition],
-    response: &Response<String>,
-    placeholders: &Placeholders,
-    by_body: Option<bool>,
-) -> bool {
-    conditions.iter().any(|condition| match condition {
-        ResponseCondition::Status(status) => by_body != Some(true) && *status == response.status(),
-        ResponseCondition::Body(condition) => by_body != Some(false) && condition.matches(response, placeholders),
-    })
+impl ResponseCondition {
+    pub(crate) fn matches(&self, response: &Response<String>, placeholders: &Placeholders) -> bool {
+        match self {
+            ResponseCondition::Status(status) => *status == response.status(),
+            ResponseCondition::Body(condition) => condition.matches(response, placeholders),
+        }
+    }
+}
+
+/// A mistake in the texts of a request.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RequestError {
+    #[error("{error}")]
+    Placeholder {
+        field: &'static str,
+        error: PlaceholderError,
+    },
+    #[error("`{url}` is not a URL: {error}")]
+    InvalidUrl { url: String, error: InvalidUri },
+    #[error("`{0}` does not start with http:// and a host")]
+    NotHttp(Uri),
+    #[error(transparent)]
+    UnusableUrl(hyper::http::Error),
+    #[error("`{0}` is not an HTTP method")]
+    InvalidMethod(String),
+    #[error("`{name}: {value}` is not an HTTP header")]
+    InvalidHeader { name: String, value: String },
+}
+
+impl RequestError {
+    /// Returns the field of the system file that has the mistake.
+    pub(crate) fn field(&self) -> &'static str {
+        match self {
+            RequestError::Placeholder { field, .. } => field,
+            RequestError::InvalidUrl { .. } | RequestError::NotHttp(_) | RequestError::UnusableUrl(_) => "url",
+            RequestError::InvalidMethod(_) => "method",
+            RequestError::InvalidHeader { .. } => "headers",
+        }
+    }
 }
 
 /// The texts from which a request is built.
@@ -157,20 +191,16 @@ impl HttpSpec {
 
     /// Returns the texts of the request for `op`.
     pub(crate) fn request<'a>(&'a self, template: &'a RequestTemplate, op: Op) -> RequestParts<'a> {
-        let (method, body) = match op {
+        let (default_method, default_body) = match op {
             Op::Get { .. } => ("GET", ""),
             Op::Put { .. } => ("PUT", "{value}"),
             Op::Delete { .. } => ("DELETE", ""),
             Op::Cas { .. } => ("POST", "{value}"),
         };
-        let (method, body) = (
-            template.method.as_deref().unwrap_or(method),
-            template.body.as_deref().unwrap_or(body),
-        );
         RequestParts {
-            method,
+            method: template.method.as_deref().unwrap_or(default_method),
             url: &template.url,
-            body,
+            body: template.body.as_deref().unwrap_or(default_body),
             headers: &self.headers,
         }
     }
@@ -183,38 +213,56 @@ impl HttpSpec {
         response: &Response<String>,
         placeholders: &Placeholders,
     ) -> ResponseMeaning {
-        let lists = [
-            (template.absent.as_ref(), ResponseMeaning::Absent),
-            (template.mismatch.as_ref(), ResponseMeaning::Mismatch),
-            (Some(&self.refused), ResponseMeaning::Refused),
-            // A read has no effect, whatever the error.
-            (
-                Some(&self.unknown),
-                if op.is_write() {
-                    ResponseMeaning::Unknown
-                } else {
-                    ResponseMeaning::Refused
-                },
-            ),
-            (template.ok.as_ref(), ResponseMeaning::Success),
-        ];
-        let find = |by_body| {
-            lists
-                .iter()
-                .find(|(list, _)| list.is_some_and(|list| matches_any(list, response, placeholders, Some(by_body))))
+        // A read has no effect, whatever the error.
+        let unknown = if op.is_write() {
+            ResponseMeaning::Unknown
+        } else {
+            ResponseMeaning::Refused
         };
-        if let Some((_, meaning)) = find(true).or_else(|| find(false)) {
-            return *meaning;
+        let lists = [
+            (template.absent.as_deref().unwrap_or_default(), ResponseMeaning::Absent),
+            (
+                template.mismatch.as_deref().unwrap_or_default(),
+                ResponseMeaning::Mismatch,
+            ),
+            (self.refused.as_slice(), ResponseMeaning::Refused),
+            (self.unknown.as_slice(), unknown),
+            (template.ok.as_deref().unwrap_or_default(), ResponseMeaning::Success),
+        ];
+
+        let mut first_by_status = None;
+        for (conditions, meaning) in lists {
+            for condition in conditions
+                .iter()
+                .filter(|condition| condition.matches(response, placeholders))
+            {
+                match condition {
+                    ResponseCondition::Body(_) => return meaning,
+                    ResponseCondition::Status(_) => first_by_status = first_by_status.or(Some(meaning)),
+                }
+            }
         }
-        let status = response.status().as_u16();
+        first_by_status.unwrap_or_else(|| template.default_meaning(op, response.status().as_u16()))
+    }
+}
+
+impl RequestTemplate {
+    /// Returns the meaning of a response that meets no listed condition. Each list replaces its default status codes.
+    fn default_meaning(&self, op: Op, status: u16) -> ResponseMeaning {
+        if REDIRECTS.contains(&status) {
+            return ResponseMeaning::Refused;
+        }
+        if self.ok.is_none() && (200..300).contains(&status) {
+            return ResponseMeaning::Success;
+        }
+
+        let is_absent = self.absent.is_none() && status == 404;
+        let is_mismatch = self.mismatch.is_none() && [409, 412].contains(&status);
         match op {
-            _ if REDIRECTS.contains(&status) => ResponseMeaning::Refused,
-            _ if template.ok.is_none() && (200..300).contains(&status) => ResponseMeaning::Success,
-            Op::Put { .. } => ResponseMeaning::Unknown,
-            _ if template.absent.is_none() && status == 404 => ResponseMeaning::Absent,
-            Op::Cas { .. } if template.mismatch.is_none() && [409, 412].contains(&status) => ResponseMeaning::Mismatch,
+            Op::Get { .. } | Op::Delete { .. } | Op::Cas { .. } if is_absent => ResponseMeaning::Absent,
+            Op::Cas { .. } if is_mismatch => ResponseMeaning::Mismatch,
             Op::Get { .. } => ResponseMeaning::Refused,
-            Op::Delete { .. } | Op::Cas { .. } => ResponseMeaning::Unknown,
+            Op::Put { .. } | Op::Delete { .. } | Op::Cas { .. } => ResponseMeaning::Unknown,
         }
     }
 }
@@ -223,21 +271,23 @@ impl RequestParts<'_> {
     /// Builds the request. Its URI is the path, and its `Host` header is the server. Also returns the whole URL.
     ///
     /// # Errors
-    /// Returns the field that is invalid, and the problem.
-    pub(crate) fn build(&self, placeholders: &Placeholders) -> Result<(Request<String>, Uri), (&'static str, String)> {
-        let expand = |field, text: &str| placeholders.expand(text).map_err(|error| (field, error.to_string()));
+    /// Returns an error for the first field that is invalid.
+    pub(crate) fn build(&self, placeholders: &Placeholders) -> Result<(Request<String>, Uri), RequestError> {
+        let expand = |field, text: &str| {
+            placeholders
+                .expand(text)
+                .map_err(|error| RequestError::Placeholder { field, error })
+        };
+
         let url = expand("url", self.url)?;
-        let url: Uri = url
-            .parse()
-            .map_err(|error| ("url", format!("`{url}` is not a URL: {error}")))?;
+        let url: Uri = url.parse().map_err(|error| RequestError::InvalidUrl { url, error })?;
         let (Some("http"), Some(server), Some(path)) = (url.scheme_str(), url.authority(), url.path_and_query()) else {
-            return Err(("url", format!("`{url}` does not start with http:// and a host")));
+            return Err(RequestError::NotHttp(url));
         };
         let method = self.method.to_uppercase();
-        let method: Method = method
-            .parse()
-            .map_err(|_| ("method", format!("`{method}` is not an HTTP method")))?;
+        let method: Method = method.parse().map_err(|_| RequestError::InvalidMethod(method))?;
         let body = expand("body", self.body)?;
+
         let mut request = Request::builder()
             .method(method)
             .uri(path.clone())
@@ -245,18 +295,22 @@ impl RequestParts<'_> {
         if body.trim_start().starts_with(['{', '[']) {
             request = request.header(CONTENT_TYPE, "application/json");
         }
-        let mut request = request.body(body).map_err(|error| ("url", error.to_string()))?;
+        let mut request = request.body(body).map_err(RequestError::UnusableUrl)?;
+
         for (name, value) in self.headers {
-            let header = parse_header(name, &expand("headers", value)?).map_err(|problem| ("headers", problem))?;
-            request.headers_mut().insert(header.0, header.1);
+            let (name, value) = parse_header(name, expand("headers", value)?)?;
+            request.headers_mut().insert(name, value);
         }
         Ok((request, url))
     }
 }
 
-fn parse_header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), String> {
-    name.parse()
-        .ok()
-        .zip(value.parse().ok())
-        .ok_or_else(|| format!("`{name}: {value}` is not an HTTP header"))
+fn parse_header(name: &str, value: String) -> Result<(HeaderName, HeaderValue), RequestError> {
+    match (name.parse(), value.parse()) {
+        (Ok(name), Ok(value)) => Ok((name, value)),
+        _ => Err(RequestError::InvalidHeader {
+            name: name.to_owned(),
+            value,
+        }),
+    }
 }

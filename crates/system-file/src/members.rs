@@ -31,6 +31,13 @@ enum Absence {
     Joining { is_started: bool },
 }
 
+/// The command that adds or removes one node, with the states of that node.
+struct Step {
+    command: &'static str,
+    during: Absence,
+    after: Option<Absence>,
+}
+
 /// What the operator knows of the members.
 #[derive(Default)]
 pub(crate) struct Members {
@@ -63,8 +70,10 @@ impl Members {
 
     fn set(&self, node: HostId, state: Option<Absence>) {
         self.absent.send_modify(|absent| {
-            absent.remove(&node);
-            absent.extend(state.map(|state| (node, state)));
+            match state {
+                Some(state) => absent.insert(node, state),
+                None => absent.remove(&node),
+            };
         });
     }
 
@@ -81,69 +90,79 @@ impl Members {
 
     /// Waits until `host` has been removed, and then ends its processes and replaces its disk.
     pub(crate) async fn erase_when_removed(&self, host: &Host) {
-        drop(
-            self.absent
-                .subscribe()
-                .wait_for(|absent| absent.get(&host.id()) == Some(&Absence::Removed))
-                .await,
-        );
+        let is_removed = |absent: &BTreeMap<_, _>| absent.get(&host.id()) == Some(&Absence::Removed);
+        drop(self.absent.subscribe().wait_for(is_removed).await);
+
         self.set(host.id(), Some(Absence::Spare));
         self.former.update(|former| former.union(HostSet::singleton(host.id())));
         host.replace_disk("the node was removed from the cluster, and runs nothing until it is added again")
+    }
+
+    fn absence(&self, node: HostId) -> Option<Absence> {
+        self.absent.borrow().get(&node).copied()
+    }
+
+    /// Returns the next node to add or remove: one that is in doubt, or else a missing voter, or else a surplus member.
+    fn next_peer(&self, nodes: &[HostId], voters: HostSet) -> Option<HostId> {
+        let is_in_doubt =
+            |node: &HostId| matches!(self.absence(*node), Some(Absence::Leaving | Absence::Joining { .. }));
+        let is_missing = |node: &HostId| self.absence(*node).is_some() && voters.contains(*node);
+        let is_surplus = |node: &HostId| self.absence(*node).is_none() && !voters.contains(*node);
+
+        let all = || nodes.iter().copied();
+        all()
+            .find(is_in_doubt)
+            .or_else(|| all().find(is_missing))
+            .or_else(|| all().find(is_surplus))
+    }
+
+    /// Returns the step that changes the membership of `peer`, or `None` if it has yet to erase its data.
+    fn step_for(&self, peer: HostId, adds_first: bool) -> Option<Step> {
+        match self.absence(peer) {
+            None | Some(Absence::Leaving) => Some(Step {
+                command: REMOVE_MEMBER,
+                during: Absence::Leaving,
+                after: Some(Absence::Removed),
+            }),
+            Some(Absence::Spare | Absence::Joining { .. }) => Some(Step {
+                command: ADD_MEMBER,
+                during: Absence::Joining {
+                    is_started: !adds_first,
+                },
+                after: None,
+            }),
+            Some(Absence::Removed) => None,
+        }
     }
 
     /// Takes steps towards the requested voters until one fails. A step with an unknown outcome is completed first, so at
     /// most one node is ever in doubt. With `adds_first`, a node starts only once it has been added.
     pub(crate) async fn reconfigure(&self, request: ReconfigureRequest<'_>, adds_first: bool) -> ReconfigureResult {
         let nodes = ClusterLayout::from_host(request.client).nodes();
-        let ReconfigureRequest {
-            client, node, change, ..
-        } = request;
-        let voters = change.members.voters;
-        let sim_state = client.sim_state();
-        loop {
-            let absent = self.absent.borrow().clone();
-            let find = |wanted: &dyn Fn(HostId, Option<Absence>) -> bool| {
-                nodes
-                    .iter()
-                    .copied()
-                    .find(|node| wanted(*node, absent.get(node).copied()))
-            };
-            let in_doubt = find(&|_, state| matches!(state, Some(Absence::Leaving | Absence::Joining { .. })));
-            let missing = || find(&|node, state| state.is_some() && voters.contains(node));
-            let Some(peer) = in_doubt
-                .or_else(missing)
-                .or_else(|| find(&|node, state| state.is_none() && !voters.contains(node)))
-            else {
-                return ReconfigureResult::Done;
-            };
+        let node = request.node;
+        let sim_state = request.client.sim_state();
+
+        while let Some(peer) = self.next_peer(&nodes, request.change.members.voters) {
+            // A command runs on a member that stays one.
             let is_running = sim_state.with_active_faults(|active| active.process_state(node) == ProcessState::Running);
-            let (name, during, after) = match absent.get(&peer) {
-                // A command runs on a member that stays one.
-                _ if node == peer || absent.contains_key(&node) || !is_running => {
-                    return ReconfigureResult::Refused { hint: None };
-                }
-                None | Some(Absence::Leaving) => (REMOVE_MEMBER, Absence::Leaving, Some(Absence::Removed)),
-                Some(Absence::Spare | Absence::Joining { .. }) => (
-                    ADD_MEMBER,
-                    Absence::Joining {
-                        is_started: !adds_first,
-                    },
-                    None,
-                ),
-                Some(Absence::Removed) => return ReconfigureResult::Refused { hint: None },
+            if node == peer || self.absence(node).is_some() || !is_running {
+                return ReconfigureResult::Refused { hint: None };
+            }
+            let Some(step) = self.step_for(peer, adds_first) else {
+                return ReconfigureResult::Refused { hint: None };
             };
-            self.set(peer, Some(during));
+
+            self.set(peer, Some(step.during));
             // There is no timeout here. A command that was still waiting on a paused node could undo a later step.
-            if sim_state
-                .start_command(FaultSubject::Reconfigurations, node, name, peer)
-                .await
-                != Ok(true)
-            {
-                client.sleep(RETRY_DELAY).await;
+            let has_succeeded = sim_state
+                .start_command(FaultSubject::Reconfigurations, node, step.command, peer)
+                .await;
+            if has_succeeded != Ok(true) {
+                request.client.sleep(RETRY_DELAY).await;
                 return ReconfigureResult::Unknown;
             }
-            self.set(peer, after);
+            self.set(peer, step.after);
         }
+        ReconfigureResult::Done
     }
 }

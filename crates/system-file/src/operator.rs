@@ -1,14 +1,17 @@
 //! Runs the commands of a system file: the set-up of the nodes, and what an operator does during a run.
 
 use crate::clients::{ClientHosts, find_node, http_connection};
-use crate::http_spec::RequestParts;
+use crate::http_spec::{RequestError, RequestParts};
 use crate::spec::{CommandSpec, SetupScope, SystemSpec};
+use hyper::Uri;
 use schism::harness::{ClusterLayout, PlaceholderDefinitions};
 use schism::trace::{HostId, HostSet};
 use schism_core::network::ip_address::host_address;
 use schism_process::DATA_DIR;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
+use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -27,13 +30,48 @@ pub(crate) fn peer_parameters(peer: HostId) -> [(String, String); 3] {
     .map(|(name, value)| (name.to_owned(), value))
 }
 
+/// The reason why a command or a step of the set-up has failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CommandError {
+    #[error("{0}")]
+    Program(Box<dyn Error>),
+    #[error(transparent)]
+    InvalidRequest(#[from] RequestError),
+    #[error("the host of {0} is not a node")]
+    UnknownHost(Uri),
+    #[error("{request} failed: {error}")]
+    Connection { request: String, error: io::Error },
+    #[error("there was no response within {0:?}")]
+    Timeout(Duration),
+    #[error("{exchange}")]
+    Unsuccessful { exchange: String },
+}
+
+/// The time at which a step of the set-up runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SetupPhase {
+    /// Before the processes of the node start.
+    BeforeStart,
+    /// While they run.
+    AfterStart,
+}
+
+/// A step of the set-up on one node, which must succeed once.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct SetupTask {
+    node: HostId,
+    /// The index of the step.
+    step: usize,
+    /// The number of the disk that the step is for.
+    disk: u32,
+}
+
 /// The operator of the cluster of one run.
 pub struct Operator {
     spec: SystemSpec,
     layout: ClusterLayout,
     hosts: Rc<dyn ClientHosts>,
-    /// The steps of the set-up that have succeeded, by node and index, each with the number of the disk that it was for.
-    completed: RefCell<BTreeSet<(HostId, usize, u32)>>,
+    completed: RefCell<BTreeSet<SetupTask>>,
     /// The reason why each node is not set up yet.
     problems: RefCell<BTreeMap<HostId, String>>,
 }
@@ -41,18 +79,19 @@ pub struct Operator {
 impl Operator {
     /// Creates the operator of a cluster that is not set up yet.
     pub fn new(spec: &SystemSpec, layout: &ClusterLayout, hosts: Rc<dyn ClientHosts>) -> Operator {
-        let nodes = layout.nodes().into_iter().filter(|_| !spec.setup.is_empty());
-        let problems = RefCell::new(
-            nodes
-                .map(|node| (node, "its set-up has not ended".to_owned()))
-                .collect(),
-        );
+        let mut problems = BTreeMap::new();
+        if !spec.setup.is_empty() {
+            for node in layout.nodes() {
+                problems.insert(node, "its set-up has not ended".to_owned());
+            }
+        }
+
         Operator {
             spec: spec.clone(),
             layout: layout.clone(),
             hosts,
             completed: RefCell::default(),
-            problems,
+            problems: RefCell::new(problems),
         }
     }
 
@@ -72,42 +111,66 @@ impl Operator {
         &self,
         node: HostId,
         disk: u32,
-        is_before_start: bool,
+        phase: SetupPhase,
         definitions: Option<&PlaceholderDefinitions>,
     ) -> bool {
-        let (definitions, mut has_run) = (definitions.unwrap_or(&self.spec.definitions), false);
-        for (index, step) in self
-            .spec
-            .setup
-            .iter()
-            .enumerate()
-            .filter(|(_, step)| step.before_start == is_before_start)
-        {
-            let first = self.layout.initial_leader(definitions.initial_leader);
-            let is_selected = |node: &HostId| definitions.selects(&step.nodes, *node, &self.layout);
-            let (applies, disk) = match step.per {
-                SetupScope::Node => (is_selected(&node), disk),
-                SetupScope::Cluster => (
-                    [first].into_iter().chain(self.layout.nodes()).find(is_selected) == Some(node),
-                    0,
-                ),
+        let definitions = definitions.unwrap_or(&self.spec.definitions);
+        let is_before_start = phase == SetupPhase::BeforeStart;
+
+        let mut has_run = false;
+        for (index, step) in self.spec.setup.iter().enumerate() {
+            if step.before_start != is_before_start || !self.runs_step(node, step, definitions) {
+                continue;
+            }
+
+            // A step for the whole cluster is not repeated on a new disk.
+            let disk = match step.per {
+                SetupScope::Node => disk,
+                SetupScope::Cluster => 0,
             };
-            while applies && !self.completed.borrow().contains(&(node, index, disk)) {
+            let task = SetupTask {
+                node,
+                step: index,
+                disk,
+            };
+            while !self.completed.borrow().contains(&task) {
                 has_run = true;
-                if let Err(reason) = self.run(step, node, definitions.clone()).await {
-                    self.problems
-                        .borrow_mut()
-                        .insert(node, format!("step {} of its set-up fails: {reason}", index + 1));
-                    tokio::time::sleep(SETUP_RETRY_DELAY).await;
-                } else {
-                    self.completed.borrow_mut().insert((node, index, disk));
-                }
+                self.attempt(task, definitions).await;
             }
         }
+
         if !is_before_start {
             self.problems.borrow_mut().remove(&node);
         }
         has_run
+    }
+
+    /// Returns `true` if `node` runs this step. One for the whole cluster runs on the initial leader if it selects that
+    /// node, and otherwise on the first node that it selects.
+    fn runs_step(&self, node: HostId, step: &CommandSpec, definitions: &PlaceholderDefinitions) -> bool {
+        let is_selected = |node: &HostId| definitions.selects(&step.nodes, *node, &self.layout);
+        match step.per {
+            SetupScope::Node => is_selected(&node),
+            SetupScope::Cluster => {
+                let leader = self.layout.initial_leader(definitions.initial_leader);
+                [leader].into_iter().chain(self.layout.nodes()).find(is_selected) == Some(node)
+            }
+        }
+    }
+
+    /// Runs a step once and records the result. After a failure, waits until the step may be repeated.
+    async fn attempt(&self, task: SetupTask, definitions: &PlaceholderDefinitions) {
+        let step = &self.spec.setup[task.step];
+        match self.run(step, task.node, definitions.clone()).await {
+            Ok(()) => {
+                self.completed.borrow_mut().insert(task);
+            }
+            Err(error) => {
+                let problem = format!("step {} of its set-up fails: {error}", task.step + 1);
+                self.problems.borrow_mut().insert(task.node, problem);
+                tokio::time::sleep(SETUP_RETRY_DELAY).await;
+            }
+        }
     }
 
     /// Returns the names of the commands that can run on `node`.
@@ -128,7 +191,7 @@ impl Operator {
         node: HostId,
         peer: HostId,
         removed: HostSet,
-    ) -> Result<(), String> {
+    ) -> Result<(), CommandError> {
         let mut definitions = PlaceholderDefinitions {
             removed,
             ..self.spec.definitions.clone()
@@ -142,16 +205,16 @@ impl Operator {
         command: &CommandSpec,
         node: HostId,
         definitions: PlaceholderDefinitions,
-    ) -> Result<(), String> {
+    ) -> Result<(), CommandError> {
         let timeout = Duration::from_millis(command.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS));
         let Some(parts) = command.request() else {
-            return self
-                .hosts
-                .run_program(node, &self.spec.complete(command.program(), definitions), timeout)
-                .await;
+            let program = self.spec.complete(command.program(), definitions);
+            let result = self.hosts.run_program(node, &program, timeout).await;
+            return result.map_err(CommandError::Program);
         };
+
         let response = tokio::time::timeout(timeout, self.request(command, parts, node, &definitions)).await;
-        response.unwrap_or_else(|_| Err(format!("there was no response within {timeout:?}")))
+        response.unwrap_or(Err(CommandError::Timeout(timeout)))
     }
 
     async fn request(
@@ -160,29 +223,42 @@ impl Operator {
         parts: RequestParts<'_>,
         node: HostId,
         definitions: &PlaceholderDefinitions,
-    ) -> Result<(), String> {
+    ) -> Result<(), CommandError> {
         let placeholders = definitions.placeholders(node, &self.layout, |_| DATA_DIR.to_owned());
         let placeholders = placeholders.expect("lists were validated");
-        let (request, url) = parts.build(&placeholders).map_err(|(_, problem)| problem)?;
-        let server = find_node(self.layout.nodes(), &url).ok_or_else(|| format!("the host of {url} is not a node"))?;
+        let (request, url) = parts.build(&placeholders)?;
+        let Some(server) = find_node(self.layout.nodes(), &url) else {
+            return Err(CommandError::UnknownHost(url));
+        };
+
         let sent = format!("{} {url}", request.method());
         let response = async {
             let mut connection =
                 http_connection::connect(&*self.hosts, node, server, url.port_u16().unwrap_or(80)).await?;
             http_connection::send(&mut connection, request).await
         };
-        let response = response.await.map_err(|error| format!("{sent} failed: {error}"))?;
-        let text = format!(
+        let response = match response.await {
+            Ok(response) => response,
+            Err(error) => return Err(CommandError::Connection { request: sent, error }),
+        };
+
+        let exchange = format!(
             "{sent} returned {} with the body `{:.500}`",
             response.status(),
             response.body().trim()
         );
-        self.hosts.log(node, &text);
-        let matches = |list: &Vec<_>| crate::http_spec::matches_any(list, &response, &placeholders, None);
-        if command.ok.as_ref().map_or(response.status().is_success(), matches) {
+        self.hosts.log(node, &exchange);
+
+        let is_success = match &command.ok {
+            Some(conditions) => conditions
+                .iter()
+                .any(|condition| condition.matches(&response, &placeholders)),
+            None => response.status().is_success(),
+        };
+        if is_success {
             Ok(())
         } else {
-            Err(text)
+            Err(CommandError::Unsuccessful { exchange })
         }
     }
 }

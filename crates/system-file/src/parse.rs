@@ -17,6 +17,7 @@ use schism_process::{DATA_DIR, PlaceholderError, Placeholders, TEMP_DIR};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -28,9 +29,11 @@ const MAX_DURATION_MS: u64 = 86_400_000;
 /// The placeholders of HTTP requests.
 const OPERATION_PLACEHOLDERS: [&str; 3] = ["key", "value", "expected"];
 const FORMAT_HELP: &str = "docs/reference/system-files.md describes the fields";
+const NAME_HELP: &str = "use letters, digits, `-` and `_`";
 const LIST_HELP: &str = r#"write a list, such as command = ["./server", "--port", "8080"] or refused = [503]"#;
 
 type Value<'a> = Spanned<DeValue<'a>>;
+type TableKey<'a> = Spanned<std::borrow::Cow<'a, str>>;
 type Checked<T = ()> = Result<T, SystemFileError>;
 
 /// The top-level fields.
@@ -84,25 +87,21 @@ impl SystemSpec {
         if let Some((name, text)) = SYSTEM_FILES.iter().find(|(embedded, _)| *embedded == name) {
             return SystemSpec::parse(&format!("{name}.toml"), text, None);
         }
+
         let (file, assignments) = split_parameters(name);
-        let unreadable = |error: std::io::Error| {
-            let help = match file.ends_with(".toml") {
-                true => "give the path of a system file, relative to the working directory".to_owned(),
-                false => allowed_names_help(file, SYSTEM_FILES.iter().map(|(name, _)| *name).collect()),
-            };
-            SystemFileError::without_location(file, format!("cannot read the system file: {error}"), help)
-        };
-        let text = size_limits::read_scenario_file(Path::new(file)).map_err(unreadable)?;
-        let mut spec = SystemSpec::parse(file, &text, Some(std::path::absolute(file).map_err(unreadable)?))?;
+        let text = size_limits::read_scenario_file(Path::new(file)).map_err(|error| unreadable(file, error))?;
+        let path = std::path::absolute(file).map_err(|error| unreadable(file, error))?;
+        let mut spec = SystemSpec::parse(file, &text, Some(path))?;
+
         for assignment in assignments {
-            let without_value = || {
-                SystemFileError::without_location(
+            let Some((name, value)) = assignment.split_once('=') else {
+                let problem = format!("`{assignment}` has no value");
+                return Err(SystemFileError::without_location(
                     file,
-                    format!("`{assignment}` has no value"),
+                    problem,
                     "write NAME=VALUE".into(),
-                )
+                ));
             };
-            let (name, value) = assignment.split_once('=').ok_or_else(without_value)?;
             spec.set_parameter(file, name, value)?;
         }
         Ok(spec)
@@ -115,9 +114,11 @@ impl SystemSpec {
             value.clone_into(default);
             return Ok(());
         }
-        let help = match parameters.is_empty() {
-            true => format!("declare it as `parameters = {{ {name} = \"default\" }}`, and use it as {{{name}}}"),
-            false => allowed_names_help(name, parameters.keys().map(String::as_str).collect()),
+
+        let help = if parameters.is_empty() {
+            format!("declare it as `parameters = {{ {name} = \"default\" }}`, and use it as {{{name}}}")
+        } else {
+            allowed_names_help(name, parameters.keys().map(String::as_str).collect())
         };
         Err(SystemFileError::without_location(
             file,
@@ -137,69 +138,79 @@ impl SystemSpec {
         };
         let root = Spanned::new(0..0, DeValue::Table(document.parse()?.into_inner()));
         let parser = Parser { document, root: &root };
-        let fields: Fields = document.deserialize(&root)?;
-        let directory = path.as_deref().and_then(Path::parent);
-        let to_text = |value: toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let stem = || {
-            Path::new(file)
-                .file_stem()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .into_owned()
-        };
-        let spec = SystemSpec {
-            name: fields.name.unwrap_or_else(stem),
-            title: fields.title,
-            protocol: parser.parse_protocol(directory)?,
-            version_command: fields.version_command,
-            single_node: fields.single_node,
-            expect: fields.expect,
-            failover: fields.failover.unwrap_or(true),
-            warm_up: fields.warm_up.unwrap_or(true),
-            inputs: directory
-                .map(|directory| parser.named_files(directory))
-                .unwrap_or_default(),
-            election_timeout: fields.election_ms.map(Duration::from_millis),
-            assumptions: match fields.single_node {
-                true => FaultAssumptions {
-                    nodes: vec![1],
-                    ..fields.assumptions
-                },
-                false => fields.assumptions,
-            },
-            known_failures: fields.known_failures,
-            install: fields.install,
-            definitions: PlaceholderDefinitions {
-                parameters: fields
-                    .parameters
-                    .into_iter()
-                    .map(|(name, value)| (name, to_text(value)))
-                    .collect(),
-                lists: parser.parse_lists()?,
-                initial_leader: fields.initial_leader,
-                // An embedded file must not depend on the working directory.
-                directory: Some(directory.unwrap_or(Path::new(TEMP_DIR)).to_owned()),
-                ..PlaceholderDefinitions::default()
-            },
-            programs: fields.process,
-            serving_nodes: fields.serving_nodes,
-            setup: fields.setup,
-            commands: fields.commands,
-            path,
-        };
+
+        let spec = parser.parse_spec(path)?;
         parser.validate(&spec)?;
+
         let table = root.get_ref().as_table().expect("the root is a table");
-        spec.expect
-            .iter()
-            .try_for_each(|(name, expectation)| document.check_expectation(table, name, expectation))?;
+        for (name, expectation) in &spec.expect {
+            document.check_expectation(table, name, expectation)?;
+        }
         Ok(spec)
     }
 }
 
+fn unreadable(file: &str, error: std::io::Error) -> SystemFileError {
+    let help = if file.ends_with(".toml") {
+        "give the path of a system file, relative to the working directory".to_owned()
+    } else {
+        allowed_names_help(file, SYSTEM_FILES.iter().map(|(name, _)| *name).collect())
+    };
+    SystemFileError::without_location(file, format!("cannot read the system file: {error}"), help)
+}
+
+fn file_stem(file: &str) -> String {
+    Path::new(file)
+        .file_stem()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .into_owned()
+}
+
+/// Converts the values of parameters to the texts that replace their placeholders.
+fn parameter_texts(parameters: BTreeMap<String, toml::Value>) -> BTreeMap<String, String> {
+    let to_text = |value: toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    parameters
+        .into_iter()
+        .map(|(name, value)| (name, to_text(value)))
+        .collect()
+}
+
+/// Returns the placeholders of some node, given valid lists.
+fn example_placeholders(definitions: &PlaceholderDefinitions) -> Placeholders {
+    static LAYOUT: LazyLock<ClusterLayout> =
+        LazyLock::new(|| ClusterLayout::new(&find_built_in("service").expect("the scenario is embedded").settings));
+
+    definitions
+        .placeholders(HostId(1), &LAYOUT, |_| DATA_DIR.to_owned())
+        .expect("the lists are valid")
+}
+
+/// Returns `true` if schism itself defines the placeholder `name` anywhere.
+fn is_built_in_placeholder(name: &str) -> bool {
+    let of_node = example_placeholders(&PlaceholderDefinitions::default());
+    let is_of_node = of_node.expand(&format!("{{{name}}}")).is_ok();
+    let is_of_peer = peer_parameters(HostId(1)).iter().any(|(known, _)| known == name);
+    is_of_node || is_of_peer || OPERATION_PLACEHOLDERS.contains(&name)
+}
+
+/// Returns the part of `source` that has the mistake, unless it is written with escape sequences.
+fn locate_mistake(source: &str, error: &PlaceholderError) -> Option<Range<usize>> {
+    match error {
+        PlaceholderError::Unknown { name, .. } => {
+            let placeholder = format!("{{{name}}}");
+            let start = source.find(&placeholder)?;
+            Some(start..start + placeholder.len())
+        }
+        PlaceholderError::Unclosed(name) => source
+            .match_indices(&format!("{{{name}"))
+            .map(|(start, opening)| start..start + opening.len())
+            .find(|opening| !source[opening.end..].starts_with('}')),
+    }
+}
+
 /// Returns the entries of a table, or none.
-fn entries<'v, 'a>(
-    table: Option<&'v Value<'a>>,
-) -> impl Iterator<Item = (&'v Spanned<std::borrow::Cow<'a, str>>, &'v Value<'a>)> {
+fn entries<'v, 'a>(table: Option<&'v Value<'a>>) -> impl Iterator<Item = (&'v TableKey<'a>, &'v Value<'a>)> {
     table.and_then(|table| table.get_ref().as_table()).into_iter().flatten()
 }
 
@@ -228,6 +239,55 @@ impl<'v, 'a> Parser<'v, 'a> {
             .error(field(table, name).unwrap_or(table).span(), problem, help))
     }
 
+    fn error_at_key(&self, key: &TableKey<'_>, problem: impl Into<String>, help: &str) -> Checked {
+        Err(self.document.error(key.span(), problem, help))
+    }
+
+    /// Deserializes the document and applies the defaults. `path` is that of the file, unless it is embedded.
+    fn parse_spec(&self, path: Option<PathBuf>) -> Checked<SystemSpec> {
+        let fields: Fields = self.document.deserialize(self.root)?;
+        let directory = path.as_deref().and_then(Path::parent);
+        let protocol = self.parse_protocol(directory)?;
+
+        let definitions = PlaceholderDefinitions {
+            parameters: parameter_texts(fields.parameters),
+            lists: self.parse_lists()?,
+            initial_leader: fields.initial_leader,
+            // An embedded file must not depend on the working directory.
+            directory: Some(directory.unwrap_or(Path::new(TEMP_DIR)).to_owned()),
+            ..PlaceholderDefinitions::default()
+        };
+
+        let mut assumptions = fields.assumptions;
+        if fields.single_node {
+            assumptions.nodes = vec![1];
+        }
+
+        Ok(SystemSpec {
+            name: fields.name.unwrap_or_else(|| file_stem(self.document.file)),
+            title: fields.title,
+            protocol,
+            version_command: fields.version_command,
+            single_node: fields.single_node,
+            expect: fields.expect,
+            failover: fields.failover.unwrap_or(true),
+            warm_up: fields.warm_up.unwrap_or(true),
+            inputs: directory
+                .map(|directory| self.named_files(directory))
+                .unwrap_or_default(),
+            election_timeout: fields.election_ms.map(Duration::from_millis),
+            assumptions,
+            known_failures: fields.known_failures,
+            install: fields.install,
+            definitions,
+            programs: fields.process,
+            serving_nodes: fields.serving_nodes,
+            setup: fields.setup,
+            commands: fields.commands,
+            path,
+        })
+    }
+
     fn protocol(&self) -> &'v Value<'a> {
         field(self.root, "protocol").expect("the field is required")
     }
@@ -247,6 +307,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         let settings = entries(Some(table)).filter(|(key, _)| key.get_ref() != "kind");
         let settings = settings.map(|(key, value)| (key.clone(), value.clone())).collect();
         let settings = &Spanned::new(table.span(), DeValue::Table(settings));
+
         match field(table, "kind").and_then(|kind| kind.get_ref().as_str()) {
             Some("http") => self.document.deserialize(settings).map(ClientProtocol::Http),
             Some("etcd") => self.document.deserialize(settings).map(ClientProtocol::Etcd),
@@ -258,9 +319,10 @@ impl<'v, 'a> Parser<'v, 'a> {
                 Ok(ClientProtocol::Adapter(AdapterConfig { directory, ..config }))
             }
             kind => {
-                let problem = kind.map_or("the protocol needs a `kind`".into(), |kind| {
-                    format!("unknown protocol `{kind}`")
-                });
+                let problem = match kind {
+                    Some(kind) => format!("unknown protocol `{kind}`"),
+                    None => "the protocol needs a `kind`".to_owned(),
+                };
                 let help = allowed_names_help(
                     kind.unwrap_or_default(),
                     vec!["http", "etcd", "nats", "redis", "adapter"],
@@ -280,13 +342,30 @@ impl<'v, 'a> Parser<'v, 'a> {
             );
         }
         self.check_range(self.root, "election_ms", 0, MAX_DURATION_MS)?;
-        field(self.root, "assumptions")
-            .into_iter()
-            .try_for_each(|table| self.validate_assumptions(table))?;
-        elements(field(self.root, "known_failures"))
-            .iter()
-            .try_for_each(|table| self.validate_known_failure(table))?;
-        let placeholders = self.validate_definitions(&spec.definitions)?;
+        if let Some(table) = field(self.root, "assumptions") {
+            self.validate_assumptions(table)?;
+        }
+        for table in elements(field(self.root, "known_failures")) {
+            self.validate_known_failure(table)?;
+        }
+        self.validate_parameters(&spec.definitions)?;
+        self.validate_lists(&spec.definitions)?;
+
+        let placeholders = example_placeholders(&spec.definitions);
+        self.validate_processes(&placeholders)?;
+        self.check_nodes(self.root, "serving_nodes")?;
+        self.validate_commands(spec, &placeholders)?;
+        if let Some(path) = &spec.path {
+            for table in self.programs() {
+                self.check_program_name(table, path)?;
+            }
+        }
+
+        self.validate_tolerances()?;
+        self.validate_protocol(&spec.protocol, &placeholders)
+    }
+
+    fn validate_processes(&self, placeholders: &Placeholders) -> Checked {
         let processes = elements(field(self.root, "process"));
         if processes.is_empty() {
             return self.error_at(
@@ -296,31 +375,32 @@ impl<'v, 'a> Parser<'v, 'a> {
                 "add a [[process]] with a `command`",
             );
         }
-        processes
-            .iter()
-            .try_for_each(|process| self.validate_process(process, &placeholders))?;
-        self.check_nodes(self.root, "serving_nodes")?;
-        self.validate_commands(spec, &placeholders)?;
-        if let Some(path) = &spec.path {
-            self.programs()
-                .try_for_each(|table| self.check_program_name(table, path))?;
+
+        for process in processes {
+            self.validate_process(process, placeholders)?;
         }
+        Ok(())
+    }
+
+    fn validate_tolerances(&self) -> Checked {
         for (_, expectation) in entries(field(self.root, "expect")) {
-            let percents = ["unavailable_percent", "inconclusive_percent"];
-            for (tolerance, name) in field(expectation, "tolerate")
-                .iter()
-                .flat_map(|table| percents.map(|name| (table, name)))
-            {
-                self.check_range(tolerance, name, 0, 100)?;
+            if let Some(tolerance) = field(expectation, "tolerate") {
+                self.check_range(tolerance, "unavailable_percent", 0, 100)?;
+                self.check_range(tolerance, "inconclusive_percent", 0, 100)?;
             }
         }
+        Ok(())
+    }
+
+    fn validate_protocol(&self, protocol: &ClientProtocol, placeholders: &Placeholders) -> Checked {
         let table = self.protocol();
-        ["port", "monitoring_port", "sentinel"]
-            .iter()
-            .try_for_each(|name| self.check_range(table, name, 1, u16::MAX.into()))?;
+        for name in ["port", "monitoring_port", "sentinel"] {
+            self.check_range(table, name, 1, u16::MAX.into())?;
+        }
         self.check_range(table, "lock_session_ms", 1, MAX_DURATION_MS)?;
-        match &spec.protocol {
-            ClientProtocol::Http(http) => self.validate_http(http, &placeholders),
+
+        match protocol {
+            ClientProtocol::Http(http) => self.validate_http(http, placeholders),
             ClientProtocol::Etcd(config) if config.lock_session_ms.is_some_and(|ms| ms % 1000 != 0) => self.error_at(
                 table,
                 "lock_session_ms",
@@ -334,21 +414,18 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     /// Returns the tables of the processes, and those of the set-up and the commands that run a program.
     fn programs(&self) -> impl Iterator<Item = &'v Value<'a>> {
-        let root = self.root;
-        let tables = ["process", "setup"]
-            .into_iter()
-            .flat_map(move |name| elements(field(root, name)));
-        tables
-            .chain(entries(field(root, "commands")).map(|(_, table)| table))
-            .filter(|table| field(table, "command").is_some())
+        let processes = elements(field(self.root, "process"));
+        let setup = elements(field(self.root, "setup"));
+        let commands = entries(field(self.root, "commands")).map(|(_, table)| table);
+
+        let tables = processes.iter().chain(setup).chain(commands);
+        tables.filter(|table| field(table, "command").is_some())
     }
 
     fn check_nodes(&self, table: &Value<'_>, name: &str) -> Checked {
-        match field(table, name)
-            .map(|nodes| self.document.deserialize(nodes))
-            .transpose()?
-        {
-            Some(NodeSelection::Numbers(numbers)) if numbers.is_empty() || numbers.contains(&0) => self.error_at(
+        let Some(nodes) = field(table, name) else { return Ok(()) };
+        match self.document.deserialize(nodes)? {
+            NodeSelection::Numbers(numbers) if numbers.is_empty() || numbers.contains(&0) => self.error_at(
                 table,
                 name,
                 format!("`{name}` selects no node"),
@@ -375,9 +452,12 @@ impl<'v, 'a> Parser<'v, 'a> {
         for (table, step) in elements(field(self.root, "setup")).iter().zip(&spec.setup) {
             self.validate_command(table, step, placeholders)?;
         }
-        let with_peer = peer_parameters(HostId(1))
-            .into_iter()
-            .fold(placeholders.clone(), |all, (name, value)| all.with(&name, value));
+
+        let mut with_peer = placeholders.clone();
+        for (name, value) in peer_parameters(HostId(1)) {
+            with_peer = with_peer.with(&name, value);
+        }
+
         for (key, table) in entries(field(self.root, "commands")) {
             let name = key.get_ref().as_ref();
             let unused: &[_] = if name == ADD_MEMBER {
@@ -387,20 +467,26 @@ impl<'v, 'a> Parser<'v, 'a> {
             };
             self.reject_fields(table, unused, &format!("the command `{name}`"))?;
             self.validate_command(table, &spec.commands[name], &with_peer)?;
-            let missing = [ADD_MEMBER, REMOVE_MEMBER]
-                .into_iter()
-                .find(|other| !spec.commands.contains_key(*other));
-            let (problem, help) = match missing.filter(|_| [ADD_MEMBER, REMOVE_MEMBER].contains(&name)) {
-                _ if !Placeholders::is_name(name) => {
-                    ("is not a valid name".to_owned(), "use letters, digits, `-` and `_`")
-                }
-                Some(other) => (
-                    format!("needs the command `{other}`"),
-                    r#"declare both; command = ["true"] does nothing"#,
-                ),
-                None => continue,
-            };
-            return Err(self.document.error(key.span(), format!("`{name}` {problem}"), help));
+            self.check_command_name(key, spec)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the name of a command. The two commands that change the membership need each other.
+    fn check_command_name(&self, key: &TableKey<'_>, spec: &SystemSpec) -> Checked {
+        let name = key.get_ref().as_ref();
+        if !Placeholders::is_name(name) {
+            return self.error_at_key(key, format!("`{name}` is not a valid name"), NAME_HELP);
+        }
+
+        let counterpart = match name {
+            ADD_MEMBER => REMOVE_MEMBER,
+            REMOVE_MEMBER => ADD_MEMBER,
+            _ => return Ok(()),
+        };
+        if !spec.commands.contains_key(counterpart) {
+            let help = r#"declare both; command = ["true"] does nothing"#;
+            return self.error_at_key(key, format!("`{name}` needs the command `{counterpart}`"), help);
         }
         Ok(())
     }
@@ -411,6 +497,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             self.reject_fields(table, &["method", "body", "headers", "ok"], "a program")?;
             return self.validate_process(table, placeholders);
         };
+
         self.reject_fields(table, &["command", "env"], "a request")?;
         self.check_nodes(table, "nodes")?;
         self.check_conditions(table, "ok", placeholders, &mut Vec::new())?;
@@ -424,15 +511,12 @@ impl<'v, 'a> Parser<'v, 'a> {
             let help = "copy the symptom from the summary of a sweep; it starts with the name of a check";
             return self.error_at(table, "symptom", format!("unknown check `{check}`"), help);
         }
-        match because.trim() {
-            "" => self.error_at(
-                table,
-                "because",
-                "the reason is empty",
-                "say why the failure is accepted",
-            ),
-            _ => Ok(()),
+
+        if because.trim().is_empty() {
+            let help = "say why the failure is accepted";
+            return self.error_at(table, "because", "the reason is empty", help);
         }
+        Ok(())
     }
 
     fn validate_assumptions(&self, table: &Value<'_>) -> Checked {
@@ -451,18 +535,13 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     /// Checks that the integer `name`, if `table` has it, is within the bounds.
     fn check_range(&self, table: &Value<'_>, name: &str, min: u64, max: u64) -> Checked {
-        match field(table, name)
-            .map(|value| self.document.deserialize::<u64>(value))
-            .transpose()?
-        {
-            Some(number) if number < min || number > max => self.error_at(
-                table,
-                name,
-                format!("`{name}` is out of range"),
-                &format!("allowed: {min} to {max}"),
-            ),
-            _ => Ok(()),
+        let Some(value) = field(table, name) else { return Ok(()) };
+        let number: u64 = self.document.deserialize(value)?;
+        if !(min..=max).contains(&number) {
+            let help = format!("allowed: {min} to {max}");
+            return self.error_at(table, name, format!("`{name}` is out of range"), &help);
         }
+        Ok(())
     }
 
     /// Checks the placeholders of a string.
@@ -473,80 +552,65 @@ impl<'v, 'a> Parser<'v, 'a> {
                 .document
                 .error(text.span(), "the text contains a NUL character", "remove it"));
         }
-        placeholders.expand(string).map(drop).map_err(|error| {
-            let (placeholder, problem, help) = match &error {
-                PlaceholderError::Unknown { name, known } => {
-                    let allowed = allowed_names_help(name, known.iter().map(String::as_str).collect());
-                    (
-                        format!("{{{name}}}"),
-                        format!("unknown placeholder {{{name}}}"),
-                        allowed,
-                    )
-                }
-                PlaceholderError::Unclosed(name) => {
-                    (format!("{{{name}"), error.to_string(), format!("write {{{name}}}"))
-                }
-            };
-            // A file can have many lines.
-            let (span, source) = (text.span(), &self.document.text[text.span()]);
-            let is_intact =
-                |at: usize| source[at + placeholder.len()..].starts_with('}') && !placeholder.ends_with('}');
-            let start = source
-                .match_indices(&placeholder)
-                .find(|(at, _)| !is_intact(*at))
-                .map(|(at, _)| span.start + at);
-            let span = start.map_or(span, |start| start..start + placeholder.len());
-            self.document
-                .error(span, problem, help + "; write {{ for a literal brace")
-        })
+        let Err(error) = placeholders.expand(string) else {
+            return Ok(());
+        };
+
+        let (problem, help) = match &error {
+            PlaceholderError::Unknown { name, known } => {
+                let allowed = allowed_names_help(name, known.iter().map(String::as_str).collect());
+                (format!("unknown placeholder {{{name}}}"), allowed)
+            }
+            PlaceholderError::Unclosed(name) => (error.to_string(), format!("write {{{name}}}")),
+        };
+        let help = help + "; write {{ for a literal brace";
+
+        // The text may be a file of many lines, so the error points at the placeholder.
+        let whole = text.span();
+        let span = match locate_mistake(&self.document.text[text.span()], &error) {
+            Some(part) => whole.start + part.start..whole.start + part.end,
+            None => whole,
+        };
+        Err(self.document.error(span, problem, help))
     }
 
-    /// Checks the parameters and lists, and returns the placeholders of some node.
-    fn validate_definitions(&self, definitions: &PlaceholderDefinitions) -> Checked<Placeholders> {
-        static LAYOUT: LazyLock<ClusterLayout> =
-            LazyLock::new(|| ClusterLayout::new(&find_built_in("service").expect("the scenario is embedded").settings));
-        let placeholders = |definitions: &PlaceholderDefinitions| {
-            definitions
-                .placeholders(HostId(1), &LAYOUT, |_| DATA_DIR.to_owned())
-                .expect("the lists are valid")
-        };
-        let built_in = placeholders(&PlaceholderDefinitions::default());
+    fn validate_parameters(&self, definitions: &PlaceholderDefinitions) -> Checked {
         for (key, value) in entries(field(self.root, "parameters")) {
-            let (name, placeholder) = (key.get_ref().as_ref(), format!("{{{}}}", key.get_ref()));
-            let is_of_peer = peer_parameters(HostId(1)).iter().any(|(known, _)| known == name);
-            let is_taken =
-                built_in.expand(&placeholder).is_ok() || OPERATION_PLACEHOLDERS.contains(&name) || is_of_peer;
-            let (problem, help) = match value.get_ref() {
-                _ if !Placeholders::is_name(name) => ("is not a valid name", "use letters, digits, `-` and `_`".into()),
-                _ if is_taken || definitions.lists.contains_key(name) => {
-                    ("is already a placeholder", "rename it".into())
-                }
-                DeValue::Array(_) | DeValue::Table(_) => ("is not a single value", "use a string or a number".into()),
-                _ if !self.document.text.contains(&placeholder) => {
-                    ("is never used", format!("use it as {placeholder}"))
-                }
-                _ => continue,
-            };
-            return Err(self
-                .document
-                .error(key.span(), format!("the parameter `{name}` {problem}"), help));
+            let name = key.get_ref().as_ref();
+            let placeholder = format!("{{{name}}}");
+            let error =
+                |problem: &str, help: &str| self.error_at_key(key, format!("the parameter `{name}` {problem}"), help);
+
+            if !Placeholders::is_name(name) {
+                return error("is not a valid name", NAME_HELP);
+            }
+            if is_built_in_placeholder(name) || definitions.lists.contains_key(name) {
+                return error("is already a placeholder", "rename it");
+            }
+            if matches!(value.get_ref(), DeValue::Array(_) | DeValue::Table(_)) {
+                return error("is not a single value", "use a string or a number");
+            }
+            if !self.document.text.contains(&placeholder) {
+                return error("is never used", &format!("use it as {placeholder}"));
+            }
         }
-        let without_lists = placeholders(&PlaceholderDefinitions {
+        Ok(())
+    }
+
+    fn validate_lists(&self, definitions: &PlaceholderDefinitions) -> Checked {
+        let without_lists = example_placeholders(&PlaceholderDefinitions {
             lists: BTreeMap::new(),
             ..definitions.clone()
         });
+
         for (key, item) in entries(field(self.root, "lists")) {
             if !Placeholders::is_name(key.get_ref()) {
-                return Err(self.document.error(
-                    key.span(),
-                    "invalid name of a list",
-                    "use letters, digits, `-` and `_`",
-                ));
+                return self.error_at_key(key, "invalid name of a list", NAME_HELP);
             }
             self.check_nodes(item, "nodes")?;
             self.check_text(field(item, "item").unwrap_or(item), &without_lists)?;
         }
-        Ok(placeholders(definitions))
+        Ok(())
     }
 
     /// Returns the files in `directory` that a word of a command names, as a path or as a Python module.
@@ -571,6 +635,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         if name.contains('/') || !path.with_file_name(name).is_file() || schism_process::Command::new(name).exists() {
             return Ok(());
         }
+
         let help = format!("write `./{name}` to run the file next to the system file");
         self.error_at(
             process,
@@ -581,10 +646,8 @@ impl<'v, 'a> Parser<'v, 'a> {
     }
 
     fn check_command(&self, table: &Value<'_>) -> Checked {
-        match elements(field(table, "command"))
-            .first()
-            .and_then(|program| program.get_ref().as_str())
-        {
+        let program = elements(field(table, "command")).first();
+        match program.and_then(|program| program.get_ref().as_str()) {
             None | Some("") => self.error_at(
                 table,
                 "command",
@@ -599,43 +662,44 @@ impl<'v, 'a> Parser<'v, 'a> {
         self.check_command(process)?;
         self.check_range(process, "after_ms", 0, MAX_DURATION_MS)?;
         self.check_nodes(process, "nodes")?;
-        if field(process, "name").is_some_and(|name| !name.get_ref().as_str().is_some_and(Placeholders::is_name)) {
-            return self.error_at(
-                process,
-                "name",
-                "invalid name of a process",
-                "use letters, digits, `-` and `_`",
-            );
+        if let Some(name) = field(process, "name")
+            && !name.get_ref().as_str().is_some_and(Placeholders::is_name)
+        {
+            return self.error_at(process, "name", "invalid name of a process", NAME_HELP);
         }
-        let words = ["command", "follower_args", "join_args"]
-            .into_iter()
-            .flat_map(|name| elements(field(process, name)));
-        let values = ["env", "files"]
-            .into_iter()
-            .flat_map(|name| entries(field(process, name)))
-            .map(|(_, text)| text);
-        words
-            .chain(values)
-            .try_for_each(|text| self.check_text(text, placeholders))?;
-        let find_key = |table, is_invalid: fn(&str) -> bool| {
-            entries(field(process, table))
-                .map(|(key, _)| key)
-                .find(|key| is_invalid(key.get_ref()))
-        };
-        if let Some(key) = find_key("env", |name| name.is_empty() || name.contains(['=', '\0'])) {
-            return Err(self.document.error(
-                key.span(),
-                "invalid name of a variable",
-                r#"write env = { NAME = "value" }"#,
-            ));
+
+        for list in ["command", "follower_args", "join_args"] {
+            for word in elements(field(process, list)) {
+                self.check_text(word, placeholders)?;
+            }
         }
-        if let Some(key) = find_key("files", |name| {
-            ["", ".", ".."].contains(&name) || name.contains(['/', '\0'])
-        }) {
-            let help = "use a name without a path; the file is created in the data directory";
-            return Err(self
-                .document
-                .error(key.span(), format!("invalid file name `{}`", key.get_ref()), help));
+        for table in ["env", "files"] {
+            for (_, text) in entries(field(process, table)) {
+                self.check_text(text, placeholders)?;
+            }
+        }
+
+        self.check_variable_names(process)?;
+        self.check_file_names(process)
+    }
+
+    fn check_variable_names(&self, process: &Value<'_>) -> Checked {
+        for (key, _) in entries(field(process, "env")) {
+            let name = key.get_ref();
+            if name.is_empty() || name.contains(['=', '\0']) {
+                return self.error_at_key(key, "invalid name of a variable", r#"write env = { NAME = "value" }"#);
+            }
+        }
+        Ok(())
+    }
+
+    fn check_file_names(&self, process: &Value<'_>) -> Checked {
+        for (key, _) in entries(field(process, "files")) {
+            let name: &str = key.get_ref();
+            if ["", ".", ".."].contains(&name) || name.contains(['/', '\0']) {
+                let help = "use a name without a path; the file is created in the data directory";
+                return self.error_at_key(key, format!("invalid file name `{name}`"), help);
+            }
         }
         Ok(())
     }
@@ -651,6 +715,7 @@ impl<'v, 'a> Parser<'v, 'a> {
                 "remove `model` or `lock_session_ms`",
             );
         }
+
         match config.directory.as_ref().filter(|directory| !directory.is_dir()) {
             Some(directory) => {
                 let problem = format!("{} is not a directory", directory.display());
@@ -662,44 +727,55 @@ impl<'v, 'a> Parser<'v, 'a> {
 
     fn validate_http(&self, http: &HttpSpec, placeholders: &Placeholders) -> Checked {
         let key = Key(0);
-        let mut common = Vec::new();
+        let with_key = with_operation(placeholders.clone(), Op::Get { key });
+        let mut common_statuses = Vec::new();
         for list in ["refused", "unknown"] {
-            self.check_conditions(
-                self.protocol(),
-                list,
-                &with_operation(placeholders.clone(), Op::Get { key }),
-                &mut common,
-            )?;
+            self.check_conditions(self.protocol(), list, &with_key, &mut common_statuses)?;
         }
-        for (name, op, unused_fields) in [
-            ("get", Op::Get { key }, &["mismatch"][..]),
-            (
-                "put",
-                Op::Put { key, value: 1 },
-                &["absent", "mismatch", "value", "optional"],
-            ),
-            ("delete", Op::Delete { key }, &["mismatch", "value", "optional"]),
-            (
-                "cas",
-                Op::Cas {
-                    key,
-                    expected: Some(1),
-                    new: 2,
-                },
-                &["value", "optional"],
-            ),
-        ] {
-            let Some((table, template)) = field(self.protocol(), name).zip(http.template(op)) else {
-                continue;
-            };
-            self.reject_fields(table, unused_fields, &format!("a {name}"))?;
-            let (mut seen, placeholders) = (common.clone(), with_operation(placeholders.clone(), op));
-            for list in ["ok", "absent", "mismatch"] {
-                self.check_conditions(table, list, &placeholders, &mut seen)?;
-            }
-            self.validate_request(table, http, template, op, &placeholders)?;
+
+        let examples = [
+            Op::Get { key },
+            Op::Put { key, value: 1 },
+            Op::Delete { key },
+            Op::Cas {
+                key,
+                expected: Some(1),
+                new: 2,
+            },
+        ];
+        for op in examples {
+            let with_op = with_operation(placeholders.clone(), op);
+            self.validate_operation(http, op, &with_op, common_statuses.clone())?;
         }
         Ok(())
+    }
+
+    /// Checks the table for operations like `op`, if there is one. `statuses` are the codes that already have a meaning.
+    fn validate_operation(
+        &self,
+        http: &HttpSpec,
+        op: Op,
+        placeholders: &Placeholders,
+        mut statuses: Vec<u16>,
+    ) -> Checked {
+        let (name, unused_fields): (&str, &[&str]) = match op {
+            Op::Get { .. } => ("get", &["mismatch"]),
+            Op::Put { .. } => ("put", &["absent", "mismatch", "value", "optional"]),
+            Op::Delete { .. } => ("delete", &["mismatch", "value", "optional"]),
+            Op::Cas { .. } => ("cas", &["value", "optional"]),
+        };
+        let Some(template) = http.template(op) else {
+            return Ok(());
+        };
+        let Some(table) = field(self.protocol(), name) else {
+            return Ok(());
+        };
+
+        self.reject_fields(table, unused_fields, &format!("a {name}"))?;
+        for list in ["ok", "absent", "mismatch"] {
+            self.check_conditions(table, list, placeholders, &mut statuses)?;
+        }
+        self.validate_request(table, http, template, op, placeholders)
     }
 
     /// Checks a list of conditions on responses. None of its status codes may be in `seen`, to which they are added.
@@ -715,47 +791,42 @@ impl<'v, 'a> Parser<'v, 'a> {
                 self.check_body_condition(element, placeholders)?;
                 continue;
             }
+
             let status: u16 = self.document.deserialize(element)?;
-            let (problem, help) = match status {
-                ..200 | 600.. => ("is not the status code of a response", "allowed: 200 to 599"),
-                _ if seen.contains(&status) => ("is listed twice", "give each status code one meaning"),
-                _ => {
-                    seen.push(status);
-                    continue;
-                }
-            };
-            return Err(self.document.error(element.span(), format!("{status} {problem}"), help));
+            let error = |problem, help| Err(self.document.error(element.span(), format!("{status} {problem}"), help));
+            if !(200..=599).contains(&status) {
+                return error("is not the status code of a response", "allowed: 200 to 599");
+            }
+            if seen.contains(&status) {
+                return error("is listed twice", "give each status code one meaning");
+            }
+            seen.push(status);
         }
         Ok(())
     }
 
     fn check_body_condition(&self, table: &Value<'_>, placeholders: &Placeholders) -> Checked {
         self.check_range(table, "status", 200, 599)?;
+
+        let condition: BodyCondition = self.document.deserialize(table)?;
         let help = r#"for the body {"error": "not the leader"}, write { field = "/error", contains = "leader" }"#;
-        match self.document.deserialize(table)? {
-            BodyCondition {
-                field: None,
-                equals: None,
-                contains: None,
-                ..
-            } => self.error_at(
-                table,
-                "field",
-                "the condition needs `field`, `equals` or `contains`",
-                help,
-            ),
-            BodyCondition {
-                field: Some(pointer), ..
-            } if !pointer.starts_with('/') => self.error_at(table, "field", "`field` is not a JSON pointer", help),
-            _ => {
-                let values = ["field", "equals", "contains"]
-                    .into_iter()
-                    .filter_map(|name| field(table, name));
-                values
-                    .filter(|value| value.get_ref().is_str())
-                    .try_for_each(|text| self.check_text(text, placeholders))
-            }
+        if condition.field.is_none() && condition.equals.is_none() && condition.contains.is_none() {
+            let problem = "the condition needs `field`, `equals` or `contains`";
+            return self.error_at(table, "field", problem, help);
         }
+        if condition.field.is_some_and(|pointer| !pointer.starts_with('/')) {
+            return self.error_at(table, "field", "`field` is not a JSON pointer", help);
+        }
+
+        self.check_texts(table, &["field", "equals", "contains"], placeholders)
+    }
+
+    /// Checks the placeholders of those of the fields `names` that are strings in `table`.
+    fn check_texts(&self, table: &Value<'_>, names: &[&str], placeholders: &Placeholders) -> Checked {
+        for text in names.iter().filter_map(|name| field(table, name)) {
+            self.check_text(text, placeholders)?;
+        }
+        Ok(())
     }
 
     /// Checks that `table` and the headers in `header_table` form a request to a node.
@@ -766,29 +837,32 @@ impl<'v, 'a> Parser<'v, 'a> {
         parts: &RequestParts,
         placeholders: &Placeholders,
     ) -> Checked {
-        let headers = entries(field(header_table, "headers")).map(|(_, value)| value);
-        let texts = ["url", "body", "value"]
-            .into_iter()
-            .filter_map(|name| field(table, name));
-        texts
-            .chain(headers)
-            .try_for_each(|text| self.check_text(text, placeholders))?;
+        self.check_texts(table, &["url", "body", "value"], placeholders)?;
+        for (_, text) in entries(field(header_table, "headers")) {
+            self.check_text(text, placeholders)?;
+        }
+
         let example = r#"write, for example, url = "http://{address}:8080/keys/{key}""#;
         let url = match parts.build(placeholders) {
             Ok((_, url)) => url,
-            Err(("headers", problem)) => return self.error_at(header_table, "headers", problem, FORMAT_HELP),
-            Err(("url", problem)) => return self.error_at(table, "url", problem, example),
-            Err((name, problem)) => return self.error_at(table, name, problem, FORMAT_HELP),
+            Err(error) => {
+                return match error.field() {
+                    "headers" => self.error_at(header_table, "headers", error.to_string(), FORMAT_HELP),
+                    "url" => self.error_at(table, "url", error.to_string(), example),
+                    name => self.error_at(table, name, error.to_string(), FORMAT_HELP),
+                };
+            }
         };
+
         let is_node = |name| {
             placeholders
                 .expand(name)
                 .is_ok_and(|node| Some(node.as_str()) == url.host())
         };
-        match ["{address}", "{node}", "{first}"].into_iter().any(is_node) {
-            true => Ok(()),
-            false => self.error_at(table, "url", "the host of the URL is not a node", example),
+        if !["{address}", "{node}", "{first}"].into_iter().any(is_node) {
+            return self.error_at(table, "url", "the host of the URL is not a node", example);
         }
+        Ok(())
     }
 
     fn validate_request(
@@ -800,24 +874,19 @@ impl<'v, 'a> Parser<'v, 'a> {
         placeholders: &Placeholders,
     ) -> Checked {
         self.check_request(table, self.protocol(), &http.request(template, op), placeholders)?;
-        let sent = [template.url.as_str(), template.body.as_deref().unwrap_or("{value}")];
-        let sent = sent
-            .into_iter()
-            .chain(http.headers.values().map(String::as_str))
-            .collect::<String>();
-        let is_missing = |name: &String| placeholders.expand(name).is_ok() && !sent.contains(name);
-        if let Some(missing) = OPERATION_PLACEHOLDERS
-            .map(|name| format!("{{{name}}}"))
-            .into_iter()
-            .find(is_missing)
-        {
-            return self.error_at(
-                table,
-                "url",
-                format!("the request lacks {missing}"),
-                "add it to `url` or `body`",
-            );
+
+        // The request must contain every placeholder that the operation has.
+        let mut sent = format!("{}{}", template.url, template.body.as_deref().unwrap_or("{value}"));
+        sent.extend(http.headers.values().map(String::as_str));
+        for name in OPERATION_PLACEHOLDERS {
+            let placeholder = format!("{{{name}}}");
+            let is_defined = placeholders.expand(&placeholder).is_ok();
+            if is_defined && !sent.contains(&placeholder) {
+                let problem = format!("the request lacks {placeholder}");
+                return self.error_at(table, "url", problem, "add it to `url` or `body`");
+            }
         }
+
         if template.value.as_ref().is_some_and(|pointer| !pointer.starts_with('/')) {
             let help = r#"for the body {"data": {"value": 7}}, write value = "/data/value""#;
             return self.error_at(table, "value", "`value` is not a JSON pointer", help);

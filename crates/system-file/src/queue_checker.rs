@@ -20,6 +20,7 @@ impl ModelChecker for QueueChecker {
 
     fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
         let mut violations = lost_items(history);
+
         let operations: Vec<&Operation> = history
             .operations
             .iter()
@@ -29,22 +30,21 @@ impl ModelChecker for QueueChecker {
             let (op, ret) = to_queue_call(operation);
             Invocation::from_operation(operation, op, ret)
         };
-        let calls = Vec::from_iter(operations.iter().map(to_call));
-        let linearizable = match Queue.fast_check(&Vec::from_iter(calls.iter().map(Invocation::as_ref)), budget) {
+        let calls: Vec<_> = operations.iter().map(to_call).collect();
+        let borrowed_calls: Vec<_> = calls.iter().map(Invocation::as_ref).collect();
+
+        let linearizable = match Queue.fast_check(&borrowed_calls, budget) {
             Some(ModelVerdict::Valid) => Some(true),
             Some(ModelVerdict::Invalid(evidence)) => {
-                evidence
-                    .iter()
-                    .try_for_each(|item| verify_model_violation(&Queue, &calls, item))?;
-                violations.extend(
-                    evidence
-                        .into_iter()
-                        .map(|item| item.into_violation(CheckName::Linearizability, &operations)),
-                );
+                for item in evidence {
+                    verify_model_violation(&Queue, &calls, &item)?;
+                    violations.push(item.into_violation(CheckName::Linearizability, &operations));
+                }
                 Some(false)
             }
             Some(ModelVerdict::Inconclusive(_)) | None => None,
         };
+
         Ok(ModelCheckResult {
             linearizable,
             violations,
@@ -70,20 +70,23 @@ fn to_queue_call(operation: &Operation) -> (QueueOp, Option<QueueResponse>) {
 /// dequeue.
 fn lost_items(history: &History) -> Vec<Violation> {
     let mut dequeued: BTreeSet<Value> = BTreeSet::new();
-    let (mut indeterminate, mut empty) = (0, None::<&Operation>);
-    for operation in history
-        .operations
-        .iter()
-        .filter(|operation| operation.status != OperationStatus::Fail)
-    {
+    let mut indeterminate = 0;
+    let mut last_empty = None;
+    for operation in &history.operations {
+        if operation.status == OperationStatus::Fail {
+            continue;
+        }
         match to_queue_call(operation) {
-            (QueueOp::Dequeue, Some(QueueResponse::Item(item))) => drop(dequeued.insert(item)),
-            (QueueOp::Dequeue, Some(_)) => empty = Some(operation),
+            (QueueOp::Dequeue, Some(QueueResponse::Item(item))) => {
+                dequeued.insert(item);
+            }
+            (QueueOp::Dequeue, Some(_)) => last_empty = Some(operation),
             (QueueOp::Dequeue, None) => indeterminate += 1,
             (QueueOp::Enqueue(_), _) => {}
         }
     }
-    let Some(empty) = empty else { return Vec::new() };
+    let Some(empty) = last_empty else { return Vec::new() };
+
     let missing = history
         .operations
         .iter()
@@ -106,6 +109,7 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
             .map_or(String::new(), |by| format!(" {preposition} {}", by.node))
     };
     let seconds = |t_ns: u64| format!("{:.3} s", t_ns as f64 / 1e9);
+
     let others = match indeterminate {
         0 => String::new(),
         _ => format!(
@@ -123,17 +127,17 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
         by(empty, "at"),
         seconds(empty.end_ns),
     );
+
     let nodes = [enqueue, empty]
         .iter()
         .filter_map(|operation| operation.acknowledger())
         .map(|by| by.node)
         .collect();
-    let (operations, at_ns) = (vec![enqueue.id, empty.id], Some(empty.end_ns));
     let certificate = Certificate {
         finding: message.into(),
-        operations,
+        operations: vec![enqueue.id, empty.id],
         nodes,
-        at_ns,
+        at_ns: Some(empty.end_ns),
         ..Certificate::default()
     };
     Violation {
@@ -149,44 +153,74 @@ mod tests {
     use schism::kv::{Key, Op, RequestId};
     use schism::trace::HostId;
 
-    /// Checks a sequential history. Each entry is the item to enqueue (`None` for a dequeue) and the response (`None`
-    /// if unknown).
-    fn check(operations: &[(Option<Value>, Option<Response>)]) -> ModelCheckResult {
-        let operation = |(id, (item, outcome)): (u32, &(Option<Value>, Option<Response>))| {
-            let (start_ns, key) = (u64::from(id) * 1_000_000_000, Key(id));
-            let by = Some(Acknowledger {
-                node: HostId(1),
-                term: 0,
-            });
-            Operation {
-                id,
-                client: 0,
-                request_id: RequestId {
-                    session: 1,
-                    sequence: 1,
-                },
-                op: item.map_or(Op::Get { key }, |value| Op::Put { key, value }),
-                planned_ns: start_ns,
-                start_ns,
-                end_ns: start_ns + 1000,
-                status: outcome.map_or(OperationStatus::Info, |outcome| OperationStatus::Ok { outcome, by }),
-                attempts: 1,
-            }
-        };
-        let operations = (0..).zip(operations).map(operation).collect();
+    /// A call in a sequential history.
+    struct Call {
+        /// The item to enqueue, or `None` for a dequeue.
+        item: Option<Value>,
+        /// The response, unless it is unknown.
+        outcome: Option<Response>,
+    }
+
+    /// Returns the operation for a call that starts after `id` seconds.
+    fn operation(id: u32, Call { item, outcome }: &Call) -> Operation {
+        let start_ns = u64::from(id) * 1_000_000_000;
+        let key = Key(id);
+        let by = Some(Acknowledger {
+            node: HostId(1),
+            term: 0,
+        });
+
+        Operation {
+            id,
+            client: 0,
+            request_id: RequestId {
+                session: 1,
+                sequence: 1,
+            },
+            op: item.map_or(Op::Get { key }, |value| Op::Put { key, value }),
+            planned_ns: start_ns,
+            start_ns,
+            end_ns: start_ns + 1000,
+            status: outcome.map_or(OperationStatus::Info, |outcome| OperationStatus::Ok { outcome, by }),
+            attempts: 1,
+        }
+    }
+
+    fn check(calls: &[Call]) -> ModelCheckResult {
+        let operations = (0..).zip(calls).map(|(id, call)| operation(id, call)).collect();
         QueueChecker
             .check(&History { operations }, SearchBudget::default())
             .unwrap()
     }
 
-    const EMPTY: (Option<Value>, Option<Response>) = (None, Some(Response::Value(None)));
+    const EMPTY: Call = Call {
+        item: None,
+        outcome: Some(Response::Value(None)),
+    };
+    const UNKNOWN_DEQUEUE: Call = Call {
+        item: None,
+        outcome: None,
+    };
 
-    fn enqueued(item: Value) -> (Option<Value>, Option<Response>) {
-        (Some(item), Some(Response::Done))
+    fn enqueued(item: Value) -> Call {
+        Call {
+            item: Some(item),
+            outcome: Some(Response::Done),
+        }
     }
 
-    fn dequeued(item: Value) -> (Option<Value>, Option<Response>) {
-        (None, Some(Response::Value(Some(item))))
+    fn unknown_enqueue(item: Value) -> Call {
+        Call {
+            item: Some(item),
+            outcome: None,
+        }
+    }
+
+    fn dequeued(item: Value) -> Call {
+        Call {
+            item: None,
+            outcome: Some(Response::Value(Some(item))),
+        }
     }
 
     #[test]
@@ -195,6 +229,7 @@ mod tests {
             check(&[enqueued(7), enqueued(8), dequeued(7), dequeued(8), EMPTY]).linearizable,
             Some(true)
         );
+
         let mut lost = check(&[enqueued(7), enqueued(8), enqueued(9), dequeued(8), EMPTY]).violations;
         lost.retain(|violation| violation.check == CheckName::LostWrite);
         let messages: Vec<String> = lost.iter().map(|lost| lost.certificate.to_string()).collect();
@@ -208,14 +243,14 @@ mod tests {
 
     #[test]
     fn indeterminate_dequeue_may_account_for_one_item() {
-        assert_eq!(check(&[enqueued(7), (None, None), EMPTY]).linearizable, Some(true));
-        let violations = check(&[enqueued(7), enqueued(8), (None, None), EMPTY]).violations;
-        assert_eq!(
-            Vec::from_iter(violations.iter().map(|found| found.check)),
-            [CheckName::LostWrite, CheckName::Linearizability]
-        );
+        assert_eq!(check(&[enqueued(7), UNKNOWN_DEQUEUE, EMPTY]).linearizable, Some(true));
+
+        let violations = check(&[enqueued(7), enqueued(8), UNKNOWN_DEQUEUE, EMPTY]).violations;
+        let checks: Vec<_> = violations.iter().map(|found| found.check).collect();
+        assert_eq!(checks, [CheckName::LostWrite, CheckName::Linearizability]);
+
         assert!(
-            check(&[enqueued(7), (Some(8), None), dequeued(7), EMPTY])
+            check(&[enqueued(7), unknown_enqueue(8), dequeued(7), EMPTY])
                 .violations
                 .is_empty(),
             "item 8 was not acknowledged"
@@ -225,16 +260,11 @@ mod tests {
     #[test]
     fn duplicated_or_reordered_items_are_reported() {
         let twice = check(&[enqueued(7), dequeued(7), dequeued(7)]);
-        assert!(
-            twice.violations[0]
-                .certificate
-                .to_string()
-                .contains("was dequeued twice")
-        );
-        assert_eq!(
-            (twice.linearizable, twice.violations[0].certificate.operations.len()),
-            (Some(false), 3)
-        );
+        let certificate = &twice.violations[0].certificate;
+        assert_eq!(twice.linearizable, Some(false));
+        assert!(certificate.to_string().contains("was dequeued twice"));
+        assert_eq!(certificate.operations.len(), 3);
+
         assert_eq!(
             check(&[enqueued(7), enqueued(8), dequeued(8), dequeued(7)]).violations[0].check,
             CheckName::Linearizability

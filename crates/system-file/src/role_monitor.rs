@@ -6,6 +6,7 @@ use schism_core::fault::active_faults::ProcessState;
 use schism_core::host::sim_state::SimState;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -30,15 +31,16 @@ pub struct RoleMonitor {
 impl RoleMonitor {
     /// Creates a monitor of nodes that have not responded yet.
     pub fn new(store: Rc<dyn StoreClient>, nodes: Vec<HostId>) -> RoleMonitor {
-        let (statuses, problems, timeouts) = Default::default();
         let monitor = RoleMonitor {
             store,
             nodes,
-            statuses,
-            problems,
-            timeouts,
+            statuses: RefCell::default(),
+            problems: RefCell::default(),
+            timeouts: RefCell::default(),
         };
-        monitor.nodes.iter().for_each(|node| monitor.forget(*node));
+        for node in &monitor.nodes {
+            monitor.forget(*node);
+        }
         monitor
     }
 
@@ -73,43 +75,50 @@ impl RoleMonitor {
         let Some(timeout) = self.timeouts.borrow().get(&node).copied() else {
             return;
         };
-        let result = tokio::time::timeout(timeout, self.store.status(node))
-            .await
-            .unwrap_or_else(|_| {
+        let result = match tokio::time::timeout(timeout, self.store.status(node)).await {
+            Ok(result) => result,
+            Err(_) => {
                 self.timeouts.borrow_mut().insert(node, 2 * timeout);
-                Err(std::io::ErrorKind::TimedOut.into())
-            });
-        let previous = self.status(node);
+                Err(io::ErrorKind::TimedOut.into())
+            }
+        };
         if sim_state.with_active_faults(|active| active.process_state(node)) != ProcessState::Running {
             return;
         }
-        match &result {
-            Ok(NodeStatus { is_ready: true, .. }) => self.problems.borrow_mut().remove(&node),
-            Ok(_) => self
-                .problems
-                .borrow_mut()
-                .insert(node, "it reports that it is not ready".to_owned()),
-            Err(error) => self
-                .problems
-                .borrow_mut()
-                .insert(node, format!("it does not report its status ({error})")),
-        };
-        self.statuses.borrow_mut().extend(result.map(|status| (node, status)));
-        let role_and_term = |status: NodeStatus| (status.role, status.term, status.scope);
-        // A node belongs to one shard at a time.
-        if let Some(NodeStatus { scope, term, .. }) =
-            previous.filter(|old| self.status(node).is_some_and(|new| new.scope != old.scope))
-        {
-            sim_state.recorder().record(
-                node,
-                EventKind::Role {
-                    role: Role::Follower,
-                    scope,
-                    term,
-                },
-            );
+
+        self.update_problem(node, &result);
+        if let Ok(status) = result {
+            self.update_status(sim_state, node, status);
         }
-        if previous.map(role_and_term) != self.status(node).map(role_and_term) {
+    }
+
+    fn update_problem(&self, node: HostId, result: &io::Result<NodeStatus>) {
+        let mut problems = self.problems.borrow_mut();
+        match result {
+            Ok(status) if status.is_ready => problems.remove(&node),
+            Ok(_) => problems.insert(node, "it reports that it is not ready".to_owned()),
+            Err(error) => problems.insert(node, format!("it does not report its status ({error})")),
+        };
+    }
+
+    fn update_status(&self, sim_state: &SimState, node: HostId, new: NodeStatus) {
+        let previous = self.statuses.borrow_mut().insert(node, new);
+
+        // A node belongs to one shard at a time.
+        if let Some(old) = previous
+            && old.scope != new.scope
+        {
+            let step_down = EventKind::Role {
+                role: Role::Follower,
+                scope: old.scope,
+                term: old.term,
+            };
+            sim_state.recorder().record(node, step_down);
+        }
+
+        let has_changed =
+            previous.is_none_or(|old| old.role != new.role || old.term != new.term || old.scope != new.scope);
+        if has_changed {
             self.record_role(sim_state, node);
         }
     }

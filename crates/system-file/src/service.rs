@@ -3,7 +3,7 @@
 use crate::SystemFileError;
 use crate::clients::{self, LocalBoxFuture, StoreClient, StoreClients};
 use crate::members::Members;
-use crate::operator::Operator;
+use crate::operator::{Operator, SetupPhase};
 use crate::role_monitor::RoleMonitor;
 use crate::simulated_hosts::SimulatedHosts;
 use crate::spec::SystemSpec;
@@ -57,7 +57,10 @@ pub fn register_systems() {
 /// Loads a system. It keeps `name`, so that other processes and printed commands can find it again.
 fn load_system(name: &str) -> Result<System, SystemError> {
     let spec = SystemSpec::load(name).map_err(|error| SystemError::InvalidFile(error.to_plain_text()))?;
-    let (title, expectations, inputs) = (spec.title.clone().leak(), spec.expect.clone(), spec.inputs.clone());
+    let title = spec.title.clone().leak();
+    let expectations = spec.expect.clone();
+    let inputs = spec.inputs.clone();
+
     let factory = move |settings: &RunSettings, _: &Deployment| {
         let service = SystemFile {
             spec: spec.clone(),
@@ -66,6 +69,7 @@ fn load_system(name: &str) -> Result<System, SystemError> {
         let RunTarget { cluster, checker, .. } = run_target_for_service(&spec.name, service, settings);
         SystemInstance { cluster, checker }
     };
+
     Ok(System::new(Box::leak(Box::new(SystemDescriptor {
         name: name.to_owned().leak(),
         title,
@@ -97,6 +101,22 @@ struct RunState {
 /// The start of the store client on a client host, until it has completed. It outlives an attempt that times out.
 #[derive(Default)]
 struct ClientStart(OnceCell<Mutex<Option<LocalBoxFuture<'static, ()>>>>);
+
+impl ClientStart {
+    /// Starts the store client or continues an interrupted start. Returns at once if the start has completed.
+    async fn complete(&self, store: &Rc<dyn StoreClient>, host: &Host) {
+        let slot = self.0.get_or_init(|| {
+            let start = start_and_watch(store.clone(), host.clone());
+            Mutex::new(Some(Box::pin(start)))
+        });
+
+        let mut pending = slot.lock().await;
+        if let Some(future) = &mut *pending {
+            future.await;
+        }
+        *pending = None;
+    }
+}
 
 impl SystemFile {
     /// Loads the system file at `path`, or a built-in one such as `etcd`. In a test, a relative path starts at the
@@ -136,48 +156,76 @@ impl SystemFile {
         })
     }
 
-    /// Sets a node up if it needs that, starts its programs, and accepts the operator's commands.
-    async fn start_node(self: &Arc<Self>, host: &Host) {
-        let (RunState { operator, members, .. }, node, disk) =
-            (self.run_state(host), host.id(), host.disk_wipe_count());
-        let is_joining = members.has_left(node) || disk > 0 && self.spec.assumptions.tolerates_disk_loss;
+    /// Returns the definitions for the programs of a node, which depend on whether it joins an existing cluster.
+    fn node_definitions(&self, host: &Host) -> PlaceholderDefinitions {
+        let members = &self.run_state(host).members;
+        let rejoins_after_wipe = host.disk_wipe_count() > 0 && self.spec.assumptions.tolerates_disk_loss;
+        let is_joining = members.has_left(host.id()) || rejoins_after_wipe;
         let removed = if is_joining {
             members.removed()
         } else {
             Default::default()
         };
-        let definitions = PlaceholderDefinitions {
+
+        PlaceholderDefinitions {
             removed,
             is_joining,
             ..self.spec.definitions.clone()
-        };
+        }
+    }
+
+    async fn set_up(&self, host: &Host, disk: u32, phase: SetupPhase, definitions: &PlaceholderDefinitions) {
+        let operator = &self.run_state(host).operator;
+        let has_run = operator.set_up(host.id(), disk, phase, Some(definitions)).await;
         // A step is not repeated, so its files must survive a power loss.
-        if operator.set_up(node, disk, true, Some(&definitions)).await {
+        if has_run {
             host.make_disk_durable();
         }
-        for program in self.spec.programs(node, &ClusterLayout::from_host(host), &definitions) {
+    }
+
+    /// Sets a node up if it needs that, starts its programs, and accepts the operator's commands.
+    async fn start_node(self: &Arc<Self>, host: &Host) {
+        let disk = host.disk_wipe_count();
+        let definitions = self.node_definitions(host);
+        self.set_up(host, disk, SetupPhase::BeforeStart, &definitions).await;
+
+        let layout = ClusterLayout::from_host(host);
+        for program in self.spec.programs(host.id(), &layout, &definitions) {
             let node = host.clone();
             host.spawn(async move { program.run(&node).await });
         }
+
         if !self.spec.setup.is_empty() {
-            let (system, host) = (self.clone(), host.clone());
-            host.clone().spawn(async move {
-                if system
-                    .run_state(&host)
-                    .operator
-                    .set_up(node, disk, false, Some(&definitions))
-                    .await
-                {
-                    host.make_disk_durable();
-                }
-            });
+            let system = self.clone();
+            let node = host.clone();
+            host.spawn(async move { system.set_up(&node, disk, SetupPhase::AfterStart, &definitions).await });
         }
+
         if !self.spec.commands.is_empty() {
-            let (system, node) = (self.clone(), host.clone());
-            host.serve_commands(operator.command_names(host.id()), async move |name, peer| {
+            let system = self.clone();
+            let node = host.clone();
+            let names = self.run_state(host).operator.command_names(host.id());
+            host.serve_commands(names, async move |name, peer| {
                 let RunState { operator, members, .. } = system.run_state(&node);
                 operator.run_named(name, node.id(), peer, members.removed()).await
             });
+        }
+    }
+
+    /// Polls the status of a node until its host crashes.
+    async fn monitor_node(&self, monitor: &RoleMonitor, host: &Host) {
+        start_client(&*monitor.store, host).await;
+
+        let scenario_failover = Duration::from_millis(ClusterLayout::from_host(host).failover_ms);
+        let failover = self.spec.election_timeout.unwrap_or(scenario_failover);
+        let started_at = Instant::now();
+        loop {
+            // A node can be ready long before a failover would be over, so the interval grows with its uptime.
+            let interval = failover.min(started_at.elapsed()) / STATUS_REQUESTS_PER_FAILOVER;
+            tokio::time::sleep(interval.max(MIN_STATUS_INTERVAL)).await;
+
+            monitor.poll(host.sim_state(), host.id()).await;
+            check_health(&*monitor.store, host);
         }
     }
 }
@@ -199,46 +247,34 @@ impl Service for SystemFile {
 
     /// Starts the programs of a node, and then monitors it.
     async fn run_node(self: Arc<Self>, host: Host) {
-        let (RunState { monitor, members, .. }, sim_state) = (self.run_state(&host), host.sim_state());
-        sim_state.with_inputs(|inputs| inputs.programs.extend(self.spec.path.clone()));
+        let RunState { monitor, members, .. } = self.run_state(&host);
+        if let Some(path) = &self.spec.path {
+            host.sim_state()
+                .with_inputs(|inputs| inputs.programs.insert(path.clone()));
+        }
         monitor.forget(host.id());
+
         if self.properties().capabilities.members {
-            let (system, node) = (self.clone(), host.clone());
+            let system = self.clone();
+            let node = host.clone();
             host.spawn(async move { system.run_state(&node).members.erase_when_removed(&node).await });
             members.wait_until_needed(host.id()).await;
         }
-        host.sleep(Duration::from_millis(host.random_below(MAX_START_DELAY_MS)))
-            .await;
+
+        let delay_ms = host.random_below(MAX_START_DELAY_MS);
+        host.sleep(Duration::from_millis(delay_ms)).await;
         self.start_node(&host).await;
-        if !self.spec.protocol.reports_roles() || !monitor.monitors(host.id()) {
-            return;
-        }
-        start_client(&*monitor.store, &host).await;
-        let scenario_failover = Duration::from_millis(ClusterLayout::from_host(&host).failover_ms);
-        let (failover, started_at) = (self.spec.election_timeout.unwrap_or(scenario_failover), Instant::now());
-        loop {
-            // A node can be ready long before a failover would be over, so the interval grows with its uptime.
-            let interval = failover.min(started_at.elapsed()) / STATUS_REQUESTS_PER_FAILOVER;
-            tokio::time::sleep(interval.max(MIN_STATUS_INTERVAL)).await;
-            monitor.poll(sim_state, host.id()).await;
-            check_health(&*monitor.store, &host);
+
+        if self.spec.protocol.reports_roles() && monitor.monitors(host.id()) {
+            self.monitor_node(monitor, &host).await;
         }
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
         let clients = &self.run_state(client).clients;
         let start = client.run_local::<ClientStart>();
-        let new_start = || {
-            Mutex::new(Some(
-                Box::pin(start_and_watch(clients.store.clone(), client.clone())) as _
-            ))
-        };
-        let mut pending = start.0.get_or_init(new_start).lock().await;
-        if let Some(future) = &mut *pending {
-            future.await;
-        }
-        *pending = None;
-        drop(pending);
+        start.complete(&clients.store, client).await;
+
         let result = clients.call(client, call).await;
         check_health(&*clients.store, client);
         result
@@ -267,22 +303,19 @@ impl SystemUnderTest for SystemFile {
     }
 
     fn describe_unready(&self, node: &str) -> Option<String> {
-        let Some(RunState {
-            monitor,
-            operator,
-            members,
-            ..
-        }) = self.run.get()
-        else {
+        let Some(run) = self.run.get() else {
             return Some("it has not started".to_owned());
         };
-        let absence = members.is_absent(node).then(|| "it is not a member".to_owned());
-        let status = || {
-            monitor
-                .describe_unready(node)
-                .filter(|_| self.spec.protocol.reports_roles())
-        };
-        absence.or_else(|| operator.describe_unready(node)).or_else(status)
+        if run.members.is_absent(node) {
+            return Some("it is not a member".to_owned());
+        }
+        if let Some(problem) = run.operator.describe_unready(node) {
+            return Some(problem);
+        }
+        if !self.spec.protocol.reports_roles() {
+            return None;
+        }
+        run.monitor.describe_unready(node)
     }
 
     fn warm_up_exchanges(&self) -> Vec<(RequestId, String)> {
@@ -311,9 +344,9 @@ impl SystemUnderTest for SystemFile {
 
 /// Ends the run without a verdict if the client itself has failed, so that the store is not blamed.
 fn check_health(store: &dyn StoreClient, host: &Host) {
-    store
-        .check_health()
-        .unwrap_or_else(|error| host.sim_state().abort(AbortCause::UnusableSystem, error.to_string()));
+    if let Err(error) = store.check_health() {
+        host.sim_state().abort(AbortCause::UnusableSystem, error.to_string());
+    }
 }
 
 /// Starts the store client on `host`. If that fails, this waits for the end of the run.

@@ -10,6 +10,7 @@ use schism::trace::HostId;
 use schism_core::host::current_host;
 use schism_core::network::ip_address::host_address;
 use schism_process::{Command, TEMP_DIR};
+use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -37,14 +38,17 @@ impl ClientHosts for SimulatedHosts {
     /// The adapter does not use the data directory, so disk faults do not affect it.
     fn start_adapter(&self, _host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes> {
         let dir = config.directory.as_deref().unwrap_or(Path::new(TEMP_DIR));
-        let command = build_command(&config.command, dir)?.current_dir(dir).piped();
-        let mut command = self.project_dir.iter().fold(command, Command::project_dir);
+        let mut command = build_command(&config.command, dir)?.current_dir(dir).piped();
+        if let Some(project_dir) = &self.project_dir {
+            command = command.project_dir(project_dir);
+        }
         for (name, source) in PYTHON_MODULES {
             command = command.file(format!("{TEMP_DIR}/{name}.py"), *source);
         }
         let command = command
             .with_user_home()
             .env("PYTHONPATH", python_path(Path::new(TEMP_DIR)));
+
         let mut child = command.spawn(&current_host());
         Ok(AdapterPipes {
             input: Box::new(child.stdin.take().expect("stdin is piped")),
@@ -58,11 +62,8 @@ impl ClientHosts for SimulatedHosts {
         _node: HostId,
         program: &'a Program,
         timeout: Duration,
-    ) -> LocalBoxFuture<'a, Result<(), String>> {
-        Box::pin(async move {
-            let result = program.run_once(&current_host(), timeout).await;
-            result.map_err(|error| error.to_string())
-        })
+    ) -> LocalBoxFuture<'a, Result<(), Box<dyn Error>>> {
+        Box::pin(async move { Ok(program.run_once(&current_host(), timeout).await?) })
     }
 
     fn log(&self, node: HostId, line: &str) {

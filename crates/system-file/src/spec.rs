@@ -82,11 +82,11 @@ pub(crate) enum SetupScope {
 
 impl CommandSpec {
     pub(crate) fn program(&self) -> Program {
-        self.env
-            .iter()
-            .fold(Program::from_command(self.command.clone()), |program, (name, value)| {
-                program.env(name, value)
-            })
+        let mut program = Program::from_command(self.command.clone());
+        for (name, value) in &self.env {
+            program = program.env(name, value);
+        }
+        program
     }
 
     /// Returns the request, unless this is a program.
@@ -218,7 +218,8 @@ impl SystemSpec {
     /// Adds what all programs of the system share. Any of them may use any file.
     pub(crate) fn complete(&self, mut program: Program, definitions: PlaceholderDefinitions) -> Program {
         program.files = self.programs.iter().flat_map(|program| program.files.clone()).collect();
-        (program.install, program.definitions) = (self.install.clone(), definitions);
+        program.install = self.install.clone();
+        program.definitions = definitions;
         program
     }
 

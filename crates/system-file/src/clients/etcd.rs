@@ -4,11 +4,11 @@ use super::grpc_connection::{self, Connection, call};
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
 use super::{
     ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
-    parse_written_value,
+    leader_or_follower, parse_written_value,
 };
 use futures_util::FutureExt;
-use schism::kv::{Op, Response};
-use schism::trace::{HostId, Role};
+use schism::kv::{Op, Response, Value};
+use schism::trace::HostId;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io;
@@ -74,6 +74,104 @@ const TARGET_CREATE: i32 = 1;
 const TARGET_VALUE: i32 = 3;
 const TARGET_LEASE: i32 = 4;
 
+impl Compare {
+    /// Returns the condition that `key` is absent, in which case it has no revision of creation.
+    fn is_absent(key: &str) -> Compare {
+        Compare {
+            target: TARGET_CREATE,
+            key: key.to_owned(),
+            create_revision: Some(0),
+            ..Compare::default()
+        }
+    }
+
+    fn has_value(key: &str, value: Value) -> Compare {
+        Compare {
+            target: TARGET_VALUE,
+            key: key.to_owned(),
+            value: Some(value.to_string()),
+            ..Compare::default()
+        }
+    }
+
+    fn has_lease(key: &str, lease: i64) -> Compare {
+        Compare {
+            target: TARGET_LEASE,
+            key: key.to_owned(),
+            lease: Some(lease),
+            ..Compare::default()
+        }
+    }
+}
+
+impl PutRequest {
+    fn new(key: String, value: Value) -> PutRequest {
+        PutRequest {
+            key,
+            value: value.to_string(),
+            lease: 0,
+        }
+    }
+}
+
+impl TxnRequest {
+    /// Writes `new` if the key has the `expected` value, and otherwise reads the key.
+    fn compare_and_set(key: String, expected: Option<Value>, new: Value) -> TxnRequest {
+        let compare = match expected {
+            Some(value) => Compare::has_value(&key, value),
+            None => Compare::is_absent(&key),
+        };
+        let write = RequestOp {
+            put: Some(PutRequest::new(key.clone(), new)),
+            ..RequestOp::default()
+        };
+        let read = RequestOp {
+            range: Some(RangeRequest {
+                key,
+                serializable: false,
+            }),
+            ..RequestOp::default()
+        };
+
+        TxnRequest {
+            compare,
+            success: write,
+            failure: Some(read),
+        }
+    }
+
+    fn acquire_lock(lease: i64) -> TxnRequest {
+        let put = PutRequest {
+            key: LOCK_KEY.to_owned(),
+            value: String::new(),
+            lease,
+        };
+        TxnRequest {
+            compare: Compare::is_absent(LOCK_KEY),
+            success: RequestOp {
+                put: Some(put),
+                ..RequestOp::default()
+            },
+            failure: None,
+        }
+    }
+
+    fn release_lock(lease: i64) -> TxnRequest {
+        let delete = DeleteRangeRequest {
+            key: LOCK_KEY.to_owned(),
+        };
+        TxnRequest {
+            // A release can arrive after the lease has expired and another contender has acquired the lock.
+            compare: Compare::has_lease(LOCK_KEY, lease),
+            success: RequestOp {
+                delete_range: Some(delete),
+                ..RequestOp::default()
+            },
+            failure: None,
+        }
+    }
+}
+
 /// The etcd connections of all clients.
 pub(crate) struct EtcdClient {
     hosts: Rc<dyn ClientHosts>,
@@ -95,7 +193,8 @@ impl EtcdClient {
     }
 
     async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
-        let (connection, driver) = grpc_connection::start(self.hosts.connect(from, to, self.port).await?).await?;
+        let stream = self.hosts.connect(from, to, self.port).await?;
+        let (connection, driver) = grpc_connection::start(stream).await?;
         self.hosts.spawn(driver);
         Ok(connection)
     }
@@ -110,24 +209,23 @@ impl EtcdClient {
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
-        let (client, node) = (Some(invocation.client_index), invocation.node);
+        let client = Some(invocation.client_index);
+        let node = invocation.node;
         let connection = self.take_connection(client, invocation.client_host, node).await;
         let connection = connection.map_err(|error| invocation.fail(StoreError::Refused, error))?;
+
         invocation.is_sent.set(true);
         // No error is definite. For example, etcd 3.5.16 stores some puts that fail with "database space exceeded".
         let response = self.send(&connection, invocation.op).await;
         let (header, range) = response.map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
         self.idle_connections.borrow_mut().insert((client, node), connection);
-        let parse = |KeyValue { value }: &KeyValue| {
-            parse_written_value(value).ok_or_else(|| invalid_value(node, invocation.op, value))
-        };
-        let outcome = match (
-            invocation.op,
-            range.map(|kvs| kvs.first().map(parse).transpose()).transpose()?,
-        ) {
-            (Op::Cas { .. }, Some(found)) => Response::Mismatch { found },
+
+        let outcome = match (invocation.op, range) {
+            (Op::Cas { .. }, Some(kvs)) => Response::Mismatch {
+                found: parse_range(invocation, &kvs)?,
+            },
             (Op::Cas { .. }, None) => Response::Swapped,
-            (_, Some(value)) => Response::Value(value),
+            (_, Some(kvs)) => Response::Value(parse_range(invocation, &kvs)?),
             (_, None) => Response::Done,
         };
         Ok(StoreResponse {
@@ -139,79 +237,41 @@ impl EtcdClient {
 
     /// Sends an operation. Returns the header of the response, and what it has read unless it has written.
     async fn send(&self, connection: &Connection, op: Op) -> io::Result<(ResponseHeader, Option<Vec<KeyValue>>)> {
-        let key = || op.key().to_string();
-        let put = |value: u64| PutRequest {
-            key: key(),
-            value: value.to_string(),
-            lease: 0,
-        };
-        let WriteResponse { header } = match op {
-            Op::Put { value, .. } => call(connection, "etcdserverpb.KV/Put", put(value)).await?,
-            Op::Delete { .. } => {
-                call(
-                    connection,
-                    "etcdserverpb.KV/DeleteRange",
-                    DeleteRangeRequest { key: key() },
-                )
-                .await?
-            }
+        let key = op.key().to_string();
+        match op {
             Op::Get { .. } => {
                 let request = RangeRequest {
-                    key: key(),
+                    key,
                     serializable: self.local_reads,
                 };
                 let RangeResponse { header, kvs } = call(connection, "etcdserverpb.KV/Range", request).await?;
-                return Ok((header, Some(kvs)));
+                Ok((header, Some(kvs)))
+            }
+            Op::Put { value, .. } => {
+                let request = PutRequest::new(key, value);
+                let WriteResponse { header } = call(connection, "etcdserverpb.KV/Put", request).await?;
+                Ok((header, None))
+            }
+            Op::Delete { .. } => {
+                let request = DeleteRangeRequest { key };
+                let WriteResponse { header } = call(connection, "etcdserverpb.KV/DeleteRange", request).await?;
+                Ok((header, None))
             }
             Op::Cas { expected, new, .. } => {
-                let compare = match expected.map(|value| value.to_string()) {
-                    None => is_absent(key()),
-                    value => Compare {
-                        target: TARGET_VALUE,
-                        key: key(),
-                        value,
-                        ..Compare::default()
-                    },
-                };
-                let success = RequestOp {
-                    put: Some(put(new)),
-                    ..RequestOp::default()
-                };
-                let range = Some(RangeRequest {
-                    key: key(),
-                    serializable: false,
-                });
-                let failure = Some(RequestOp {
-                    range,
-                    ..RequestOp::default()
-                });
-                let txn: TxnResponse = call(
-                    connection,
-                    TXN,
-                    TxnRequest {
-                        compare,
-                        success,
-                        failure,
-                    },
-                )
-                .await?;
-                return Ok((txn.header, (!txn.succeeded).then_some(txn.response.range.kvs)));
+                let request = TxnRequest::compare_and_set(key, expected, new);
+                let txn: TxnResponse = call(connection, TXN, request).await?;
+                Ok((txn.header, (!txn.succeeded).then_some(txn.response.range.kvs)))
             }
-        };
-        Ok((header, None))
+        }
     }
 
     async fn query_status(&self, node: HostId) -> io::Result<NodeStatus> {
         let connection = self.take_connection(None, node, node).await?;
         let status: StatusResponse = call(&connection, "etcdserverpb.Maintenance/Status", ()).await?;
         self.idle_connections.borrow_mut().insert((None, node), connection);
-        let role = Some(if status.header.member_id == status.leader {
-            Role::Leader
-        } else {
-            Role::Follower
-        });
+
         Ok(NodeStatus {
-            role,
+            role: Some(leader_or_follower(status.header.member_id == status.leader)),
             term: status.raft_term,
             is_ready: status.leader != 0,
             ..NodeStatus::READY
@@ -235,20 +295,21 @@ impl StoreClient for EtcdClient {
         ttl: Duration,
     ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
         Box::pin(async move {
-            let (session, expires_at) = EtcdSession::open(self.connect(from, to).await?, ttl).await?;
+            let connection = self.connect(from, to).await?;
+            let (session, expires_at) = EtcdSession::open(connection, ttl).await?;
             Ok((Box::new(session) as Box<dyn LockSession>, expires_at))
         })
     }
 }
 
-/// Returns the condition that `key` is absent, in which case it has no revision of creation.
-fn is_absent(key: String) -> Compare {
-    Compare {
-        target: TARGET_CREATE,
-        key,
-        create_revision: Some(0),
-        ..Compare::default()
-    }
+/// Returns the value that a read of one key has found.
+fn parse_range(invocation: &StoreInvocation, kvs: &[KeyValue]) -> Result<Option<Value>, StoreError> {
+    let Some(KeyValue { value }) = kvs.first() else {
+        return Ok(None);
+    };
+    parse_written_value(value)
+        .map(Some)
+        .ok_or_else(|| invalid_value(invocation.node, invocation.op, value))
 }
 
 /// A lock session, implemented as an etcd lease. The lock is a key attached to its holder's lease.
@@ -273,59 +334,31 @@ impl EtcdSession {
     /// Renews the lease and returns its expiry time, measured from before the request.
     async fn renew(&mut self) -> io::Result<Instant> {
         let requested_at = Instant::now();
-        match call(
-            &self.connection,
-            "etcdserverpb.Lease/LeaseKeepAlive",
-            LeaseRequest { id: self.id },
-        )
-        .await?
-        {
-            LeaseResponse { ttl_s: 1.., .. } => Ok(requested_at + self.ttl),
-            _ => Err(io::Error::other("the lease has expired")),
+        let request = LeaseRequest { id: self.id };
+        let lease: LeaseResponse = call(&self.connection, "etcdserverpb.Lease/LeaseKeepAlive", request).await?;
+        if lease.ttl_s <= 0 {
+            return Err(io::Error::other("the lease has expired"));
         }
+        Ok(requested_at + self.ttl)
     }
 }
 
 impl LockSession for EtcdSession {
     fn request(&mut self, request: LockRequest) -> LocalBoxFuture<'_, io::Result<LockResponse>> {
         Box::pin(async move {
-            let (key, mut success) = (|| LOCK_KEY.to_owned(), RequestOp::default());
-            let compare = match request {
+            let txn_request = match request {
+                LockRequest::Acquire => TxnRequest::acquire_lock(self.id),
+                LockRequest::Release => TxnRequest::release_lock(self.id),
                 LockRequest::Renew => {
+                    let expires_at = self.renew().await?;
                     return Ok(LockResponse {
                         is_granted: true,
-                        valid_until: Some(self.renew().await?),
+                        valid_until: Some(expires_at),
                     });
-                }
-                LockRequest::Acquire => {
-                    success.put = Some(PutRequest {
-                        key: key(),
-                        value: String::new(),
-                        lease: self.id,
-                    });
-                    is_absent(key())
-                }
-                // A release can arrive after the lease has expired and another contender has acquired the lock.
-                LockRequest::Release => {
-                    success.delete_range = Some(DeleteRangeRequest { key: key() });
-                    Compare {
-                        target: TARGET_LEASE,
-                        key: key(),
-                        lease: Some(self.id),
-                        ..Compare::default()
-                    }
                 }
             };
-            let txn: TxnResponse = call(
-                &self.connection,
-                TXN,
-                TxnRequest {
-                    compare,
-                    success,
-                    failure: None,
-                },
-            )
-            .await?;
+
+            let txn: TxnResponse = call(&self.connection, TXN, txn_request).await?;
             Ok(LockResponse {
                 is_granted: txn.succeeded || request == LockRequest::Release,
                 valid_until: None,
@@ -346,6 +379,7 @@ mod tests {
             tokio::task::spawn_local(driver);
             EtcdSession::open(connection, Duration::from_secs(600)).await
         };
+
         for _ in 0..600 {
             match open().await {
                 Ok((session, _)) => return session,
@@ -355,33 +389,38 @@ mod tests {
         panic!("etcd did not start");
     }
 
+    fn unused_address() -> String {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.local_addr().unwrap().to_string()
+    }
+
+    /// Starts a server that is killed at the latest when the test ends.
+    fn start_etcd(address: &str, dir: &std::path::Path) -> std::process::Child {
+        let url = format!("http://{address}");
+        std::process::Command::new("setpriv")
+            .args(["--pdeathsig", "KILL", "etcd"])
+            .args(["--listen-peer-urls", "http://127.0.0.1:0"])
+            .args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
+            .current_dir(dir)
+            .stderr(std::process::Stdio::null())
+            .spawn()
+            .unwrap()
+    }
+
     #[tokio::test]
     #[ignore = "needs etcd"]
     async fn late_release_does_not_delete_the_lock_of_another_session() {
-        let address = std::net::TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .to_string();
-        let (dir, url) = (tempfile::tempdir().unwrap(), format!("http://{address}"));
-        let mut server = std::process::Command::new("setpriv")
-            .args([
-                "--pdeathsig",
-                "KILL",
-                "etcd",
-                "--listen-peer-urls",
-                "http://127.0.0.1:0",
-            ])
-            .args(["--listen-client-urls", &url, "--advertise-client-urls", &url])
-            .current_dir(&dir)
-            .stderr(std::process::Stdio::null())
-            .spawn()
-            .unwrap();
+        let address = unused_address();
+        let dir = tempfile::tempdir().unwrap();
+        let mut server = start_etcd(&address, dir.path());
+
         let test = async {
             let send = async |session: &mut EtcdSession, request| session.request(request).await.unwrap().is_granted;
-            let (expired, holder) = (&mut open_session(&address).await, &mut open_session(&address).await);
+            let expired = &mut open_session(&address).await;
+            let holder = &mut open_session(&address).await;
             let waiter = &mut open_session(&address).await;
             assert!(send(expired, LockRequest::Acquire).await);
+
             call::<()>(
                 &expired.connection,
                 "etcdserverpb.Lease/LeaseRevoke",
@@ -390,12 +429,15 @@ mod tests {
             .await
             .unwrap();
             assert!(send(holder, LockRequest::Acquire).await);
+
             send(expired, LockRequest::Release).await;
             assert!(!send(waiter, LockRequest::Acquire).await, "the lock was granted twice");
+
             send(holder, LockRequest::Release).await;
             assert!(send(waiter, LockRequest::Acquire).await);
         };
         tokio::task::LocalSet::new().run_until(test).await;
+
         server.kill().unwrap();
         server.wait().unwrap();
     }

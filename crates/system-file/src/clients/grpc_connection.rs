@@ -41,21 +41,26 @@ pub(super) async fn call<R: Message + Default>(
     )?)
 }
 
+/// Adds the prefix to an uncompressed message.
+fn frame(message: &[u8]) -> Bytes {
+    let length = (message.len() as u32).to_be_bytes();
+    [&[0][..], &length, message].concat().into()
+}
+
+/// Sends one message, and returns the body of the response if its status is `OK`.
 async fn exchange(connection: Connection, path: &str, message: &[u8]) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>> {
     let request = Request::post(format!("http://store/{path}")).header("content-type", "application/grpc");
     let request = request.header("te", "trailers").body(())?;
     let (response, mut request_body) = connection.ready().await?.send_request(request, false)?;
-    request_body.send_data(
-        [&[0][..], &(message.len() as u32).to_be_bytes(), message]
-            .concat()
-            .into(),
-        true,
-    )?;
-    let ((head, mut response_body), mut body) = (response.await?.into_parts(), Vec::new());
+    request_body.send_data(frame(message), true)?;
+
+    let (head, mut response_body) = response.await?.into_parts();
+    let mut body = Vec::new();
     while let Some(chunk) = response_body.data().await.transpose()? {
         response_body.flow_control().release_capacity(chunk.len())?;
         body.extend(chunk);
     }
+
     // A response without a message has its status in the headers.
     let status: HeaderMap = response_body.trailers().await?.unwrap_or(head.headers);
     let field = |name| {

@@ -7,9 +7,9 @@ use super::{
     ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
     find_node, http_connection, malformed_response, parse_written_value,
 };
-use crate::http_spec::{HttpSpec, ResponseMeaning, with_operation};
-use hyper::Uri;
+use crate::http_spec::{HttpSpec, RequestTemplate, ResponseMeaning, with_operation};
 use hyper::header::LOCATION;
+use hyper::{Request, Uri};
 use schism::harness::{ClusterLayout, PlaceholderDefinitions};
 use schism::kv::{Key, Op, Response, Value};
 use schism::trace::HostId;
@@ -25,8 +25,8 @@ pub(super) struct HttpClient {
     hosts: Rc<dyn ClientHosts>,
     spec: HttpSpec,
     placeholders: BTreeMap<HostId, Placeholders>,
-    /// The progress of gets and of puts.
-    progress: [RefCell<Progress>; 2],
+    get_progress: RefCell<Progress>,
+    put_progress: RefCell<Progress>,
     /// The first sign that the system file does not fit the store.
     failure: OnceCell<String>,
     /// The attempts to write each value.
@@ -43,7 +43,56 @@ struct WriteAttempts {
 
 /// The furthest that any request of one kind has got, with the last such request and its result.
 #[derive(Default)]
-struct Progress(Stage, String);
+struct Progress {
+    stage: Stage,
+    last: String,
+}
+
+impl Progress {
+    /// Explains why no request of this `kind` has succeeded, if any was attempted.
+    fn describe_failure(&self, kind: &str) -> Option<String> {
+        let last = &self.last;
+        match self.stage {
+            Stage::Unsent | Stage::Succeeded => None,
+            Stage::Connecting => Some(format!(
+                "no {kind} succeeded: {last}; a node must listen on that port of {{address}} or 0.0.0.0"
+            )),
+            Stage::Sent | Stage::Responded => Some(format!("no {kind} succeeded: {last}")),
+        }
+    }
+}
+
+/// A request that has received a response.
+struct Exchange {
+    /// The method and the URL.
+    sent: String,
+    /// The description of the response.
+    returned: String,
+    response: hyper::Response<String>,
+}
+
+impl Exchange {
+    fn new(sent: String, response: hyper::Response<String>) -> Exchange {
+        let returned = format!(
+            "returned {} with the body `{:.200}`",
+            response.status(),
+            response.body().trim()
+        );
+        Exchange {
+            sent,
+            returned,
+            response,
+        }
+    }
+
+    fn describe(&self) -> String {
+        format!("{} {}", self.sent, self.returned)
+    }
+
+    fn status_and_body(&self) -> String {
+        format!("{} {:.200}", self.response.status(), self.response.body())
+    }
+}
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
@@ -79,14 +128,15 @@ impl HttpClient {
                 .expect("lists were validated")
         };
         let placeholders = layout.nodes().into_iter().map(|node| (node, for_node(node))).collect();
-        let (progress, failure, writes) = Default::default();
+
         HttpClient {
             hosts,
             spec: spec.clone(),
             placeholders,
-            progress,
-            failure,
-            writes,
+            get_progress: RefCell::default(),
+            put_progress: RefCell::default(),
+            failure: OnceCell::new(),
+            writes: RefCell::default(),
         }
     }
 
@@ -101,12 +151,13 @@ impl HttpClient {
 
     fn record_progress(&self, op: Op, stage: Stage, describe: impl FnOnce() -> String) {
         let mut progress = match op {
-            Op::Get { .. } => self.progress[0].borrow_mut(),
-            Op::Put { .. } => self.progress[1].borrow_mut(),
+            Op::Get { .. } => self.get_progress.borrow_mut(),
+            Op::Put { .. } => self.put_progress.borrow_mut(),
             Op::Delete { .. } | Op::Cas { .. } => return,
         };
-        if stage >= progress.0 {
-            *progress = Progress(stage, describe());
+        if stage >= progress.stage {
+            progress.stage = stage;
+            progress.last = describe();
         }
     }
 
@@ -116,122 +167,71 @@ impl HttpClient {
         }
     }
 
-    /// Returns the value in the response to a get. `describe` returns the request and its response.
-    fn read_value(
-        &self,
-        body: &str,
-        pointer: Option<&str>,
-        describe: impl Fn() -> String,
-    ) -> Result<Option<Value>, StoreError> {
-        let misfit = |remedy: &str| Err(self.fail(format!("{}, {remedy}", describe())));
-        let value = match parse_value(body, pointer) {
-            Ok(value) => value,
-            Err(ValueError::MissingField) if self.spec.get.optional => None,
-            Err(ValueError::MissingField) => {
-                return misfit(&format!(
-                    "which has no field `{}`; correct `value` of `get`, or add `optional = true` if the store omits \
-                     the field for an absent key",
-                    pointer.unwrap_or_default()
-                ));
+    /// Returns the value in the response to a get.
+    fn read_value(&self, exchange: &Exchange, pointer: Option<&str>) -> Result<Option<Value>, StoreError> {
+        let misfit = |remedy: &str| Err(self.fail(format!("{}, {remedy}", exchange.describe())));
+
+        match parse_value(exchange.response.body(), pointer) {
+            Ok(None) => Ok(None),
+            Ok(Some(value)) => {
+                self.check_not_refused(value, exchange)?;
+                Ok(Some(value))
             }
-            Err(ValueError::NeedsPointer) => {
-                return misfit(r#"so `get` needs a JSON pointer, such as value = "/value""#);
-            }
-            Err(ValueError::Invalid) => {
-                return Err(StoreError::Invalid(format!("{}, which no client wrote", describe())));
-            }
-        };
-        // The checkers would report only the consequences, and not that `refused` may be wrong.
-        let writes = self.writes.borrow();
-        match value
-            .and_then(|value| writes.get(&value))
-            .filter(|write| write.unrefused == 0)
-        {
-            Some(write) => Err(StoreError::Invalid(format!(
-                "{}, although the write of that value was refused: {}. If such a write can take effect, remove \
-                 its response from `refused`",
-                describe(),
-                Vec::from_iter(write.refusals.values().cloned()).join("; ")
+            Err(ValueError::MissingField) if self.spec.get.optional => Ok(None),
+            Err(ValueError::MissingField) => misfit(&format!(
+                "which has no field `{}`; correct `value` of `get`, or add `optional = true` if the store omits the \
+                 field for an absent key",
+                pointer.unwrap_or_default()
+            )),
+            Err(ValueError::NeedsPointer) => misfit(r#"so `get` needs a JSON pointer, such as value = "/value""#),
+            Err(ValueError::Invalid) => Err(StoreError::Invalid(format!(
+                "{}, which no client wrote",
+                exchange.describe()
             ))),
-            None => Ok(value),
         }
+    }
+
+    /// Fails if a get has returned a value whose writes were all refused. The checkers would report only the
+    /// consequences, and not that `refused` may be wrong.
+    fn check_not_refused(&self, value: Value, get: &Exchange) -> Result<(), StoreError> {
+        let writes = self.writes.borrow();
+        let Some(write) = writes.get(&value).filter(|write| write.unrefused == 0) else {
+            return Ok(());
+        };
+
+        let refusals: Vec<&str> = write.refusals.values().map(String::as_str).collect();
+        Err(StoreError::Invalid(format!(
+            "{}, although the write of that value was refused: {}. If such a write can take effect, remove its \
+             response from `refused`",
+            get.describe(),
+            refusals.join("; ")
+        )))
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
         let op = invocation.op;
-        let template = self
-            .spec
-            .template(op)
-            .ok_or_else(|| self.fail(format!("no request describes `{op}`")))?;
+        let Some(template) = self.spec.template(op) else {
+            return Err(self.fail(format!("no request describes `{op}`")));
+        };
         let placeholders = with_operation(self.placeholders[&invocation.node].clone(), op);
-        let built = self.spec.request(template, op).build(&placeholders);
-        let (request, url) = built.map_err(|(_, problem)| self.fail(problem))?;
-        let node = self
-            .find_node(&url)
-            .ok_or_else(|| self.fail(format!("the host of {url} is not a node")))?;
-        let sent = format!("{} {url}", request.method());
-        let body = Some(request.body())
-            .filter(|body| !body.is_empty())
-            .map(|body| format!(" with the body `{body}`"));
-        let failed = |stage, error: io::Error, result| {
-            self.record_progress(op, stage, || format!("{sent} failed: {error}"));
-            invocation.fail(result, error)
+        let (request, url) = match self.spec.request(template, op).build(&placeholders) {
+            Ok(built) => built,
+            Err(error) => return Err(self.fail(error.to_string())),
         };
-        let connected =
-            http_connection::connect(&*self.hosts, invocation.client_host, node, url.port_u16().unwrap_or(80));
-        let mut connection = connected
-            .await
-            .map_err(|error| failed(Stage::Connecting, error, StoreError::Refused))?;
-        invocation.is_sent.set(true);
-        self.record_write(op, |write| write.unrefused += 1);
-        self.record_progress(op, Stage::Sent, || {
-            format!("{sent} got no response within {:?}", invocation.timeout)
-        });
-        let response = http_connection::send(&mut connection, request).await;
-        let response = response.map_err(|error| {
-            let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<hyper::Error>());
-            match cause.filter(|cause| cause.is_parse()) {
-                Some(cause) => malformed_response(invocation.node, op, cause),
-                None => failed(Stage::Sent, error, StoreError::Indeterminate),
-            }
-        })?;
-        let returned = format!(
-            "returned {} with the body `{:.200}`",
-            response.status(),
-            response.body().trim()
-        );
-        let describe = || format!("{sent} {returned}");
-        self.record_progress(op, Stage::Responded, describe);
-        invocation
-            .exchange
-            .set(Some(format!("{sent}{} {returned}", body.unwrap_or_default())));
-        let status = || format!("{} {:.200}", response.status(), response.body());
-        let outcome = match (self.spec.classify(template, op, &response, &placeholders), op) {
-            (ResponseMeaning::Unknown, _) => return Err(invocation.fail(StoreError::Indeterminate, status())),
-            (ResponseMeaning::Refused, _) => {
-                self.record_write(op, |write| {
-                    write.unrefused -= 1;
-                    write.refusals.entry(status()).or_insert_with(describe);
-                });
-                let location = response
-                    .headers()
-                    .get(LOCATION)
-                    .and_then(|url| Uri::try_from(url.as_bytes()).ok());
-                let leader = location.and_then(|url| self.find_node(&url));
-                return Err(invocation.fail(leader.map_or(StoreError::Refused, StoreError::Redirected), status()));
-            }
-            (ResponseMeaning::Success, Op::Get { .. }) => {
-                let pointer = template
-                    .value
-                    .as_ref()
-                    .map(|pointer| placeholders.expand(pointer).expect("it was validated"));
-                Response::Value(self.read_value(response.body(), pointer.as_deref(), describe)?)
-            }
-            (_, Op::Get { .. }) => Response::Value(None),
-            (ResponseMeaning::Success, Op::Cas { .. }) => Response::Swapped,
-            (_, Op::Cas { .. }) => Response::Unmatched,
-            (_, Op::Put { .. } | Op::Delete { .. }) => Response::Done,
+        let Some(node) = self.find_node(&url) else {
+            return Err(self.fail(format!("the host of {url} is not a node")));
         };
+
+        let body_text = match request.body().as_str() {
+            "" => String::new(),
+            body => format!(" with the body `{body}`"),
+        };
+        let exchange = self.send(invocation, node, request, &url).await?;
+        self.record_progress(op, Stage::Responded, || exchange.describe());
+        let description = format!("{}{body_text} {}", exchange.sent, exchange.returned);
+        invocation.exchange.set(Some(description));
+
+        let outcome = self.interpret(invocation, template, &placeholders, &exchange)?;
         self.record_progress(op, Stage::Succeeded, String::new);
         Ok(StoreResponse {
             outcome,
@@ -239,21 +239,117 @@ impl HttpClient {
             term: 0,
         })
     }
+
+    /// Sends a request to `node` on a new connection, and records how far it gets.
+    async fn send(
+        &self,
+        invocation: &StoreInvocation,
+        node: HostId,
+        request: Request<String>,
+        url: &Uri,
+    ) -> Result<Exchange, StoreError> {
+        let op = invocation.op;
+        let sent = format!("{} {url}", request.method());
+
+        let port = url.port_u16().unwrap_or(80);
+        let mut connection = match http_connection::connect(&*self.hosts, invocation.client_host, node, port).await {
+            Ok(connection) => connection,
+            Err(error) => {
+                self.record_progress(op, Stage::Connecting, || format!("{sent} failed: {error}"));
+                return Err(invocation.fail(StoreError::Refused, error));
+            }
+        };
+
+        // This is recorded in advance, because a timeout drops this future.
+        invocation.is_sent.set(true);
+        self.record_write(op, |write| write.unrefused += 1);
+        self.record_progress(op, Stage::Sent, || {
+            format!("{sent} got no response within {:?}", invocation.timeout)
+        });
+        let error = match http_connection::send(&mut connection, request).await {
+            Ok(response) => return Ok(Exchange::new(sent, response)),
+            Err(error) => error,
+        };
+
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<hyper::Error>());
+        if let Some(cause) = cause
+            && cause.is_parse()
+        {
+            return Err(malformed_response(invocation.node, op, cause));
+        }
+        self.record_progress(op, Stage::Sent, || format!("{sent} failed: {error}"));
+        Err(invocation.fail(StoreError::Indeterminate, error))
+    }
+
+    /// Returns the outcome that a response stands for.
+    fn interpret(
+        &self,
+        invocation: &StoreInvocation,
+        template: &RequestTemplate,
+        placeholders: &Placeholders,
+        exchange: &Exchange,
+    ) -> Result<Response, StoreError> {
+        let is_success = match self
+            .spec
+            .classify(template, invocation.op, &exchange.response, placeholders)
+        {
+            ResponseMeaning::Success => true,
+            ResponseMeaning::Absent | ResponseMeaning::Mismatch => false,
+            ResponseMeaning::Refused => return Err(self.record_refusal(invocation, exchange)),
+            ResponseMeaning::Unknown => {
+                return Err(invocation.fail(StoreError::Indeterminate, exchange.status_and_body()));
+            }
+        };
+
+        Ok(match invocation.op {
+            Op::Get { .. } if is_success => {
+                let pointer = template
+                    .value
+                    .as_ref()
+                    .map(|pointer| placeholders.expand(pointer).expect("it was validated"));
+                Response::Value(self.read_value(exchange, pointer.as_deref())?)
+            }
+            Op::Get { .. } => Response::Value(None),
+            Op::Cas { .. } if is_success => Response::Swapped,
+            Op::Cas { .. } => Response::Unmatched,
+            Op::Put { .. } | Op::Delete { .. } => Response::Done,
+        })
+    }
+
+    /// Records that a request was refused, and returns its error, which is a redirection if the response names a node.
+    fn record_refusal(&self, invocation: &StoreInvocation, exchange: &Exchange) -> StoreError {
+        self.record_write(invocation.op, |write| {
+            write.unrefused -= 1;
+            write
+                .refusals
+                .entry(exchange.status_and_body())
+                .or_insert_with(|| exchange.describe());
+        });
+
+        let header = exchange.response.headers().get(LOCATION);
+        let location = header.and_then(|url| Uri::try_from(url.as_bytes()).ok());
+        let leader = location.and_then(|url| self.find_node(&url));
+        let error = leader.map_or(StoreError::Refused, StoreError::Redirected);
+        invocation.fail(error, exchange.status_and_body())
+    }
 }
 
 /// Parses the value in the body of a successful get. It may be a JSON number or string. Nothing, `null` and the empty
 /// string mean that the key is absent.
 fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, ValueError> {
-    let json = match (serde_json::from_str::<Json>(body), pointer) {
-        _ if body.trim().is_empty() => return Ok(None),
-        (Ok(Json::Object(_)), None) => return Err(ValueError::NeedsPointer),
-        (Ok(json), _) => json,
-        (Err(_), _) => return Err(ValueError::Invalid),
-    };
+    if body.trim().is_empty() {
+        return Ok(None);
+    }
+    let json: Json = serde_json::from_str(body).map_err(|_| ValueError::Invalid)?;
+    if json.is_object() && pointer.is_none() {
+        return Err(ValueError::NeedsPointer);
+    }
+
     match json.pointer(pointer.unwrap_or_default()) {
-        None if !json.is_object() && !json.is_array() && !json.is_null() => Err(ValueError::Invalid),
-        None if !json.is_null() => Err(ValueError::MissingField),
-        None | Some(Json::Null) => Ok(None),
+        None if json.is_null() => Ok(None),
+        None if json.is_object() || json.is_array() => Err(ValueError::MissingField),
+        None => Err(ValueError::Invalid),
+        Some(Json::Null) => Ok(None),
         Some(Json::String(text)) if text.is_empty() => Ok(None),
         Some(Json::String(text)) => parse_written_value(text.as_bytes())
             .map(Some)
@@ -272,11 +368,11 @@ impl StoreClient for HttpClient {
         Box::pin(async move {
             let read = StoreInvocation::new(0, node, node, Op::Get { key: Key(0) }, Duration::ZERO);
             let _ = self.execute(&read).await;
-            let status = NodeStatus::READY;
-            read.is_sent
-                .get()
-                .then_some(status)
-                .ok_or_else(|| io::ErrorKind::ConnectionRefused.into())
+            if read.is_sent.get() {
+                Ok(NodeStatus::READY)
+            } else {
+                Err(io::ErrorKind::ConnectionRefused.into())
+            }
         })
     }
 
@@ -285,24 +381,15 @@ impl StoreClient for HttpClient {
     }
 
     fn check_health(&self) -> Result<(), ClientFailure> {
-        self.failure
-            .get()
-            .cloned()
-            .map(ClientFailure::Protocol)
-            .map_or(Ok(()), Err)
+        match self.failure.get() {
+            Some(problem) => Err(ClientFailure::Protocol(problem.clone())),
+            None => Ok(()),
+        }
     }
 
     fn describe_unserved(&self) -> Option<String> {
-        ["get", "put"]
-            .iter()
-            .zip(&self.progress)
-            .find_map(|(kind, progress)| match &*progress.borrow() {
-                Progress(Stage::Unsent | Stage::Succeeded, _) => None,
-                Progress(Stage::Connecting, last) => Some(format!(
-                    "no {kind} succeeded: {last}; a node must listen on that port of {{address}} or 0.0.0.0"
-                )),
-                Progress(_, last) => Some(format!("no {kind} succeeded: {last}")),
-            })
+        let gets = self.get_progress.borrow().describe_failure("get");
+        gets.or_else(|| self.put_progress.borrow().describe_failure("put"))
     }
 }
 

@@ -23,6 +23,9 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+/// The number of times that an idle session is renewed within its timeout.
+const RENEWALS_PER_TIMEOUT: u32 = 3;
+
 /// A request within a lock session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -84,6 +87,12 @@ struct SessionHandle {
     holds_lock: Rc<Cell<bool>>,
 }
 
+struct OpenSession {
+    connection: Box<dyn LockSession>,
+    expires_at: Instant,
+    renew_at: Instant,
+}
+
 struct SessionContext {
     client: u32,
     holds_lock: Rc<Cell<bool>>,
@@ -107,6 +116,44 @@ impl LockWorkload {
         }
     }
 
+    /// Returns the session of a client, if it can serve `invocation`. A contender that does not hold the lock follows
+    /// its client to another node, so that every node is tested.
+    fn usable_session(&self, invocation: &StoreInvocation) -> Option<SessionHandle> {
+        let sessions = self.sessions.borrow();
+        let session = sessions.get(&invocation.client_index)?;
+
+        let must_move = session.node != invocation.node && !session.holds_lock.get();
+        if must_move || session.requests.is_closed() {
+            return None;
+        }
+        Some(session.clone())
+    }
+
+    /// Starts the task of a new session, which replaces the client's previous one.
+    fn start_session(&self, client: &Host, invocation: &StoreInvocation) -> SessionHandle {
+        let (sender, requests) = mpsc::unbounded_channel();
+        let session = SessionHandle {
+            node: invocation.node,
+            requests: sender,
+            holds_lock: Rc::default(),
+        };
+
+        let context = SessionContext {
+            client: invocation.client_index,
+            holds_lock: session.holds_lock.clone(),
+            store: self.store.clone(),
+            sim_state: client.sim_state().clone(),
+            session_timeout: self.session_timeout,
+        };
+        let task = context.run_session(invocation.client_host, invocation.node, requests);
+        self.hosts.spawn(Box::pin(task));
+
+        self.sessions
+            .borrow_mut()
+            .insert(invocation.client_index, session.clone());
+        session
+    }
+
     /// Acquires the lock for a write, and releases it for a read.
     pub(crate) async fn perform(
         &self,
@@ -118,44 +165,17 @@ impl LockWorkload {
         } else {
             LockRequest::Release
         };
-        // A contender that does not hold the lock follows its client to another node, so that every node is tested.
-        let is_usable = |session: &&SessionHandle| {
-            !session.requests.is_closed() && (session.node == invocation.node || session.holds_lock.get())
+        let session = match self.usable_session(invocation) {
+            Some(session) => session,
+            None => self.start_session(client, invocation),
         };
-        let existing = self
-            .sessions
-            .borrow()
-            .get(&invocation.client_index)
-            .filter(is_usable)
-            .cloned();
-        let session = existing.unwrap_or_else(|| {
-            let ((sender, requests), holds_lock) = (mpsc::unbounded_channel(), Rc::<Cell<bool>>::default());
-            let session = SessionHandle {
-                node: invocation.node,
-                requests: sender,
-                holds_lock: holds_lock.clone(),
-            };
-            let (store, sim_state, client) = (self.store.clone(), client.sim_state().clone(), invocation.client_index);
-            let context = SessionContext {
-                client,
-                holds_lock,
-                store,
-                sim_state,
-                session_timeout: self.session_timeout,
-            };
-            self.hosts.spawn(Box::pin(context.run_session(
-                invocation.client_host,
-                invocation.node,
-                requests,
-            )));
-            self.sessions.borrow_mut().insert(client, session.clone());
-            session
-        });
+
         let (result_tx, result_rx) = oneshot::channel();
         session
             .requests
             .send((request, result_tx))
             .map_err(|_| StoreError::Refused)?;
+
         // If the lock is acquired after the caller has timed out, the contender still holds it, and its next acquire
         // succeeds.
         let outcome = match result_rx.await {
@@ -177,45 +197,71 @@ impl SessionContext {
     /// Runs one session of a contender against a node until the session is lost.
     async fn run_session(self, host: HostId, node: HostId, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
         let opened = self.store.open_session(host, node, self.session_timeout);
-        let Ok(Ok((mut session, mut expires_at))) = tokio::time::timeout(self.session_timeout, opened).await else {
+        let Ok(Ok((connection, expires_at))) = tokio::time::timeout(self.session_timeout, opened).await else {
             return;
         };
-        let (holds_lock, mut renew_at) = (&self.holds_lock, Instant::now() + self.session_timeout / 3);
+        let mut session = OpenSession {
+            connection,
+            expires_at,
+            renew_at: self.next_renewal(),
+        };
+
         loop {
-            let received = tokio::time::timeout_at(renew_at, requests.recv()).await;
+            let received = tokio::time::timeout_at(session.renew_at, requests.recv()).await;
             let (request, result_tx) = match received {
                 Ok(Some((request, result_tx))) => (request, Some(result_tx)),
                 Ok(None) => break,
                 Err(_) => (LockRequest::Renew, None),
             };
-            // The contender is already in the requested state, so do not contact the store.
-            if (request == LockRequest::Acquire) == holds_lock.get() && request != LockRequest::Renew {
-                result_tx.map(|result_tx| result_tx.send(true));
-                continue;
-            }
-            if request == LockRequest::Release {
-                holds_lock.set(false);
-                self.record_hold(host, Duration::ZERO);
-            }
-            let Ok(Ok(LockResponse {
-                is_granted,
-                valid_until: renewed_until,
-            })) = tokio::time::timeout_at(expires_at, session.request(request)).await
-            else {
+
+            let Some(is_granted) = self.serve(host, &mut session, request).await else {
                 break;
             };
-            if let Some(renewed_until) = renewed_until {
-                (expires_at, renew_at) = (renewed_until, Instant::now() + self.session_timeout / 3);
+            if let Some(result_tx) = result_tx {
+                // The caller may have timed out.
+                let _ = result_tx.send(is_granted);
             }
-            holds_lock.set(holds_lock.get() || request == LockRequest::Acquire && is_granted);
-            if holds_lock.get() {
-                self.record_hold(host, expires_at.saturating_duration_since(Instant::now()));
-            }
-            result_tx.map(|result_tx| result_tx.send(is_granted));
         }
-        if holds_lock.get() {
+
+        if self.holds_lock.get() {
             self.record_hold(host, Duration::ZERO);
         }
+    }
+
+    /// Performs a request and returns whether it was granted, or `None` if the session is lost.
+    async fn serve(&self, host: HostId, session: &mut OpenSession, request: LockRequest) -> Option<bool> {
+        match request {
+            // The contender is already in the requested state, so do not contact the store.
+            LockRequest::Acquire if self.holds_lock.get() => return Some(true),
+            LockRequest::Release if !self.holds_lock.get() => return Some(true),
+            // Another contender can get the lock as soon as the request has been sent.
+            LockRequest::Release => {
+                self.holds_lock.set(false);
+                self.record_hold(host, Duration::ZERO);
+            }
+            LockRequest::Acquire | LockRequest::Renew => {}
+        }
+
+        let pending = session.connection.request(request);
+        let Ok(Ok(response)) = tokio::time::timeout_at(session.expires_at, pending).await else {
+            return None;
+        };
+        if let Some(valid_until) = response.valid_until {
+            session.expires_at = valid_until;
+            session.renew_at = self.next_renewal();
+        }
+
+        if request == LockRequest::Acquire && response.is_granted {
+            self.holds_lock.set(true);
+        }
+        if self.holds_lock.get() {
+            self.record_hold(host, session.expires_at.saturating_duration_since(Instant::now()));
+        }
+        Some(response.is_granted)
+    }
+
+    fn next_renewal(&self) -> Instant {
+        Instant::now() + self.session_timeout / RENEWALS_PER_TIMEOUT
     }
 
     fn record_hold(&self, host: HostId, remaining: Duration) {

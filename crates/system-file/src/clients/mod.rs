@@ -24,6 +24,7 @@ use schism::systems::OperationText;
 use schism::trace::{HostId, KeyScope, Role};
 use schism_core::network::ip_address::host_address;
 use std::cell::{Cell, RefCell};
+use std::error::Error;
 use std::future::Future;
 use std::io;
 use std::net::Ipv4Addr;
@@ -62,7 +63,7 @@ pub trait ClientHosts {
         node: HostId,
         program: &'a Program,
         timeout: Duration,
-    ) -> LocalBoxFuture<'a, Result<(), String>>;
+    ) -> LocalBoxFuture<'a, Result<(), Box<dyn Error>>>;
 
     /// Adds a line to the output of `node`, if the run keeps that.
     fn log(&self, _node: HostId, _line: &str) {}
@@ -90,23 +91,21 @@ pub struct StoreInvocation {
 
 impl StoreInvocation {
     fn new(client_index: u32, client_host: HostId, node: HostId, op: Op, timeout: Duration) -> StoreInvocation {
-        let (is_sent, error, exchange) = Default::default();
         StoreInvocation {
             client_index,
             client_host,
             node,
             op,
             timeout,
-            is_sent,
-            error,
-            exchange,
+            is_sent: Cell::new(false),
+            error: Cell::new(None),
+            exchange: Cell::new(None),
         }
     }
 
     /// Records the `cause` of `error`, and returns `error`.
     fn fail(&self, error: StoreError, cause: impl std::fmt::Display) -> StoreError {
-        self.error
-            .set(Some(Vec::from_iter(cause.to_string().split_whitespace()).join(" ")));
+        self.error.set(Some(single_line(cause)));
         error
     }
 }
@@ -179,6 +178,10 @@ impl NodeStatus {
     };
 }
 
+fn leader_or_follower(is_leader: bool) -> Role {
+    if is_leader { Role::Leader } else { Role::Follower }
+}
+
 /// A client for the protocol of a third-party store.
 pub trait StoreClient {
     /// Prepares the client for use on `hosts`, replacing whatever an earlier call started there.
@@ -229,10 +232,12 @@ pub trait StoreClient {
 
 /// Returns the check of a store's history. Queues and locks encode their operations as those of a key-value store.
 pub fn consistency(protocol: &ClientProtocol) -> Consistency<KeyValue> {
-    match protocol {
-        _ if protocol.is_queue() => Consistency::with_checker(Arc::new(QueueChecker)),
-        _ if protocol.lock_session().is_some() => Consistency::with_checker(Arc::new(LockChecker)),
-        _ => Consistency::linearizable(),
+    if protocol.is_queue() {
+        Consistency::with_checker(Arc::new(QueueChecker))
+    } else if protocol.lock_session().is_some() {
+        Consistency::with_checker(Arc::new(LockChecker))
+    } else {
+        Consistency::linearizable()
     }
 }
 
@@ -246,9 +251,12 @@ pub fn is_idempotent(protocol: &ClientProtocol, op: &Op) -> bool {
 pub fn adapt_operation(protocol: &ClientProtocol, store: Option<&dyn StoreClient>, op: Op) -> Op {
     let is_lock = protocol.lock_session().is_some();
     let is_key_value = !is_lock && !protocol.is_queue();
+    if is_key_value && store.is_none_or(|store| store.supports(op)) {
+        return op;
+    }
+
     let key = if is_key_value { op.key() } else { Key(0) };
     match op.written_value() {
-        _ if is_key_value && store.is_none_or(|store| store.supports(op)) => op,
         // Like a compare-and-set, an attempt to acquire a lock can complete without an effect.
         value if is_lock && op.is_write() => Op::Cas {
             key,
@@ -270,20 +278,27 @@ pub(crate) fn find_node(nodes: impl IntoIterator<Item = HostId>, url: &hyper::Ur
 
 /// Describes the operation on a lock or queue that `op` encodes. Returns `None` for a key-value store.
 pub fn describe_operation(protocol: &ClientProtocol, op: Op, outcome: Option<Response>) -> Option<OperationText> {
-    let (request, response) = match (op.written_value(), outcome) {
-        (Some(item), _) if protocol.is_queue() => (format!("enqueue {item}"), "enqueued".into()),
-        (None, Some(Response::Value(Some(item)))) if protocol.is_queue() => ("dequeue".into(), format!("item {item}")),
-        _ if protocol.is_queue() => ("dequeue".into(), "empty".into()),
-        _ if protocol.lock_session().is_none() => return None,
-        (_, Some(Response::Unmatched)) => ("acquire".into(), "held by another client".into()),
-        _ if op.is_write() => ("acquire".into(), "granted".into()),
-        // A client also releases a lock that it does not hold, which has no effect.
-        _ => ("release".into(), "done".into()),
+    let (request, response) = if protocol.is_queue() {
+        match (op.written_value(), outcome) {
+            (Some(item), _) => (format!("enqueue {item}"), "enqueued".into()),
+            (None, Some(Response::Value(Some(item)))) => ("dequeue".into(), format!("item {item}")),
+            (None, _) => ("dequeue".into(), "empty".into()),
+        }
+    } else if protocol.lock_session().is_some() {
+        match outcome {
+            Some(Response::Unmatched) => ("acquire".into(), "held by another client".into()),
+            _ if op.is_write() => ("acquire".into(), "granted".into()),
+            // A client also releases a lock that it does not hold, which has no effect.
+            _ => ("release".into(), "done".into()),
+        }
+    } else {
+        return None;
     };
+
     Some(OperationText {
         key: 0,
         request,
-        response: outcome.and(Some(response)),
+        response: outcome.is_some().then_some(response),
     })
 }
 
@@ -306,8 +321,13 @@ fn invalid_value(node: HostId, op: impl std::fmt::Display, value: &[u8]) -> Stor
 
 /// Returns the error for a response of `node` to `op` that is complete and violates the protocol.
 fn malformed_response(node: HostId, op: Op, problem: impl std::fmt::Display) -> StoreError {
-    let problem = Vec::from_iter(problem.to_string().split_whitespace()).join(" ");
+    let problem = single_line(problem);
     StoreError::Invalid(format!("the response of {node} to `{op}` is malformed: {problem:.200}"))
+}
+
+/// Replaces each run of whitespace with one space.
+fn single_line(text: impl std::fmt::Display) -> String {
+    text.to_string().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// The clients of a store in one run.
@@ -339,6 +359,7 @@ impl StoreClients {
             ClientProtocol::Nats(config) => Rc::new(nats::NatsClient::new(hosts.clone(), *config, serving_nodes.len())),
             ClientProtocol::Adapter(config) => Rc::new(adapter::AdapterClient::new(hosts.clone(), config, layout)),
         };
+
         let locks = spec
             .protocol
             .lock_session()
@@ -361,45 +382,64 @@ impl StoreClients {
         if !self.serving_nodes.contains(&node) {
             return CallResult::refused();
         }
+
         let invocation = StoreInvocation::new(call.client_id, client.id(), node, *call.op, call.timeout);
-        let result = match &self.locks {
-            Some(locks) => Box::pin(locks.perform(client, &invocation)),
-            None => self.store.perform(&invocation),
-        };
-        let name = |node| sim_state.host_name(node).to_owned();
-        let result = tokio::time::timeout(call.timeout, result).await;
-        if client.scenario_ns() == 0 {
-            let exchange = invocation.exchange.take().unwrap_or_else(|| match &result {
-                Ok(Ok(response)) => format!("{} returned {} for `{}`", response.responder, response.outcome, call.op),
-                _ => format!("{node} returned no result for `{}`", call.op),
-            });
-            let mut exchanges = self.warm_up_exchanges.borrow_mut();
-            exchanges.pop_if(|(request_id, _)| *request_id == call.request_id);
-            exchanges.push((call.request_id, exchange));
+        let result = self.perform(client, &invocation).await;
+
+        let is_warming_up = client.scenario_ns() == 0;
+        if is_warming_up {
+            self.record_warm_up_exchange(call.request_id, &invocation, &result);
         }
-        invocation
-            .error
-            .take()
-            .into_iter()
-            .for_each(|text| sim_state.record_output(client.id(), Some(call.client_id), text));
+        if let Some(text) = invocation.error.take() {
+            sim_state.record_output(client.id(), Some(call.client_id), text);
+        }
+
+        let name = |node| sim_state.host_name(node).to_owned();
         match result {
-            Ok(Ok(StoreResponse {
-                outcome,
-                responder,
-                term,
-            })) => CallResult::OkFrom {
-                ret: outcome,
-                node: name(responder),
-                term,
+            Ok(response) => CallResult::OkFrom {
+                ret: response.outcome,
+                node: name(response.responder),
+                term: response.term,
             },
-            Ok(Err(StoreError::Indeterminate)) => CallResult::Unknown,
-            Ok(Err(StoreError::Refused)) => CallResult::refused(),
-            Ok(Err(StoreError::Redirected(node))) => CallResult::Refused {
+            Err(StoreError::Indeterminate) => CallResult::Unknown,
+            Err(StoreError::Refused) => CallResult::refused(),
+            Err(StoreError::Redirected(node)) => CallResult::Refused {
                 leader_hint: Some(name(node)),
             },
-            Ok(Err(StoreError::Invalid(message))) => CallResult::Invalid(message),
-            Err(_) if invocation.is_sent.get() => CallResult::Unknown,
-            Err(_) => CallResult::refused(),
+            Err(StoreError::Invalid(message)) => CallResult::Invalid(message),
         }
+    }
+
+    /// Performs an operation until its timeout.
+    async fn perform(&self, client: &Host, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
+        let pending = match &self.locks {
+            Some(locks) => Box::pin(locks.perform(client, invocation)),
+            None => self.store.perform(invocation),
+        };
+
+        let result = tokio::time::timeout(invocation.timeout, pending).await;
+        match result {
+            Ok(result) => result,
+            Err(_) if invocation.is_sent.get() => Err(StoreError::Indeterminate),
+            Err(_) => Err(StoreError::Refused),
+        }
+    }
+
+    fn record_warm_up_exchange(
+        &self,
+        request_id: RequestId,
+        invocation: &StoreInvocation,
+        result: &Result<StoreResponse, StoreError>,
+    ) {
+        let op = invocation.op;
+        let exchange = invocation.exchange.take().unwrap_or_else(|| match result {
+            Ok(response) => format!("{} returned {} for `{op}`", response.responder, response.outcome),
+            Err(_) => format!("{} returned no result for `{op}`", invocation.node),
+        });
+
+        // A retry replaces the previous attempt.
+        let mut exchanges = self.warm_up_exchanges.borrow_mut();
+        exchanges.pop_if(|(previous, _)| *previous == request_id);
+        exchanges.push((request_id, exchange));
     }
 }

@@ -8,14 +8,14 @@
 
 use super::{
     ByteStream, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
-    http_connection, invalid_value, parse_written_value,
+    http_connection, invalid_value, leader_or_follower, parse_written_value,
 };
 use crate::spec::NatsConfig;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::FutureExt;
 use schism::kv::{Op, Response, Value};
-use schism::trace::{HostId, Role};
+use schism::trace::HostId;
 use serde_json::{Value as Json, json};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,21 +46,22 @@ pub(crate) struct NatsClient {
 impl NatsClient {
     /// Creates a client without any connections.
     pub(crate) fn new(hosts: Rc<dyn ClientHosts>, config: NatsConfig, nodes: usize) -> NatsClient {
-        let (next_inbox, idle_connections, monitoring_connections, replicas) = Default::default();
         NatsClient {
             hosts,
             config,
             nodes,
-            next_inbox,
-            idle_connections,
-            monitoring_connections,
-            replicas,
+            next_inbox: Cell::new(0),
+            idle_connections: RefCell::default(),
+            monitoring_connections: RefCell::default(),
+            replicas: RefCell::default(),
         }
     }
 
     async fn connect(&self, from: HostId, to: HostId) -> io::Result<Connection> {
         let stream = self.hosts.connect(from, to, self.config.port).await?;
-        Connection::open(stream, self.next_inbox.replace(self.next_inbox.get() + 1)).await
+        let inbox = self.next_inbox.get();
+        self.next_inbox.set(inbox + 1);
+        Connection::open(stream, inbox).await
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
@@ -71,6 +72,7 @@ impl NatsClient {
             None => (self.connect(invocation.client_host, invocation.node).await)
                 .map_err(|error| invocation.fail(StoreError::Refused, error))?,
         };
+
         let outcome = connection.perform(invocation).await;
         self.idle_connections.borrow_mut().insert(slot, connection);
         Ok(StoreResponse {
@@ -87,6 +89,7 @@ impl NatsClient {
             Some(connection) => connection,
             None => http_connection::connect(&*self.hosts, node, node, self.config.monitoring_port).await?,
         };
+
         let request = hyper::Request::get("/jsz?accounts=true&streams=true").header("host", "store");
         let request = request.body(String::new()).map_err(io::Error::other)?;
         let response = http_connection::send(&mut connection, request).await?;
@@ -95,12 +98,14 @@ impl NatsClient {
     }
 
     async fn query_status(&self, node: HostId) -> io::Result<NodeStatus> {
-        let (report, name) = (self.fetch_report(node).await?, node.to_string());
+        let report = self.fetch_report(node).await?;
+        let name = node.to_string();
         let stream = report.pointer("/account_details/0/stream_detail/0");
         match stream {
             Some(_) => self.replicas.borrow_mut().insert(node),
             None => self.replicas.borrow_mut().remove(&node),
         };
+
         // A node without a replica forwards requests once it knows the leader of the cluster's metadata.
         let group = stream.map_or(&report["meta_cluster"], |stream| &stream["cluster"]);
         let leader = if self.nodes == 1 {
@@ -108,20 +113,20 @@ impl NatsClient {
         } else {
             group["leader"].as_str()
         };
+
         // A power loss can delete the stream, even while a node still lists its replica.
-        let has_stream = stream.is_some()
-            || self.replicas.borrow().len() >= self.nodes.min(MAX_REPLICAS)
-            || leader.is_some() && self.find_or_create_stream(node).await?;
+        let has_all_replicas = self.replicas.borrow().len() >= self.nodes.min(MAX_REPLICAS);
+        let mut has_stream = stream.is_some() || has_all_replicas;
+        if !has_stream && leader.is_some() {
+            has_stream = self.find_or_create_stream(node).await?;
+        }
+
         let is_leader = stream.is_some() && leader == Some(&name);
         // Only the leader knows whether the replicas are current.
-        let is_current = group["replicas"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .all(|replica| replica["current"] == true);
-        let is_ready = has_stream && report["disabled"] != true && leader.is_some() && (!is_leader || is_current);
+        let has_stale_replica = is_leader && !are_replicas_current(group);
+        let is_ready = has_stream && report["disabled"] != true && leader.is_some() && !has_stale_replica;
         Ok(NodeStatus {
-            role: Some(if is_leader { Role::Leader } else { Role::Follower }),
+            role: Some(leader_or_follower(is_leader)),
             is_ready,
             ..NodeStatus::READY
         })
@@ -133,8 +138,10 @@ impl NatsClient {
         let info = connection
             .request(&format!("$JS.API.STREAM.INFO.{STREAM}"), "", "")
             .await?;
+
         if info["error"]["err_code"] == NO_STREAM {
-            let (subjects, replicas) = ([format!("{STREAM}.>")], self.nodes.min(MAX_REPLICAS));
+            let subjects = [format!("{STREAM}.>")];
+            let replicas = self.nodes.min(MAX_REPLICAS);
             let config =
                 json!({ "name": STREAM, "subjects": subjects, "num_replicas": replicas, "max_msgs_per_subject": 1 });
             connection
@@ -143,6 +150,11 @@ impl NatsClient {
         }
         Ok(info["error"].is_null())
     }
+}
+
+fn are_replicas_current(group: &Json) -> bool {
+    let replicas = group["replicas"].as_array();
+    replicas.is_none_or(|replicas| replicas.iter().all(|replica| replica["current"] == true))
 }
 
 impl StoreClient for NatsClient {
@@ -185,20 +197,28 @@ impl Connection {
     /// Handles what has arrived while the connection was idle. Returns `None` if it has failed or has been closed,
     /// because a write to it would needlessly have an unknown outcome.
     fn into_open(mut self) -> Option<Connection> {
-        while !self.has_failed && self.stream.fill_buf().now_or_never().is_some() {
+        if self.has_failed {
+            return None;
+        }
+
+        while self.stream.fill_buf().now_or_never().is_some() {
             self.receive().now_or_never()?.ok()?;
         }
-        (!self.has_failed).then_some(self)
+        Some(self)
     }
 
     /// Reads one command of the server. If it is a message, returns its subject and its payload, with any headers.
     async fn receive(&mut self) -> io::Result<Option<(String, Vec<u8>)>> {
         let mut line = String::new();
         self.stream.read_line(&mut line).await?;
+        if !line.ends_with('\n') {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+
         match line.split_whitespace().collect::<Vec<_>>()[..] {
-            _ if !line.ends_with('\n') => return Err(io::ErrorKind::UnexpectedEof.into()),
             ["MSG" | "HMSG", subject, .., length] => {
-                let mut payload = vec![0; length.parse::<u32>().map_err(io::Error::other)? as usize + "\r\n".len()];
+                let length = length.parse::<u32>().map_err(io::Error::other)? as usize;
+                let mut payload = vec![0; length + "\r\n".len()];
                 self.stream.read_exact(&mut payload).await?;
                 return Ok(Some((subject.to_owned(), payload)));
             }
@@ -212,20 +232,11 @@ impl Connection {
     /// Publishes a message and returns the first reply. Each line of `headers` must end in CRLF.
     async fn request(&mut self, subject: &str, headers: &str, body: &str) -> io::Result<Json> {
         self.requests += 1;
-        let (reply_to, unsent) = (
-            format!("_INBOX.{}.{}", self.inbox, self.requests),
-            std::mem::take(&mut self.unsent),
-        );
-        let block = if headers.is_empty() {
-            String::new()
-        } else {
-            format!("NATS/1.0\r\n{headers}\r\n")
-        };
-        let (command, sizes) = match block.len() {
-            0 => ("PUB", body.len().to_string()),
-            size => ("HPUB", format!("{size} {}", size + body.len())),
-        };
-        let commands = format!("{unsent}{command} {subject} {reply_to} {sizes}\r\n{block}{body}\r\n");
+        let reply_to = format!("_INBOX.{}.{}", self.inbox, self.requests);
+        let publish = publish_command(subject, &reply_to, headers, body);
+        let commands = std::mem::take(&mut self.unsent) + &publish;
+
+        // The flag stays set if an error ends the request before its reply.
         self.has_failed = true;
         self.stream.write_all(commands.as_bytes()).await?;
         loop {
@@ -240,13 +251,27 @@ impl Connection {
     }
 
     async fn perform(&mut self, invocation: &StoreInvocation) -> Result<Response, StoreError> {
-        let Op::Cas { expected, .. } = invocation.op else {
-            invocation.is_sent.set(true);
-            return match invocation.op {
-                Op::Get { .. } => Ok(Response::Value(self.read(invocation).await?.1)),
-                _ => self.write(invocation, "").await.map(|_| Response::Done),
-            };
-        };
+        match invocation.op {
+            Op::Get { .. } => {
+                invocation.is_sent.set(true);
+                let (_, value) = self.read(invocation).await?;
+                Ok(Response::Value(value))
+            }
+            Op::Put { .. } | Op::Delete { .. } => {
+                invocation.is_sent.set(true);
+                self.write(invocation, "").await?;
+                Ok(Response::Done)
+            }
+            Op::Cas { expected, .. } => self.compare_and_set(invocation, expected).await,
+        }
+    }
+
+    /// Reads the key, and writes it on the condition that nothing has written it since. Otherwise, tries again.
+    async fn compare_and_set(
+        &mut self,
+        invocation: &StoreInvocation,
+        expected: Option<Value>,
+    ) -> Result<Response, StoreError> {
         loop {
             // If the attempt ends during the read, it has had no effect.
             invocation.is_sent.set(false);
@@ -254,14 +279,11 @@ impl Connection {
             if found != expected {
                 return Ok(Response::Mismatch { found });
             }
+
             invocation.is_sent.set(true);
-            if self
-                .write(
-                    invocation,
-                    &format!("Nats-Expected-Last-Subject-Sequence: {sequence}\r\n"),
-                )
-                .await?
-            {
+            let condition = format!("Nats-Expected-Last-Subject-Sequence: {sequence}\r\n");
+            let is_written = self.write(invocation, &condition).await?;
+            if is_written {
                 return Ok(Response::Swapped);
             }
         }
@@ -274,11 +296,13 @@ impl Connection {
             .request(&format!("$JS.API.STREAM.MSG.GET.{STREAM}"), "", &query)
             .await;
         let reply = reply.map_err(|error| invocation.fail(StoreError::Refused, error))?;
+
         let (sequence, data) = match reply["message"]["seq"].as_u64() {
             Some(sequence) => (sequence, reply["message"]["data"].as_str().unwrap_or_default()),
             None if reply["error"]["err_code"] == NO_MESSAGE => (0, ""),
             None => return Err(invocation.fail(StoreError::Refused, &reply["error"])),
         };
+
         let data = STANDARD.decode(data).unwrap_or_else(|_| data.into());
         match parse_written_value(&data) {
             None if !data.is_empty() => Err(invalid_value(invocation.node, invocation.op, &data)),
@@ -296,6 +320,7 @@ impl Connection {
             .request(&format!("{STREAM}.{}", invocation.op.key()), condition, &value)
             .await;
         let reply = reply.map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
+
         let is_mismatch = WRONG_LAST_SEQUENCE
             .iter()
             .any(|code| reply["error"]["err_code"] == *code);
@@ -305,6 +330,17 @@ impl Connection {
             error => Err(invocation.fail(StoreError::Indeterminate, error.unwrap_or(&reply))),
         }
     }
+}
+
+fn publish_command(subject: &str, reply_to: &str, headers: &str, body: &str) -> String {
+    if headers.is_empty() {
+        return format!("PUB {subject} {reply_to} {}\r\n{body}\r\n", body.len());
+    }
+
+    let block = format!("NATS/1.0\r\n{headers}\r\n");
+    let header_bytes = block.len();
+    let total_bytes = header_bytes + body.len();
+    format!("HPUB {subject} {reply_to} {header_bytes} {total_bytes}\r\n{block}{body}\r\n")
 }
 
 #[cfg(test)]
@@ -318,26 +354,29 @@ mod tests {
         let (client, mut server) = tokio::io::duplex(4096);
         let frame =
             |(number, body): &(u64, &str)| format!("PING\r\nMSG _INBOX.0.{number} 1 {}\r\n{body}\r\n", body.len());
-        let output = format!("INFO {{}}\r\n{}", String::from_iter(replies.iter().map(frame)));
+        let frames: String = replies.iter().map(frame).collect();
+        let output = format!("INFO {{}}\r\n{frames}");
         server.write_all(output.as_bytes()).await.unwrap();
         server.shutdown().await.unwrap();
+
         let op = Op::Cas {
             key: Key(0),
             expected: Some(1),
             new: 2,
         };
         let invocation = StoreInvocation::new(0, HostId(1), HostId(1), op, Duration::ZERO);
-        Connection::open(Box::new(client), 0)
-            .await
-            .unwrap()
-            .perform(&invocation)
-            .await
+        let mut connection = Connection::open(Box::new(client), 0).await.unwrap();
+        connection.perform(&invocation).await
     }
 
     #[tokio::test]
     async fn only_a_wrong_last_sequence_is_definite() {
-        let (one, stored) = (r#"{"message":{"seq":5,"data":"MQ=="}}"#, r#"{"seq":6}"#);
+        // The replies to a read that finds 1, and to a successful write.
+        let one = r#"{"message":{"seq":5,"data":"MQ=="}}"#;
+        let stored = r#"{"seq":6}"#;
         let error = |code: u32| json!({ "error": { "err_code": code }, "seq": 0 }).to_string();
+
+        // The first write gets this reply. The client reads and writes again only after a mismatch.
         for (reply, expected) in [
             (error(10071), Ok(Response::Swapped)),
             (error(10164), Ok(Response::Swapped)),
@@ -350,8 +389,10 @@ mod tests {
                 "{reply}"
             );
         }
+
         assert_eq!(compare_and_set(&[(1, &error(10008))]).await, Err(StoreError::Refused));
         assert_eq!(compare_and_set(&[(1, one)]).await, Err(StoreError::Indeterminate));
+
         // The second reply to the first request is not one to the second.
         assert_eq!(
             compare_and_set(&[(1, one), (1, &error(10008)), (2, stored)]).await,

@@ -6,12 +6,12 @@
 
 use super::{
     ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse, invalid_value,
-    malformed_response, parse_written_value,
+    leader_or_follower, malformed_response, parse_written_value,
 };
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Cmd, ErrorKind, FromRedisValue, RedisConnectionInfo, RedisError, RedisResult, cmd};
 use schism::kv::{Op, Response, Value};
-use schism::trace::{HostId, KeyScope, Role};
+use schism::trace::{HostId, KeyScope};
 use schism_core::network::ip_address::host_at_address;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -50,19 +50,62 @@ pub(crate) struct RedisClient {
     status_connections: RefCell<BTreeMap<(HostId, u16), MultiplexedConnection>>,
 }
 
+/// The node to which a command is sent.
+#[derive(Clone, Copy)]
+struct Destination {
+    node: HostId,
+    /// Whether `ASKING` must precede the command, as after an `ASK` redirection.
+    is_asked: bool,
+}
+
+impl Destination {
+    fn from_redirection(error: &RedisError) -> Option<Destination> {
+        let (address, _slot) = error.redirect_node()?;
+        let (ip, _port) = address.rsplit_once(':')?;
+        Some(Destination {
+            node: host_at_address(ip.parse().ok()?),
+            is_asked: error.code() == Some("ASK"),
+        })
+    }
+}
+
+/// The reply to `ROLE`.
+struct ReplicationState {
+    is_primary: bool,
+    /// The node that a replica replicates.
+    primary: Option<HostId>,
+    is_connected_to_primary: bool,
+}
+
+impl ReplicationState {
+    fn parse(parts: &[redis::Value]) -> ReplicationState {
+        // The role is followed by the address of a replica's primary, its port, and the state of the link.
+        let part = |index: usize| String::from_redis_value_ref(parts.get(index)?).ok();
+        let is_primary = part(0).as_deref() == Some("master");
+        let primary_address = if is_primary { None } else { part(1) };
+
+        ReplicationState {
+            is_primary,
+            primary: primary_address
+                .and_then(|address| address.parse().ok())
+                .map(host_at_address),
+            is_connected_to_primary: part(3).as_deref() == Some("connected"),
+        }
+    }
+}
+
 impl RedisClient {
     /// Creates a client without any connections.
     pub(crate) fn new(hosts: Rc<dyn ClientHosts>, port: u16, sentinel_port: Option<u16>, nodes: usize) -> RedisClient {
-        let (connections, is_cluster, shards, status_connections) = Default::default();
         RedisClient {
             hosts,
             port,
             sentinel_port,
             nodes,
-            connections,
-            is_cluster,
-            shards,
-            status_connections,
+            connections: RefCell::default(),
+            is_cluster: Cell::new(None),
+            shards: RefCell::default(),
+            status_connections: RefCell::default(),
         }
     }
 
@@ -85,76 +128,53 @@ impl RedisClient {
         let Some(port) = self.sentinel_port else {
             return Ok(invocation.node);
         };
-        if let Some((_, leader)) = self
-            .connections
-            .borrow()
-            .keys()
-            .find(|(client, _)| *client == invocation.client_index)
-        {
+        let is_own = |(client, _): &&(u32, HostId)| *client == invocation.client_index;
+        if let Some((_, leader)) = self.connections.borrow().keys().find(is_own) {
             return Ok(*leader);
         }
+
         let mut sentinel = self.connect(invocation.client_host, invocation.node, port).await?;
         let found: Option<(String, u16)> = cmd("SENTINEL")
             .arg("GET-MASTER-ADDR-BY-NAME")
             .arg(MASTER_NAME)
             .query_async(&mut sentinel)
             .await?;
+
         let address = found.and_then(|(address, _)| address.parse::<Ipv4Addr>().ok());
-        Ok(host_at_address(address.ok_or((
-            ErrorKind::UnexpectedReturnType,
-            "the sentinel did not report a leader",
-        ))?))
+        let address = address.ok_or((ErrorKind::UnexpectedReturnType, "the sentinel did not report a leader"))?;
+        Ok(host_at_address(address))
     }
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
-        let mut node = self
+        let node = self
             .find_leader(invocation)
             .await
             .map_err(|error| invocation.fail(StoreError::Refused, error))?;
-        let mut is_asked = false;
+        let mut destination = Destination { node, is_asked: false };
+
         for _ in 0..=MAX_REDIRECTIONS {
-            let error = match self.send(invocation, node, is_asked).await? {
-                Ok(reply) => {
-                    invocation
-                        .exchange
-                        .set(Some(format!("{node} returned {reply:?} for `{}`", invocation.op)));
-                    let outcome = parse_reply(invocation.op, reply)
-                        .map_err(|value| invalid_value(node, invocation.op, &value))?;
-                    return Ok(StoreResponse {
-                        outcome,
-                        responder: node,
-                        term: 0,
-                    });
-                }
+            let error = match self.send(invocation, destination).await? {
+                Ok(reply) => return accept_reply(invocation, destination.node, reply),
                 Err(error) => error,
             };
-            let address = error
-                .redirect_node()
-                .and_then(|(address, _)| address.rsplit_once(':')?.0.parse().ok());
-            match address {
-                Some(address) => (node, is_asked) = (host_at_address(address), error.code() == Some("ASK")),
-                None if is_refusal(&error) => return Err(invocation.fail(StoreError::Refused, error)),
-                // A crash can cut a response short.
-                None if error.kind() == ErrorKind::Parse && !error.to_string().contains("end of input") => {
-                    return Err(malformed_response(node, invocation.op, error));
-                }
-                None => return Err(invocation.fail(StoreError::Indeterminate, error)),
-            }
+
+            let Some(next) = Destination::from_redirection(&error) else {
+                return Err(classify_error(invocation, destination.node, error));
+            };
+            destination = next;
             invocation.is_sent.set(false);
         }
         Err(invocation.fail(StoreError::Refused, "too many redirections"))
     }
 
-    /// Sends the command of an operation to `node`, after `ASKING` if `is_asked`. Fails if it cannot be sent.
+    /// Sends the command of an operation. The outer error means that it could not be sent.
     async fn send(
         &self,
         invocation: &StoreInvocation,
-        node: HostId,
-        is_asked: bool,
+        Destination { node, is_asked }: Destination,
     ) -> Result<RedisResult<redis::Value>, StoreError> {
-        let (slot, unsent) = ((invocation.client_index, node), |error| {
-            invocation.fail(StoreError::Refused, error)
-        });
+        let unsent = |error| invocation.fail(StoreError::Refused, error);
+        let slot = (invocation.client_index, node);
         let idle = self.connections.borrow_mut().remove(&slot);
         let mut connection = match idle {
             Some(connection) => connection,
@@ -163,16 +183,18 @@ impl RedisClient {
                 .await
                 .map_err(unsent)?,
         };
+
         if is_asked {
             cmd("ASKING").exec_async(&mut connection).await.map_err(unsent)?;
         }
         invocation.is_sent.set(true);
         let result = build_command(&invocation.op).query_async(&mut connection).await;
-        if result
-            .as_ref()
-            .err()
-            .is_none_or(|error| error.redirect_node().is_some())
-        {
+
+        let is_reusable = match &result {
+            Ok(_) => true,
+            Err(error) => error.redirect_node().is_some(),
+        };
+        if is_reusable {
             self.connections.borrow_mut().insert(slot, connection);
         }
         Ok(result)
@@ -191,34 +213,24 @@ impl RedisClient {
     }
 
     async fn query_status(&self, node: HostId) -> RedisResult<NodeStatus> {
-        // The role is followed by the address of a replica's primary, its port, and the state of the link.
         let parts: Vec<redis::Value> = self.query_locally(node, self.port, &cmd("ROLE")).await?;
-        let part = |index: usize| {
-            parts
-                .get(index)
-                .and_then(|part| String::from_redis_value_ref(part).ok())
-        };
-        let is_primary = part(0).as_deref() == Some("master");
+        let replication = ReplicationState::parse(&parts);
         let status = NodeStatus {
-            role: Some(if is_primary { Role::Leader } else { Role::Follower }),
+            role: Some(leader_or_follower(replication.is_primary)),
             ..NodeStatus::READY
         };
-        let Some(port) = self.sentinel_port else {
-            let primary = part(1)
-                .filter(|_| !is_primary)
-                .and_then(|address| address.parse().ok())
-                .map(host_at_address);
-            return self
-                .add_cluster_status(
-                    node,
-                    primary,
-                    NodeStatus {
-                        is_ready: is_primary || part(3).as_deref() == Some("connected"),
-                        ..status
-                    },
-                )
-                .await;
-        };
+
+        if let Some(port) = self.sentinel_port {
+            self.add_sentinel_status(node, port, status).await
+        } else if self.detect_cluster_mode(node).await? {
+            self.add_cluster_status(node, replication, status).await
+        } else {
+            Ok(status)
+        }
+    }
+
+    /// Completes the `status` of a node, which is ready once its sentinel knows all other servers and sentinels.
+    async fn add_sentinel_status(&self, node: HostId, port: u16, status: NodeStatus) -> RedisResult<NodeStatus> {
         let master_info: BTreeMap<String, String> = self
             .query_locally(node, port, cmd("SENTINEL").arg("MASTER").arg(MASTER_NAME))
             .await?;
@@ -228,6 +240,7 @@ impl RedisClient {
                 .and_then(|value| value.parse::<u64>().ok())
                 .unwrap_or(0)
         };
+
         let others = self.nodes as u64 - 1;
         let is_ready = number("num-slaves") == others && number("num-other-sentinels") == others;
         Ok(NodeStatus {
@@ -237,41 +250,43 @@ impl RedisClient {
         })
     }
 
-    /// Completes the `status` of a node that may be part of a cluster. `primary` is the node that it replicates.
+    /// Returns whether the servers are in cluster mode. The first call asks `node`.
+    async fn detect_cluster_mode(&self, node: HostId) -> RedisResult<bool> {
+        if let Some(is_cluster) = self.is_cluster.get() {
+            return Ok(is_cluster);
+        }
+
+        let info = self
+            .query_locally::<String>(node, self.port, cmd("INFO").arg("cluster"))
+            .await;
+        let is_cluster = match info {
+            Ok(info) => info.contains("cluster_enabled:1"),
+            // A server that only speaks the protocol may lack the command.
+            Err(error) if error.code().is_some() => false,
+            Err(error) => return Err(error),
+        };
+        self.is_cluster.set(Some(is_cluster));
+        Ok(is_cluster)
+    }
+
+    /// Completes the `status` of a node of a cluster. A replica belongs to the shard of its primary.
     async fn add_cluster_status(
         &self,
         node: HostId,
-        primary: Option<HostId>,
+        replication: ReplicationState,
         status: NodeStatus,
     ) -> RedisResult<NodeStatus> {
-        if self.is_cluster.get().is_none() {
-            let info = self
-                .query_locally::<String>(node, self.port, cmd("INFO").arg("cluster"))
-                .await;
-            // A server that only speaks the protocol may lack the command.
-            let info = info.or_else(|error| {
-                if error.code().is_some() {
-                    Ok(String::new())
-                } else {
-                    Err(error)
-                }
-            })?;
-            self.is_cluster.set(Some(info.contains("cluster_enabled:1")));
-        }
-        if self.is_cluster.get() == Some(false) {
-            return Ok(NodeStatus {
-                is_ready: true,
-                ..status
-            });
-        }
         let info: String = self.query_locally(node, self.port, cmd("CLUSTER").arg("INFO")).await?;
+
         let mut shards = self.shards.borrow_mut();
-        let owner = primary.unwrap_or(node);
+        let owner = replication.primary.unwrap_or(node);
         let shard = shards.get(&owner).copied().unwrap_or(owner.0);
         shards.insert(node, shard);
+
+        let has_data = replication.is_primary || replication.is_connected_to_primary;
         Ok(NodeStatus {
             scope: KeyScope::Shard(shard),
-            is_ready: status.is_ready && info.contains("cluster_state:ok"),
+            is_ready: has_data && info.contains("cluster_state:ok"),
             ..status
         })
     }
@@ -287,6 +302,32 @@ impl StoreClient for RedisClient {
     }
 }
 
+/// Records the reply of `node` in the invocation, and parses it.
+fn accept_reply(invocation: &StoreInvocation, node: HostId, reply: redis::Value) -> Result<StoreResponse, StoreError> {
+    invocation
+        .exchange
+        .set(Some(format!("{node} returned {reply:?} for `{}`", invocation.op)));
+    let outcome = parse_reply(invocation.op, reply).map_err(|value| invalid_value(node, invocation.op, &value))?;
+    Ok(StoreResponse {
+        outcome,
+        responder: node,
+        term: 0,
+    })
+}
+
+fn classify_error(invocation: &StoreInvocation, node: HostId, error: RedisError) -> StoreError {
+    // A crash can cut a response short.
+    let is_malformed = error.kind() == ErrorKind::Parse && !error.to_string().contains("end of input");
+
+    if is_refusal(&error) {
+        invocation.fail(StoreError::Refused, error)
+    } else if is_malformed {
+        malformed_response(node, invocation.op, error)
+    } else {
+        invocation.fail(StoreError::Indeterminate, error)
+    }
+}
+
 /// Returns the result of `op`, or the part of `reply` that is invalid.
 fn parse_reply(op: Op, reply: redis::Value) -> Result<Response, Vec<u8>> {
     let parse_value = |value: &redis::Value| match value {
@@ -296,6 +337,7 @@ fn parse_reply(op: Op, reply: redis::Value) -> Result<Response, Vec<u8>> {
             .map(Some)
             .map_err(|_| format!("{other:?}").into_bytes()),
     };
+
     match (op, reply.as_sequence()) {
         (Op::Get { .. }, _) => Ok(Response::Value(parse_value(&reply)?)),
         (Op::Put { .. }, _) if reply == redis::Value::Okay => Ok(Response::Done),
@@ -309,26 +351,19 @@ fn parse_reply(op: Op, reply: redis::Value) -> Result<Response, Vec<u8>> {
 }
 
 fn build_command(op: &Op) -> Cmd {
-    let mut command = match op {
-        Op::Get { .. } => cmd("GET"),
-        Op::Put { .. } => cmd("SET"),
-        Op::Delete { .. } => cmd("DEL"),
-        Op::Cas { .. } => {
-            let mut eval = cmd("EVAL");
-            eval.arg(CAS_SCRIPT).arg(1);
-            eval
+    let key = op.key().to_string();
+    let mut command = Cmd::new();
+    match *op {
+        Op::Get { .. } => command.arg("GET").arg(key),
+        Op::Put { value, .. } => command.arg("SET").arg(key).arg(value),
+        Op::Delete { .. } => command.arg("DEL").arg(key),
+        Op::Cas { expected, new, .. } => {
+            let key_count = 1;
+            let expected = expected.map_or_else(String::new, |value| value.to_string());
+            command.arg("EVAL").arg(CAS_SCRIPT).arg(key_count);
+            command.arg(key).arg(expected).arg(new)
         }
     };
-    command.arg(op.key().to_string());
-    match *op {
-        Op::Put { value, .. } => drop(command.arg(value)),
-        Op::Cas { expected, new, .. } => {
-            command
-                .arg(expected.map_or_else(String::new, |value| value.to_string()))
-                .arg(new);
-        }
-        Op::Get { .. } | Op::Delete { .. } => {}
-    }
     command
 }
 
@@ -352,26 +387,16 @@ mod tests {
             let value = redis::parse_redis_value(format!("-{reply}\r\n").as_bytes()).expect("a valid reply");
             is_refusal(&value.extract_error().expect_err("an error reply"))
         };
-        assert_eq!(
-            [
-                "READONLY replica",
-                "NOREPLICAS too few",
-                "LOADING wait",
-                "MASTERDOWN no link"
-            ]
-            .map(is_definite),
-            [true; 4]
-        );
-        assert_eq!(
-            [
-                "ERR script failed",
-                "MISCONF cannot persist",
-                "OOM no memory",
-                "NEW error"
-            ]
-            .map(is_definite),
-            [false; 4]
-        );
+
+        assert!(is_definite("READONLY replica"));
+        assert!(is_definite("NOREPLICAS too few"));
+        assert!(is_definite("LOADING wait"));
+        assert!(is_definite("MASTERDOWN no link"));
+
+        assert!(!is_definite("ERR script failed"));
+        assert!(!is_definite("MISCONF cannot persist"));
+        assert!(!is_definite("OOM no memory"));
+        assert!(!is_definite("NEW error"));
         assert!(!is_refusal(&io::Error::from(io::ErrorKind::ConnectionReset).into()));
     }
 
@@ -384,25 +409,14 @@ mod tests {
             };
             build_command(&op).args_iter().map(simple).collect()
         };
+
         let key = Key(3);
         assert_eq!(args(Op::Get { key }), ["GET", "k3"]);
         assert_eq!(args(Op::Put { key, value: 8 }), ["SET", "k3", "8"]);
         assert_eq!(args(Op::Delete { key }), ["DEL", "k3"]);
-        assert_eq!(
-            args(Op::Cas {
-                key,
-                expected: None,
-                new: 8
-            })[2..],
-            ["1", "k3", "", "8"]
-        );
-        assert_eq!(
-            args(Op::Cas {
-                key,
-                expected: Some(7),
-                new: 8
-            })[2..],
-            ["1", "k3", "7", "8"]
-        );
+
+        let cas = |expected| Op::Cas { key, expected, new: 8 };
+        assert_eq!(args(cas(None))[2..], ["1", "k3", "", "8"]);
+        assert_eq!(args(cas(Some(7)))[2..], ["1", "k3", "7", "8"]);
     }
 }

@@ -30,14 +30,46 @@ fn expand(spec: &SystemSpec, node: u16) -> schism::harness::ExpandedProgram {
         .unwrap()
 }
 
+/// The text of a system file with a mistake.
+struct InvalidFile(String);
+
+impl InvalidFile {
+    /// Asserts that the error is on this line, contains `message` and has a remedy.
+    #[track_caller]
+    fn fails_at(self, line: usize, message: &str) {
+        let error = parse(&self.0).expect_err("the file was accepted");
+        assert_eq!(error.line, line, "{error:?}");
+        assert!(error.help.is_some(), "{error:?}");
+        assert!(error.to_plain_text().contains(message), "{error:?}");
+    }
+}
+
+/// Replaces the first occurrence of `from` in [`SYSTEM_FILE`].
+#[track_caller]
+fn replacing(from: &str, to: &str) -> InvalidFile {
+    assert!(SYSTEM_FILE.contains(from), "{from}");
+    InvalidFile(SYSTEM_FILE.replacen(from, to, 1))
+}
+
+/// Inserts `line` into [`SYSTEM_FILE`], before the line that starts with `field`.
+fn inserting_before(field: &str, line: &str) -> InvalidFile {
+    replacing(field, &format!("{line}\n{field}"))
+}
+
+fn appending(lines: &str) -> InvalidFile {
+    InvalidFile(format!("{SYSTEM_FILE}{lines}\n"))
+}
+
 #[test]
 fn every_system_file_of_the_repository_is_embedded_and_valid() {
     let names_in = |directory: &str| {
         let entries = std::fs::read_dir(format!("{}/../../sims/{directory}", env!("CARGO_MANIFEST_DIR"))).unwrap();
         entries.map(|entry| entry.unwrap().path().file_stem().unwrap().to_str().unwrap().to_owned())
     };
+
     let built_in = built_in_scenarios().into_iter().map(|scenario| scenario.settings.name);
     let scenarios: Vec<String> = built_in.chain(names_in("stores")).collect();
+
     for name in names_in("stores/systems") {
         let spec = SystemSpec::load(&name).unwrap();
         assert_eq!(spec.name, name);
@@ -53,12 +85,14 @@ fn every_system_file_of_the_repository_is_embedded_and_valid() {
 fn placeholders_are_expanded_for_each_node() {
     let mut spec = parse(SYSTEM_FILE).unwrap();
     let all = "n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3,n4=10.0.0.4,n5=10.0.0.5";
+
     let first = expand(&spec, 1);
     assert_eq!(
         first.command,
         ["/project/store", "--me", "n1", "--of", all, "--dir", "/data/n1"]
     );
     assert_eq!(first.files["store.conf"], r#"{"quorum": 3, "literal": "{node}"}"#);
+
     spec.set_parameter("mine.toml", "flag", "--fast").unwrap();
     let fourth = expand(&spec, 4);
     assert!(
@@ -69,6 +103,7 @@ fn placeholders_are_expanded_for_each_node() {
         "{fourth:?}"
     );
     assert_eq!(fourth.env["NUMBER"], "4");
+
     let largest = parse(&SYSTEM_FILE.replace("smallest", "largest")).unwrap();
     assert_eq!(expand(&largest, 1).command.last().unwrap(), "10.0.0.3");
 }
@@ -76,7 +111,9 @@ fn placeholders_are_expanded_for_each_node() {
 #[test]
 fn node_that_joins_sees_only_the_members_and_is_not_the_first() {
     let mut spec = parse(&SYSTEM_FILE.replace("env =", "join_args = ['${data:-x', '{node: {}}']\nenv =")).unwrap();
-    (spec.definitions.is_joining, spec.definitions.removed) = (true, [2, 3].map(HostId).into_iter().collect());
+    spec.definitions.is_joining = true;
+    spec.definitions.removed = [HostId(2), HostId(3)].into_iter().collect();
+
     let command = expand(&spec, 1).command.join(" ");
     let expected = "n1=10.0.0.1,n4=10.0.0.4,n5=10.0.0.5 --dir /data/n1 --follow 10.0.0.4 ${data:-x {node: {}}";
     assert!(command.ends_with(expected), "{command}");
@@ -85,10 +122,15 @@ fn node_that_joins_sees_only_the_members_and_is_not_the_first() {
 #[test]
 fn condition_on_the_body_takes_precedence_over_a_status() {
     use crate::http_spec::ResponseMeaning::{Refused, Success, Unknown};
-    let conditions = "[503, { field = '/error', contains = 'leader' }]\nunknown = [{ field = '/error' }, { field = '/{key}' }, { status = 503, equals = 'late' }]";
+
+    let conditions = "[503, { field = '/error', contains = 'leader' }]\n\
+                      unknown = [{ field = '/error' }, { field = '/{key}' }, { status = 503, equals = 'late' }]";
     let ClientProtocol::Http(http) = parse(&SYSTEM_FILE.replace("[503]", conditions)).unwrap().protocol else {
         panic!()
     };
+    let op = Op::Put { key: Key(0), value: 1 };
+    let placeholders = Placeholders::new(HostId(1), "").with("key", "k0");
+
     for (status, body, meaning) in [
         (200, r#"{"error": null}"#, Success),
         (200, r#"{"error": "no leader"}"#, Refused),
@@ -99,21 +141,14 @@ fn condition_on_the_body_takes_precedence_over_a_status() {
         (200, r#""late""#, Success),
     ] {
         let response = hyper::Response::builder().status(status).body(body.to_owned()).unwrap();
-        let (op, placeholders) = (
-            Op::Put { key: Key(0), value: 1 },
-            Placeholders::new(HostId(1), "").with("key", "k0"),
-        );
         assert_eq!(
             http.classify(&http.put, op, &response, &placeholders),
             meaning,
             "{status} {body}"
         );
     }
-    let error = parse(&SYSTEM_FILE.replace("[503]", "[{ field = '/{kye}' }]")).unwrap_err();
-    assert!(
-        error.line == 14 && error.to_plain_text().contains("unknown placeholder {kye}"),
-        "{error:?}"
-    );
+
+    replacing("[503]", "[{ field = '/{kye}' }]").fails_at(14, "unknown placeholder {kye}");
 }
 
 #[test]
@@ -122,6 +157,7 @@ fn only_the_program_and_its_script_are_relative_to_the_file() {
     for name in ["server.py", "data.db", "n1", "store.conf"] {
         std::fs::write(dir.path().join(name), "").unwrap();
     }
+
     for (command, expected) in [
         (
             r#""python3", "-u", "server.py", "data.db""#,
@@ -137,224 +173,105 @@ fn only_the_program_and_its_script_are_relative_to_the_file() {
     ] {
         let text = SYSTEM_FILE.replace("command = [", &format!("command = [{command}] # "));
         let spec = SystemSpec::parse("mine.toml", &text, Some(dir.path().join("mine.toml"))).unwrap();
-        assert_eq!(
-            expand(&spec, 1)
-                .command
-                .join(" ")
-                .replace(dir.path().to_str().unwrap(), "DIR"),
-            expected
-        );
+        let command = expand(&spec, 1).command.join(" ");
+        assert_eq!(command.replace(dir.path().to_str().unwrap(), "DIR"), expected);
     }
 }
 
 #[test]
 fn election_timeout_of_a_store_is_a_property() {
     let election_timeout = |name| SystemSpec::load(name).unwrap().properties().election_timeout;
-    assert_eq!(
-        ["etcd", "nats"].map(election_timeout),
-        [None, Some(Duration::from_secs(9))]
-    );
+    assert_eq!(election_timeout("etcd"), None);
+    assert_eq!(election_timeout("nats"), Some(Duration::from_secs(9)));
 }
 
 #[test]
-fn each_error_has_a_line_and_a_remedy() {
-    let put = r#"put = { url = "http://{node}/keys/{key}" }"#;
-    for (from, to, line, message) in [
-        ("version = 1", "version = 2", 1, "unsupported format version 2"),
-        (
-            "initial_leader",
-            "titel = ''\ninitial_leader",
-            2,
-            "did you mean `title`?",
-        ),
-        ("initial_leader", "name = ''\ninitial_leader", 2, "the name is empty"),
-        (
-            "initial_leader",
-            "election_ms = 9223372036854775807\ninitial_leader",
-            2,
-            "allowed: 0 to 86400000",
-        ),
-        (
-            "initial_leader",
-            "single_node = 1\ninitial_leader",
-            2,
-            "system-files.md",
-        ),
-        ("smallest_site", "smallest", 2, "allowed: largest_site, smallest_site"),
-        ("{node}={address}", "{all}", 3, "unknown placeholder {all}"),
-        ("flag = ", "node = ", 4, "`node` is already a placeholder"),
-        ("port = 80", "port = 80, bug = 1", 4, "`bug` is never used"),
-        ("port = 80", "port = [80]", 4, "is not a single value"),
-        ("\"./store\"", "\"\"", 7, "no program"),
-        ("\"{node}\", \"--of", "\"{nod}\", \"--of", 7, "did you mean `node`?"),
-        (
-            "follower_args",
-            "after_ms = 86400001\nfollower_args",
-            8,
-            "`after_ms` is out of range",
-        ),
-        ("follower_args", "folower_args", 8, "did you mean `follower_args`?"),
-        ("NUMBER", "'A=B'", 9, "invalid name of a variable"),
-        ("{number}", "\\u0000", 9, "NUL"),
-        ("store.conf", "../store.conf", 10, "invalid file name"),
-        ("\"http\"", "\"htp\"", 13, "did you mean `http`?"),
-        ("refused", "refuse", 14, "did you mean `refused`?"),
-        ("[503]", "[5030]", 14, "allowed: 200 to 599"),
-        (
-            "refused",
-            "headers = { 'a b' = '' }\nrefused",
-            14,
-            "is not an HTTP header",
-        ),
-        (
-            "{key}\" }\nput",
-            "{key}\", value = 'value' }\nput",
-            15,
-            "is not a JSON pointer",
-        ),
-        ("{key}\" }\nput", "{value}\" }\nput", 15, "unknown placeholder {value}"),
-        (
-            "{key}\" }\nput",
-            "{key}\", absent = [503] }\nput",
-            15,
-            "503 is listed twice",
-        ),
-        ("http://{node}", "", 16, "does not start with http://"),
-        ("http://{node}", "http://localhost", 16, "is not a node"),
-        ("{node}/keys/{key}", "{node}/keys", 16, "lacks {key}"),
-        ("put = {", "put = { body = '',", 16, "lacks {value}"),
-        ("put = {", "put = { method = 'P T',", 16, "is not an HTTP method"),
-        ("put = {", "put = { absent = [404],", 16, "does not apply to a put"),
-        (
-            put,
-            &format!("{put}\n{}", put.replace("put", "cas")),
-            17,
-            "lacks {expected}",
-        ),
-        (
-            "{address}:{port}",
-            "{address:{port}",
-            15,
-            "the placeholder {address lacks its closing brace",
-        ),
-        ("\"{data}\"", "\"{data\"", 7, "write {data}"),
-        (
-            "\"{node}={address}\"",
-            "{ item = '{node}', seperator = ' ' }",
-            3,
-            "did you mean `separator`?",
-        ),
-        (
-            "\"{node}={address}\"",
-            "{ item = '{node}', nodes = [] }",
-            3,
-            "selects no node",
-        ),
-        (
-            "initial_leader",
-            "serving_nodes = 'some'\ninitial_leader",
-            2,
-            r#"expected "all", "first""#,
-        ),
-        (
-            "initial_leader",
-            "assumptions.tolerates_disk_loss = 1\ninitial_leader",
-            2,
-            "expected a boolean",
-        ),
-        ("follower_args", "nodes = [0]\nfollower_args", 8, "list numbers from 1"),
-        (
-            "follower_args",
-            "name = 'a b'\nfollower_args",
-            8,
-            "invalid name of a process",
-        ),
-        (
-            "follower_args",
-            "join_args = ['{peer_node}']\nfollower_args",
-            8,
-            "unknown placeholder {peer_node}",
-        ),
-        (
-            "[503]",
-            "[{ feld = '/error' }]",
-            14,
-            r#"a table such as { field = "/error" }"#,
-        ),
-        ("[503]", "[{ field = 'error' }]", 14, "is not a JSON pointer"),
-        (
-            "[503]",
-            "[{ status = 200 }]",
-            14,
-            "needs `field`, `equals` or `contains`",
-        ),
-        ("refused", "unknown = [503]\nrefused", 14, "503 is listed twice"),
-        (put, &format!("{put}\n[[setup]]\nper = 'cluster'"), 17, "no program"),
-        (
-            put,
-            &format!("{put}\n[[setup]]\nper = 'site'"),
-            18,
-            "allowed: node, cluster",
-        ),
-        (
-            put,
-            &format!("{put}\n[[setup]]\ncommand = ['a']\nok = [200]"),
-            19,
-            "`ok` does not apply to a program",
-        ),
-        (
-            put,
-            &format!("{put}\n[[setup]]\nurl = 'http://{{peer_node}}/'"),
-            18,
-            "unknown placeholder {peer_node}",
-        ),
-        (
-            put,
-            &format!("{put}\n[commands.a]\nurl = 'http://b/'"),
-            18,
-            "is not a node",
-        ),
-        (
-            put,
-            &format!("{put}\n[commands.a]\nurl = 'http://n1/'\ncommand = ['a']"),
-            19,
-            "does not apply to a request",
-        ),
-        (
-            put,
-            &format!("{put}\n[commands.a]\ncommand = ['a']\ntimeout_ms = 0"),
-            19,
-            "`timeout_ms` is out of range",
-        ),
-        (
-            put,
-            &format!("{put}\n[commands.a]\ncommand = ['a']\nbefore_start = true"),
-            19,
-            "does not apply to the command `a`",
-        ),
-        (
-            put,
-            &format!("{put}\n[commands.'a b']\ncommand = ['a']"),
-            17,
-            "is not a valid name",
-        ),
-        (
-            put,
-            &format!("{put}\n[commands.add_member]\ncommand = ['a']"),
-            17,
-            "needs the command `remove_member`",
-        ),
-        (put, "", 12, "missing field `put`"),
-    ] {
-        assert!(SYSTEM_FILE.contains(from), "{from}");
-        let error = parse(&SYSTEM_FILE.replacen(from, to, 1))
-            .err()
-            .unwrap_or_else(|| panic!("accepted {to}"));
-        assert!(
-            error.line == line && error.help.is_some() && error.to_plain_text().contains(message),
-            "{to}: {error:?}"
-        );
-    }
+fn top_level_errors_have_a_line_and_a_remedy() {
+    replacing("version = 1", "version = 2").fails_at(1, "unsupported format version 2");
+    replacing("smallest_site", "smallest").fails_at(2, "allowed: largest_site, smallest_site");
+
+    let adding = |line| inserting_before("initial_leader", line);
+    adding("titel = ''").fails_at(2, "did you mean `title`?");
+    adding("name = ''").fails_at(2, "the name is empty");
+    adding("election_ms = 9223372036854775807").fails_at(2, "allowed: 0 to 86400000");
+    adding("single_node = 1").fails_at(2, "system-files.md");
+    adding("serving_nodes = 'some'").fails_at(2, r#"expected "all", "first""#);
+    adding("assumptions.tolerates_disk_loss = 1").fails_at(2, "expected a boolean");
+}
+
+#[test]
+fn errors_in_lists_and_parameters_have_a_line_and_a_remedy() {
+    let with_list = |list| replacing("\"{node}={address}\"", list);
+    with_list("\"{all}\"").fails_at(3, "unknown placeholder {all}");
+    with_list("{ item = '{node}', seperator = ' ' }").fails_at(3, "did you mean `separator`?");
+    with_list("{ item = '{node}', nodes = [] }").fails_at(3, "selects no node");
+
+    replacing("flag = ", "node = ").fails_at(4, "`node` is already a placeholder");
+    replacing("port = 80", "port = 80, bug = 1").fails_at(4, "`bug` is never used");
+    replacing("port = 80", "port = [80]").fails_at(4, "is not a single value");
+}
+
+#[test]
+fn errors_in_a_process_have_a_line_and_a_remedy() {
+    replacing("\"./store\"", "\"\"").fails_at(7, "no program");
+    replacing("\"{node}\", \"--of", "\"{nod}\", \"--of").fails_at(7, "did you mean `node`?");
+    replacing("\"{data}\"", "\"{data\"").fails_at(7, "write {data}");
+    replacing("follower_args", "folower_args").fails_at(8, "did you mean `follower_args`?");
+    replacing("NUMBER", "'A=B'").fails_at(9, "invalid name of a variable");
+    replacing("{number}", "\\u0000").fails_at(9, "NUL");
+    replacing("store.conf", "../store.conf").fails_at(10, "invalid file name");
+
+    let adding = |line| inserting_before("follower_args", line);
+    adding("after_ms = 86400001").fails_at(8, "`after_ms` is out of range");
+    adding("nodes = [0]").fails_at(8, "list numbers from 1");
+    adding("name = 'a b'").fails_at(8, "invalid name of a process");
+    adding("join_args = ['{peer_node}']").fails_at(8, "unknown placeholder {peer_node}");
+}
+
+#[test]
+fn errors_in_the_http_protocol_have_a_line_and_a_remedy() {
+    replacing(r#"put = { url = "http://{node}/keys/{key}" }"#, "").fails_at(12, "missing field `put`");
+    replacing("\"http\"", "\"htp\"").fails_at(13, "did you mean `http`?");
+    replacing("refused", "refuse").fails_at(14, "did you mean `refused`?");
+    inserting_before("refused", "headers = { 'a b' = '' }").fails_at(14, "is not an HTTP header");
+    inserting_before("refused", "unknown = [503]").fails_at(14, "503 is listed twice");
+
+    replacing("[503]", "[5030]").fails_at(14, "allowed: 200 to 599");
+    replacing("[503]", "[{ feld = '/error' }]").fails_at(14, r#"a table such as { field = "/error" }"#);
+    replacing("[503]", "[{ field = 'error' }]").fails_at(14, "is not a JSON pointer");
+    replacing("[503]", "[{ status = 200 }]").fails_at(14, "needs `field`, `equals` or `contains`");
+}
+
+#[test]
+fn errors_in_requests_have_a_line_and_a_remedy() {
+    replacing("get = {", "get = { value = 'value',").fails_at(15, "is not a JSON pointer");
+    replacing("get = {", "get = { absent = [503],").fails_at(15, "503 is listed twice");
+    replacing("{port}/keys/{key}", "{port}/keys/{value}").fails_at(15, "unknown placeholder {value}");
+    replacing("{address}:{port}", "{address:{port}").fails_at(15, "the placeholder {address lacks its closing brace");
+
+    replacing("http://{node}", "").fails_at(16, "does not start with http://");
+    replacing("http://{node}", "http://localhost").fails_at(16, "is not a node");
+    replacing("{node}/keys/{key}", "{node}/keys").fails_at(16, "lacks {key}");
+    replacing("put = {", "put = { body = '',").fails_at(16, "lacks {value}");
+    replacing("put = {", "put = { method = 'P T',").fails_at(16, "is not an HTTP method");
+    replacing("put = {", "put = { absent = [404],").fails_at(16, "does not apply to a put");
+
+    appending(r#"cas = { url = "http://{node}/keys/{key}" }"#).fails_at(17, "lacks {expected}");
+}
+
+#[test]
+fn errors_in_the_set_up_and_commands_have_a_line_and_a_remedy() {
+    appending("[[setup]]\nper = 'cluster'").fails_at(17, "no program");
+    appending("[[setup]]\nper = 'site'").fails_at(18, "allowed: node, cluster");
+    appending("[[setup]]\ncommand = ['a']\nok = [200]").fails_at(19, "`ok` does not apply to a program");
+    appending("[[setup]]\nurl = 'http://{peer_node}/'").fails_at(18, "unknown placeholder {peer_node}");
+
+    appending("[commands.a]\nurl = 'http://b/'").fails_at(18, "is not a node");
+    appending("[commands.a]\nurl = 'http://n1/'\ncommand = ['a']").fails_at(19, "does not apply to a request");
+    appending("[commands.a]\ncommand = ['a']\ntimeout_ms = 0").fails_at(19, "`timeout_ms` is out of range");
+    appending("[commands.a]\ncommand = ['a']\nbefore_start = true").fails_at(19, "does not apply to the command `a`");
+    appending("[commands.'a b']\ncommand = ['a']").fails_at(17, "is not a valid name");
+    appending("[commands.add_member]\ncommand = ['a']").fails_at(17, "needs the command `remove_member`");
 }
 
 #[test]
@@ -374,14 +291,8 @@ fn settings_of_other_protocols_are_validated() {
             "/project/absent is not a directory",
         ),
     ] {
-        let error = parse(&format!(
-            "version = 1\nprocess = [{{ command = ['a'] }}]\nprotocol = {{ {protocol} }}"
-        ))
-        .unwrap_err();
-        assert!(
-            error.line == 3 && error.to_plain_text().contains(message),
-            "{protocol}: {error:?}"
-        );
+        let text = format!("version = 1\nprocess = [{{ command = ['a'] }}]\nprotocol = {{ {protocol} }}");
+        InvalidFile(text).fails_at(3, message);
     }
 }
 
@@ -391,18 +302,11 @@ fn parameters_must_be_declared() {
     let path = dir.path().join("mine.toml");
     std::fs::write(&path, SYSTEM_FILE).unwrap();
     let load = |suffix: &str| SystemSpec::load(&format!("{}:{suffix}", path.display()));
+
     assert_eq!(load("port=1:port=2").unwrap().definitions.parameters["port"], "2");
-    assert!(
-        load("flg=1")
-            .unwrap_err()
-            .to_plain_text()
-            .contains("did you mean `flag`?")
-    );
-    assert!(load("flag").unwrap_err().to_plain_text().contains("write NAME=VALUE"));
-    assert!(
-        SystemSpec::load("etdc")
-            .unwrap_err()
-            .to_plain_text()
-            .contains("did you mean `etcd`?")
-    );
+
+    let message = |result: Checked<SystemSpec>| result.unwrap_err().to_plain_text();
+    assert!(message(load("flg=1")).contains("did you mean `flag`?"));
+    assert!(message(load("flag")).contains("write NAME=VALUE"));
+    assert!(message(SystemSpec::load("etdc")).contains("did you mean `etcd`?"));
 }

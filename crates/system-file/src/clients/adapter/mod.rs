@@ -12,13 +12,13 @@ pub use process::AdapterPipes;
 use super::lock_workload::{LockRequest, LockResponse, LockSession};
 use super::{
     ClientFailure, ClientHosts, LocalBoxFuture, NodeStatus, StoreClient, StoreError, StoreInvocation, StoreResponse,
-    invalid_value,
+    invalid_value, leader_or_follower,
 };
 use crate::spec::{AdapterConfig, DataModel};
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
 use schism::harness::ClusterLayout;
 use schism::kv::{Op, Response};
-use schism::trace::{HostId, KeyScope, Role};
+use schism::trace::{HostId, KeyScope};
 use schism_core::network::ip_address::host_address;
 use schism_process::last_lines;
 use serde::Deserialize;
@@ -39,12 +39,10 @@ pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the `PYTHONPATH` of an adapter: the directory of the built-in modules, followed by the user's path.
 pub fn python_path(modules: &Path) -> String {
-    let inherited = std::env::var("PYTHONPATH").ok().filter(|path| !path.is_empty());
-    format!(
-        "{}{}",
-        modules.display(),
-        inherited.map_or(String::new(), |path| format!(":{path}"))
-    )
+    match std::env::var("PYTHONPATH") {
+        Ok(inherited) if !inherited.is_empty() => format!("{}:{inherited}", modules.display()),
+        _ => modules.display().to_string(),
+    }
 }
 
 /// A store client that manages the adapter processes of all hosts.
@@ -58,6 +56,15 @@ pub(crate) struct AdapterClient {
     next_session: Cell<u64>,
     /// The operations that the adapter has, if it has listed them.
     operations: RefCell<Option<Vec<String>>>,
+}
+
+/// The reason why an adapter did not start.
+#[derive(Debug, thiserror::Error)]
+enum StartError {
+    #[error("`{program}`: {error}")]
+    Spawn { program: String, error: io::Error },
+    #[error(transparent)]
+    Init(#[from] ClientFailure),
 }
 
 /// The fields of a response to an operation, other than its value.
@@ -97,28 +104,32 @@ impl AdapterClient {
     }
 
     /// Starts an adapter on each of `hosts`, and waits until all have responded to `init`.
-    async fn start_processes(&self, hosts: &[HostId]) -> Result<(), String> {
+    async fn start_processes(&self, hosts: &[HostId]) -> Result<(), StartError> {
         for host in hosts {
             let pipes = self.hosts.start_adapter(*host, &self.config);
-            let pipes = pipes.map_err(|error| format!("`{}`: {error}", self.config.command[0]))?;
+            let pipes = pipes.map_err(|error| StartError::Spawn {
+                program: self.config.command[0].clone(),
+                error,
+            })?;
             let process = AdapterProcess::new(pipes, |task| self.hosts.spawn(task));
             self.processes.borrow_mut().insert(*host, Rc::new(process));
         }
+
         let nodes: Vec<Ipv4Addr> = self.nodes.iter().copied().map(host_address).collect();
         let init =
             json!({ "f": "init", "nodes": nodes, "timeout_ms": self.timeout_ms, "settings": self.config.settings });
         for host in hosts {
-            self.require_ok(*host, init.clone(), RESPONSE_TIMEOUT)
-                .await
-                .map_err(|error| error.to_string())?;
+            self.require_ok(*host, init.clone(), RESPONSE_TIMEOUT).await?;
         }
         Ok(())
     }
 
     /// Sends a request to the adapter on `host`, which has failed unless it responds `ok` within `limit`.
     async fn require_ok(&self, host: HostId, request: Json, limit: Duration) -> Result<(), ClientFailure> {
-        let (process, f) = (self.process(host), request["f"].clone());
+        let process = self.process(host);
+        let f = request["f"].clone();
         let limit = limit.max(Duration::from_millis(self.timeout_ms));
+
         match timeout(limit, call(&process, request)).await {
             Ok(Ok(response)) if f == "init" && response.fields.contains_key("operations") => {
                 self.operations
@@ -133,16 +144,17 @@ impl AdapterClient {
 
     async fn execute(&self, invocation: &StoreInvocation) -> Result<StoreResponse, StoreError> {
         let process = &self.process(invocation.client_host);
-        let mut request = build_request(self.config.model, invocation.op);
         // Without a warm-up, a client can choose its first operation before any adapter has listed its own.
         if !self.supports(invocation.op) {
             return Err(invocation.fail(StoreError::Refused, "the adapter does not have this operation"));
         }
-        request["client"] = invocation.client_index.into();
+
+        let mut request = build_request(self.config.model, invocation.op);
         request["node"] = json!(host_address(invocation.node));
         request["timeout_ms"] = json!(invocation.timeout.as_millis() as u64);
-        invocation.is_sent.set(true);
         let sent = request.to_string();
+
+        invocation.is_sent.set(true);
         let completion = process.call(request).await.ok_or(StoreError::Indeterminate)?;
         let returned = format!(
             "{} {:.200}",
@@ -152,6 +164,7 @@ impl AdapterClient {
         invocation
             .exchange
             .set(Some(format!("the adapter got {sent} and returned {returned}")));
+
         let cause = completion
             .fields
             .get("error")
@@ -161,31 +174,27 @@ impl AdapterClient {
             CompletionStatus::Fail => Err(invocation.fail(StoreError::Refused, cause)),
             CompletionStatus::Info => Err(invocation.fail(StoreError::Indeterminate, cause)),
             CompletionStatus::Ok => {
-                let returns_value = match (self.config.model, invocation.op) {
-                    (DataModel::Queue, op) => op.written_value().is_none(),
-                    (DataModel::Kv, op) => matches!(op, Op::Get { .. } | Op::Cas { .. }),
-                };
-                if let Some(value) = completion
-                    .fields
-                    .get("value")
-                    .filter(|value| returns_value && !value.is_null() && !value.is_u64())
-                {
-                    let is_queue = self.config.model == DataModel::Queue;
-                    let op = if is_queue {
-                        "dequeue".to_owned()
-                    } else {
-                        invocation.op.to_string()
-                    };
-                    return Err(invalid_value(
-                        invocation.node,
-                        op,
-                        value.to_string().replace('"', "").as_bytes(),
-                    ));
-                }
+                self.check_value(invocation, &completion)?;
                 self.parse_response(process, invocation, &completion)
                     .ok_or(StoreError::Indeterminate)
             }
         }
+    }
+
+    /// Fails if the operation returns a value, and the response has one that no client writes.
+    fn check_value(&self, invocation: &StoreInvocation, completion: &AdapterResponse) -> Result<(), StoreError> {
+        let value = completion.fields.get("value").unwrap_or(&Json::Null);
+        if value.is_null() || value.is_u64() {
+            return Ok(());
+        }
+
+        let op = match (self.config.model, invocation.op) {
+            (DataModel::Queue, op) if op.written_value().is_none() => "dequeue".to_owned(),
+            (DataModel::Kv, op @ (Op::Get { .. } | Op::Cas { .. })) => op.to_string(),
+            _ => return Ok(()),
+        };
+        let text = value.to_string().replace('"', "");
+        Err(invalid_value(invocation.node, op, text.as_bytes()))
     }
 
     /// Parses an `ok` response. Marks the adapter as failed if the response is malformed.
@@ -205,32 +214,42 @@ impl AdapterClient {
                 found => Response::Mismatch { found },
             },
         };
-        let acknowledged = Acknowledgement::deserialize(&completion.fields).ok().and_then(|ack| {
-            let node = ack.node.unwrap_or(host_address(invocation.node));
-            Some(StoreResponse {
-                outcome,
-                responder: *self.nodes.iter().find(|known| host_address(**known) == node)?,
-                term: ack.term,
-            })
-        });
-        if acknowledged.is_none() {
+
+        let Some((responder, term)) = self.parse_acknowledgement(invocation, completion) else {
             process.fail(format!(
                 "responded with an invalid `node` or `term`: {}",
                 json!(completion.fields)
             ));
-        }
-        acknowledged
+            return None;
+        };
+        Some(StoreResponse {
+            outcome,
+            responder,
+            term,
+        })
+    }
+
+    /// Returns the node that has responded and its term. The default is the node to which the request was sent.
+    fn parse_acknowledgement(
+        &self,
+        invocation: &StoreInvocation,
+        completion: &AdapterResponse,
+    ) -> Option<(HostId, u64)> {
+        let Acknowledgement { node, term } = Acknowledgement::deserialize(&completion.fields).ok()?;
+        let address = node.unwrap_or(host_address(invocation.node));
+        let responder = self.nodes.iter().find(|known| host_address(**known) == address)?;
+        Some((*responder, term))
     }
 }
 
 impl StoreClient for AdapterClient {
     fn start<'a>(&'a self, hosts: &'a [HostId]) -> LocalBoxFuture<'a, Result<(), ClientFailure>> {
-        let remedy = self
-            .config
-            .install
-            .as_ref()
-            .map(|install| format!("\nInstall its dependencies with: {install}"));
-        let to_error = |problem: String| ClientFailure::AdapterStart(problem + &remedy.unwrap_or_default());
+        let to_error = |error: StartError| {
+            ClientFailure::AdapterStart(match &self.config.install {
+                Some(install) => format!("{error}\nInstall its dependencies with: {install}"),
+                None => error.to_string(),
+            })
+        };
         Box::pin(async move { self.start_processes(hosts).await.map_err(to_error) })
     }
 
@@ -255,22 +274,17 @@ impl StoreClient for AdapterClient {
             let process = &self.process(node);
             let completion = call(process, json!({ "f": "status", "node": host_address(node) })).await?;
             let has_value = completion.fields.get("value").is_some_and(|value| !value.is_null());
-            let StatusResponse {
-                leader,
-                ready,
-                shard,
-                term,
-            } = if has_value {
+            let status = if has_value {
                 required_field(process, &completion, "value")?
             } else {
                 StatusResponse::default()
             };
-            let role = leader.map(|is_leader| if is_leader { Role::Leader } else { Role::Follower });
+
             Ok(NodeStatus {
-                role,
-                term,
-                scope: shard.map_or(KeyScope::All, KeyScope::Shard),
-                is_ready: ready.unwrap_or(true),
+                role: status.leader.map(leader_or_follower),
+                term: status.term,
+                scope: status.shard.map_or(KeyScope::All, KeyScope::Shard),
+                is_ready: status.ready.unwrap_or(true),
             })
         })
     }
@@ -282,11 +296,13 @@ impl StoreClient for AdapterClient {
         session_timeout: Duration,
     ) -> LocalBoxFuture<'_, io::Result<(Box<dyn LockSession>, Instant)>> {
         Box::pin(async move {
-            let id = self.next_session.replace(self.next_session.get() + 1);
+            let id = self.next_session.get();
+            self.next_session.set(id + 1);
             let session = AdapterSession {
                 process: self.process(from),
                 id,
             };
+
             let open =
                 json!({ "f": "open", "node": host_address(to), "session_ms": session_timeout.as_millis() as u64 });
             let (_, until) = session.call(open).await?;
@@ -295,17 +311,17 @@ impl StoreClient for AdapterClient {
     }
 
     fn check_health(&self) -> Result<(), ClientFailure> {
-        self.processes.borrow().iter().try_for_each(|(host, process)| {
-            let Some(problem) = process.failure() else {
-                return Ok(());
-            };
-            let stderr = last_lines(&(process.read_stderr)());
-            Err(ClientFailure::Adapter {
-                host: host_address(*host),
-                problem: problem.to_owned(),
-                stderr,
-            })
-        })
+        for (host, process) in self.processes.borrow().iter() {
+            if let Some(problem) = process.failure() {
+                let stderr = last_lines(&(process.read_stderr)());
+                return Err(ClientFailure::Adapter {
+                    host: host_address(*host),
+                    problem: problem.to_owned(),
+                    stderr,
+                });
+            }
+        }
+        Ok(())
     }
 
     fn ping(&self, host: HostId, timeout: Duration) -> LocalBoxFuture<'_, Result<(), ClientFailure>> {
@@ -314,14 +330,19 @@ impl StoreClient for AdapterClient {
 }
 
 fn build_request(model: DataModel, op: Op) -> Json {
+    if model == DataModel::Queue {
+        return match op.written_value() {
+            Some(value) => json!({ "f": "enqueue", "value": value }),
+            None => json!({ "f": "dequeue" }),
+        };
+    }
+
     let key = op.key().to_string();
-    match (model, op, op.written_value()) {
-        (DataModel::Queue, _, Some(value)) => json!({ "f": "enqueue", "value": value }),
-        (DataModel::Queue, _, None) => json!({ "f": "dequeue" }),
-        (_, Op::Get { .. }, _) => json!({ "f": "get", "key": key }),
-        (_, Op::Put { value, .. }, _) => json!({ "f": "put", "key": key, "value": value }),
-        (_, Op::Delete { .. }, _) => json!({ "f": "delete", "key": key }),
-        (_, Op::Cas { expected, new, .. }, _) => json!({ "f": "cas", "key": key, "expected": expected, "value": new }),
+    match op {
+        Op::Get { .. } => json!({ "f": "get", "key": key }),
+        Op::Put { value, .. } => json!({ "f": "put", "key": key, "value": value }),
+        Op::Delete { .. } => json!({ "f": "delete", "key": key }),
+        Op::Cas { expected, new, .. } => json!({ "f": "cas", "key": key, "expected": expected, "value": new }),
     }
 }
 
@@ -340,17 +361,15 @@ fn required_field<T: DeserializeOwned>(
     completion: &AdapterResponse,
     name: &str,
 ) -> io::Result<T> {
-    completion
-        .fields
-        .get(name)
-        .and_then(|value| T::deserialize(value).ok())
-        .ok_or_else(|| {
-            process.fail(format!(
-                "responded `ok` without a valid `{name}`: {}",
-                json!(completion.fields)
-            ));
-            io::ErrorKind::InvalidData.into()
-        })
+    if let Some(Ok(value)) = completion.fields.get(name).map(T::deserialize) {
+        return Ok(value);
+    }
+
+    process.fail(format!(
+        "responded `ok` without a valid `{name}`: {}",
+        json!(completion.fields)
+    ));
+    Err(io::ErrorKind::InvalidData.into())
 }
 
 /// The session of a contender for the lock.
@@ -376,7 +395,10 @@ impl LockSession for AdapterSession {
     fn request(&mut self, request: LockRequest) -> LocalBoxFuture<'_, io::Result<LockResponse>> {
         Box::pin(async move {
             let (completion, until) = self.call(json!({ "f": request })).await?;
-            let is_granted = request != LockRequest::Acquire || required_field(&self.process, &completion, "value")?;
+            let is_granted = match request {
+                LockRequest::Acquire => required_field(&self.process, &completion, "value")?,
+                LockRequest::Renew | LockRequest::Release => true,
+            };
             Ok(LockResponse {
                 is_granted,
                 valid_until: Some(until),

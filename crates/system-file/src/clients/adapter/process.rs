@@ -65,25 +65,27 @@ struct ResponseDispatcher {
     failure: OnceCell<String>,
 }
 
+async fn write_requests(mut queue: mpsc::UnboundedReceiver<String>, mut input: impl AsyncWrite + Unpin) {
+    while let Some(line) = queue.recv().await {
+        let written = input.write_all(line.as_bytes()).await;
+        // A broken pipe means that the adapter has exited, which the reader reports.
+        if written.is_err() {
+            return;
+        }
+    }
+}
+
 impl AdapterProcess {
     /// Connects to an adapter. `spawn` runs the tasks that write and read its pipes.
     pub(crate) fn new(pipes: AdapterPipes, spawn: impl Fn(LocalBoxFuture<'static, ()>)) -> AdapterProcess {
-        let AdapterPipes {
-            mut input,
-            output,
-            read_stderr,
-        } = pipes;
-        let (requests, mut queue) = mpsc::unbounded_channel::<String>();
-        spawn(Box::pin(async move {
-            // A broken pipe means that the adapter has exited, which the reader reports.
-            while let Some(line) = queue.recv().await
-                && input.write_all(line.as_bytes()).await.is_ok()
-            {}
-        }));
+        let (requests, queue) = mpsc::unbounded_channel();
+        spawn(Box::pin(write_requests(queue, pipes.input)));
+
         let dispatcher = Rc::new(ResponseDispatcher::default());
-        spawn(Box::pin(dispatcher.clone().read(output)));
+        spawn(Box::pin(dispatcher.clone().read(pipes.output)));
+
         AdapterProcess {
-            read_stderr,
+            read_stderr: pipes.read_stderr,
             requests,
             next_id: Cell::new(0),
             dispatcher,
@@ -99,7 +101,9 @@ impl AdapterProcess {
     pub(crate) fn send(&self, mut request: Json) -> oneshot::Receiver<AdapterResponse> {
         let (sender, response) = oneshot::channel();
         if self.failure().is_none() {
-            let id = self.next_id.replace(self.next_id.get() + 1);
+            let id = self.next_id.get();
+            self.next_id.set(id + 1);
+
             request["id"] = id.into();
             self.dispatcher.pending.borrow_mut().insert(id, sender);
             let _ = self.requests.send(format!("{request}\n"));
@@ -129,17 +133,17 @@ impl ResponseDispatcher {
         let mut output = BufReader::new(output);
         let problem = loop {
             let mut line = Vec::new();
-            if matches!(
-                (&mut output).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await,
-                Ok(0) | Err(_)
-            ) {
+            let read = (&mut output).take(MAX_LINE_BYTES).read_until(b'\n', &mut line).await;
+            if matches!(read, Ok(0) | Err(_)) {
                 break "exited".to_owned();
             }
+
             let text = String::from_utf8_lossy(&line);
             let completion: AdapterResponse = match serde_json::from_slice(&line) {
                 Ok(completion) => completion,
                 Err(error) => break format!("printed `{:.200}`, which is not a response ({error})", text.trim_end()),
             };
+
             let Some(caller) = self.pending.borrow_mut().remove(&completion.id) else {
                 break format!(
                     "responded to request {}, which either was never sent or had already received a response",
@@ -182,11 +186,9 @@ mod tests {
         let script = r#"read a; read b; echo '{"id":0,"type":"ok"}'; echo '{"id":1,"type":"fail"}'; read c"#;
         let test = async {
             let adapter = shell(script);
-            assert!(
-                timeout(Duration::from_millis(20), adapter.call(json!({})))
-                    .await
-                    .is_err()
-            );
+            let first = timeout(Duration::from_millis(20), adapter.call(json!({}))).await;
+            assert!(first.is_err());
+
             assert_eq!(adapter.call(json!({})).await.unwrap().status, CompletionStatus::Fail);
             assert_eq!(adapter.failure(), None);
         };
@@ -202,10 +204,12 @@ mod tests {
             (r#"echo '{"id":7,"type":"ok"}'"#, "responded to request 7"),
             ("head -c 70000 /dev/zero", "is not a response"),
         ];
+
         for (fault, problem) in cases {
             let test = async {
                 let adapter = shell(&format!(r#"read a; {fault}; echo '{{"id":0,"type":"ok"}}'; read b"#));
-                assert!(adapter.call(json!({})).await.is_none() && adapter.call(json!({})).await.is_none());
+                assert!(adapter.call(json!({})).await.is_none(), "the pending request");
+                assert!(adapter.call(json!({})).await.is_none(), "a later request");
                 assert!(adapter.failure().unwrap().contains(problem), "{:?}", adapter.failure());
             };
             LocalSet::new().run_until(test).await;
