@@ -8,6 +8,7 @@ use schism::trace::HostId;
 use schism_system_file::clients::adapter::{AdapterPipes, python_path};
 use schism_system_file::clients::{ByteStream, ClientHosts, LocalBoxFuture};
 use schism_system_file::spec::AdapterConfig;
+use std::error::Error;
 use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
@@ -73,7 +74,7 @@ impl ClientHosts for RealHosts {
         node: HostId,
         program: &'a Program,
         timeout: Duration,
-    ) -> LocalBoxFuture<'a, Result<(), String>> {
+    ) -> LocalBoxFuture<'a, Result<(), Box<dyn Error>>> {
         Box::pin(async move {
             let program = program
                 .expand(node, &self.layout, data_dir)
@@ -90,18 +91,13 @@ impl ClientHosts for RealHosts {
             while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
                 tokio::time::sleep(EXIT_POLL_INTERVAL).await;
             }
-            match child
-                .kill()
-                .and_then(|()| child.wait())
-                .map_err(|error| error.to_string())?
-            {
-                status if status.success() => Ok(()),
-                status => Err(schism_process::describe_exit(
-                    &program.command[0],
-                    status,
-                    &read_lossy(&log),
-                )),
+            child.kill()?;
+
+            let status = child.wait()?;
+            if !status.success() {
+                return Err(schism_process::describe_exit(&program.command[0], status, &read_lossy(&log)).into());
             }
+            Ok(())
         })
     }
 }

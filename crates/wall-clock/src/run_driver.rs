@@ -13,7 +13,7 @@ use schism_core::clients::ClusterSimulation;
 use schism_core::fault::active_faults::{FaultTransition, ProcessState};
 use schism_core::host::sim_state::SimState;
 use schism_core::sim::{SimWorkload, SimulationSpec};
-use schism_system_file::operator::Operator;
+use schism_system_file::operator::{Operator, SetupPhase};
 use schism_system_file::role_monitor::RoleMonitor;
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -85,9 +85,9 @@ impl RunDriver<'_> {
     /// Returns an error if a process cannot be started or exits, or if the nodes do not become ready.
     async fn start_nodes(&self, clients: &ClusterSimulation) -> Result<(), RealRunError> {
         let start = async |node: HostId| {
-            self.operator.set_up(node, 0, true, None).await;
+            self.operator.set_up(node, 0, SetupPhase::BeforeStart, None).await;
             self.nodes.borrow_mut()[node.index() - 1].start();
-            self.operator.set_up(node, 0, false, None).await;
+            self.operator.set_up(node, 0, SetupPhase::AfterStart, None).await;
         };
         tokio::select! {
             biased;
