@@ -144,7 +144,7 @@ impl SurvivalRules {
             .iter()
             .position(|undone| !undone.change.is_write() && !undone.change.is_durable(durable_up_to));
         let rewritten = if torn.is_some() {
-            rewritten_sectors(&undone, durable_up_to)
+            rewritten_sectors(undone, durable_up_to)
         } else {
             BTreeMap::new()
         };
