@@ -17,7 +17,7 @@ use super::effect::{FaultEffect, LinkSet, Members, TargetResolver};
 use super::executed_schedule;
 use super::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos};
 use schism_disk::faults::PowerLossPoint;
-use schism_trace::{HostId, MessageKind};
+use schism_trace::{HostId, HostSet, MessageKind};
 use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -60,6 +60,7 @@ impl ActiveFaults {
         duration_ms: u64,
     ) -> Result<ActiveFaults, ScheduleError> {
         validate_schedule(&schedule.faults, topology, duration_ms)?;
+
         let hosts = topology.host_count();
         Ok(ActiveFaults {
             topology: topology.clone(),
@@ -83,6 +84,7 @@ impl ActiveFaults {
     /// Returns an error if the fault is invalid for the topology.
     pub fn register(&mut self, fault: Fault) -> Result<u32, ScheduleError> {
         validate_schedule(std::slice::from_ref(&fault), &self.topology, u64::MAX)?;
+
         self.schedule.faults.push(fault);
         self.effects.push(None);
         Ok(self.effects.len() as u32 - 1)
@@ -110,9 +112,9 @@ impl ActiveFaults {
     /// From now on, combines faults in order of start time, as a replay of the recorded schedule does. Returns that
     /// order. Call this after replacing or registering a fault.
     pub(crate) fn order_by_start(&mut self) -> Vec<usize> {
-        self.order
-            .insert(executed_schedule::start_order(&self.schedule))
-            .clone()
+        let order = executed_schedule::start_order(&self.schedule);
+        self.order = Some(order.clone());
+        order
     }
 
     /// Returns the schedule, with actual start times for the triggers that have fired.
@@ -127,6 +129,7 @@ impl ActiveFaults {
             topology: &self.topology,
             role_holders: role_holders.into(),
         });
+
         self.effects[fault as usize] = Some(ActiveEffect { effect, dormant: false });
         self.recompute();
     }
@@ -175,13 +178,8 @@ impl ActiveFaults {
 
     /// Returns the baseline message chaos combined with the active message faults for this link and kind.
     pub fn message_chaos(&self, from: HostId, to: HostId, kind: MessageKind) -> MessageChaos {
-        match self
-            .chaos
-            .get(self.link_index(from, to) * MessageKind::ALL.len() + kind as usize)
-        {
-            Some(chaos) => *chaos,
-            None => self.baseline,
-        }
+        let index = chaos_index(self.link_index(from, to), kind);
+        self.chaos.get(index).copied().unwrap_or(self.baseline)
     }
 
     /// Returns the message chaos that applies when no message fault is active.
@@ -201,12 +199,11 @@ impl ActiveFaults {
             if let FaultEffect::NamedProcess(set, name, state) = &active.effect
                 && set.contains(host)
             {
-                states
-                    .entry(name)
-                    .and_modify(|combined| *combined = *state.max(combined))
-                    .or_insert(*state);
+                let combined = states.entry(name).or_default();
+                *combined = (*combined).max(*state);
             }
         }
+
         states
     }
 
@@ -266,75 +263,102 @@ impl ActiveFaults {
         self.clocks.fill(ClockSkew::default());
         self.chaos.clear();
         self.members = None;
-        let hosts = self.topology.host_count();
-        let order = self.order.clone().unwrap_or_else(|| (0..self.effects.len()).collect());
-        let active = order
-            .iter()
-            .filter_map(|index| Some((*index as u32, self.effects[*index].as_ref()?)));
-        for (fault, active) in active.filter(|(_, active)| !active.dormant) {
-            match &active.effect {
-                FaultEffect::Partition(links) => {
-                    for_each_link_index(links, hosts, |index| self.links[index].partitioned = true)
-                }
-                FaultEffect::Hold(links) => for_each_link_index(links, hosts, |index| self.links[index].hold = true),
-                FaultEffect::Delay(links, ns) => for_each_link_index(links, hosts, |index| {
-                    self.links[index].extra_ns = self.links[index].extra_ns.max(*ns);
-                }),
-                FaultEffect::Messages { links, kinds, chaos } => {
-                    let width = MessageKind::ALL.len();
-                    self.chaos.resize(hosts * hosts * width, self.baseline);
-                    for_each_link_index(links, hosts, |index| {
-                        for kind in kinds {
-                            let cell = &mut self.chaos[index * width + *kind as usize];
-                            *cell = cell.combine(chaos);
-                        }
-                    });
-                }
-                FaultEffect::Process(set, state) => {
-                    for host in set.iter() {
-                        self.processes[host.index()] = self.processes[host.index()].max(*state);
-                    }
-                }
-                FaultEffect::Disk(set, state) => {
-                    for host in set.iter() {
-                        self.disks[host.index()] = self.disks[host.index()].combine(state);
-                    }
-                }
-                FaultEffect::DiskError(set, _) => {
-                    set.iter()
-                        .for_each(|host| self.disks[host.index()].has_single_errors = true);
-                }
-                FaultEffect::PowerLoss {
-                    set,
-                    torn,
-                    at_operation,
-                    from_seek,
-                } => {
-                    for host in set.iter() {
-                        let power_loss_at = at_operation.map(|nth| PowerLossPoint {
-                            fault_id: fault,
-                            nth,
-                            from_seek: *from_seek,
-                        });
-                        let state = DiskState {
-                            torn: *torn,
-                            power_loss_at,
-                            ..DiskState::default()
-                        };
-                        self.disks[host.index()] = self.disks[host.index()].combine(&state);
-                        if at_operation.is_none() {
-                            self.processes[host.index()] = self.processes[host.index()].max(ProcessState::PoweredOff);
-                        }
-                    }
-                }
-                FaultEffect::Clock(set, state) => {
-                    for host in set.iter() {
-                        self.clocks[host.index()] = self.clocks[host.index()].combine(state);
-                    }
-                }
-                FaultEffect::Members(members) => self.members = Some(*members),
-                FaultEffect::NamedProcess(..) | FaultEffect::Request(_) | FaultEffect::Reset(_) => {}
+
+        // The effects are moved out so that `add_effect` can borrow the rest of the state mutably.
+        let effects = std::mem::take(&mut self.effects);
+        let order = self.order.clone().unwrap_or_else(|| (0..effects.len()).collect());
+        for index in order {
+            if let Some(active) = &effects[index]
+                && !active.dormant
+            {
+                self.add_effect(index as u32, &active.effect);
             }
+        }
+        self.effects = effects;
+    }
+
+    /// Combines the effect of one fault with the current state.
+    fn add_effect(&mut self, fault: u32, effect: &FaultEffect) {
+        let host_count = self.topology.host_count();
+
+        match effect {
+            FaultEffect::Partition(links) => {
+                for index in link_indices(links, host_count) {
+                    self.links[index].partitioned = true;
+                }
+            }
+            FaultEffect::Hold(links) => {
+                for index in link_indices(links, host_count) {
+                    self.links[index].hold = true;
+                }
+            }
+            FaultEffect::Delay(links, extra_ns) => {
+                for index in link_indices(links, host_count) {
+                    self.links[index].extra_ns = self.links[index].extra_ns.max(*extra_ns);
+                }
+            }
+            FaultEffect::Messages { links, kinds, chaos } => self.add_message_chaos(links, kinds, chaos),
+            FaultEffect::Process(set, state) => self.add_process_state(*set, *state),
+            FaultEffect::Disk(set, state) => self.add_disk_state(*set, state),
+            FaultEffect::DiskError(set, _) => {
+                for host in set.iter() {
+                    self.disks[host.index()].has_single_errors = true;
+                }
+            }
+            FaultEffect::PowerLoss {
+                set,
+                torn,
+                at_operation,
+                from_seek,
+            } => {
+                let power_loss_at = at_operation.map(|nth| PowerLossPoint {
+                    fault_id: fault,
+                    nth,
+                    from_seek: *from_seek,
+                });
+                let state = DiskState {
+                    torn: *torn,
+                    power_loss_at,
+                    ..DiskState::default()
+                };
+                self.add_disk_state(*set, &state);
+
+                // A power loss that waits for a disk operation leaves the process running until then.
+                if at_operation.is_none() {
+                    self.add_process_state(*set, ProcessState::PoweredOff);
+                }
+            }
+            FaultEffect::Clock(set, state) => {
+                for host in set.iter() {
+                    self.clocks[host.index()] = self.clocks[host.index()].combine(state);
+                }
+            }
+            FaultEffect::Members(members) => self.members = Some(*members),
+            FaultEffect::NamedProcess(..) | FaultEffect::Request(_) | FaultEffect::Reset(_) => {}
+        }
+    }
+
+    fn add_message_chaos(&mut self, links: &LinkSet, kinds: &[MessageKind], chaos: &MessageChaos) {
+        self.chaos
+            .resize(self.links.len() * MessageKind::ALL.len(), self.baseline);
+
+        for link in link_indices(links, self.topology.host_count()) {
+            for kind in kinds {
+                let combined = &mut self.chaos[chaos_index(link, *kind)];
+                *combined = combined.combine(chaos);
+            }
+        }
+    }
+
+    fn add_process_state(&mut self, hosts: HostSet, state: ProcessState) {
+        for host in hosts.iter() {
+            self.processes[host.index()] = self.processes[host.index()].max(state);
+        }
+    }
+
+    fn add_disk_state(&mut self, hosts: HostSet, state: &DiskState) {
+        for host in hosts.iter() {
+            self.disks[host.index()] = self.disks[host.index()].combine(state);
         }
     }
 
@@ -342,40 +366,60 @@ impl ActiveFaults {
     ///
     /// A crashed node observes nothing, but its clock continues to drift. Links between client hosts are unused.
     pub fn is_equivalent(&self, other: &ActiveFaults) -> bool {
-        let topology = self.topology();
-        let is_crashed = |host: HostId| self.process_state(host).is_down();
-        let node = |active: &ActiveFaults, node: HostId| {
-            let ClockSkew { offset_ns, drift_ppm } = active.clock_state(node);
-            let observable = (!is_crashed(node)).then(|| (active.disk_state(node), offset_ns));
-            (active.process_state(node), drift_ppm, observable)
-        };
-        let is_same_link = |from: HostId, to: HostId| {
-            self.link_state(from, to).status() == other.link_state(from, to).status()
-                && MessageKind::ALL
-                    .iter()
-                    .all(|kind| self.message_chaos(from, to, *kind) == other.message_chaos(from, to, *kind))
-        };
-        let hosts = || {
-            (1..topology.host_count() as u16)
-                .map(HostId)
-                .filter(|host| !is_crashed(*host))
-        };
-        let nodes = topology.all_nodes();
-        let links = || hosts().flat_map(|from| hosts().map(move |to| (from, to)));
-        let mut used = links().filter(|(from, to)| from != to && (nodes.contains(*from) || nodes.contains(*to)));
         self.members() == other.members()
-            && nodes.iter().all(|host| node(self, host) == node(other, host))
-            && nodes
+            && self
+                .topology
+                .node_ids()
+                .all(|node| self.is_node_equivalent(other, node))
+            && self
+                .used_links()
+                .all(|(from, to)| self.is_link_equivalent(other, from, to))
+    }
+
+    fn is_node_equivalent(&self, other: &ActiveFaults, node: HostId) -> bool {
+        let process = self.process_state(node);
+        if process != other.process_state(node) {
+            return false;
+        }
+        if process.is_down() {
+            return self.clock_state(node).drift_ppm == other.clock_state(node).drift_ppm;
+        }
+
+        self.clock_state(node) == other.clock_state(node)
+            && self.disk_state(node) == other.disk_state(node)
+            && self.named_process_states(node) == other.named_process_states(node)
+    }
+
+    fn is_link_equivalent(&self, other: &ActiveFaults, from: HostId, to: HostId) -> bool {
+        self.link_state(from, to).status() == other.link_state(from, to).status()
+            && MessageKind::ALL
                 .iter()
-                .all(|host| is_crashed(host) || self.named_process_states(host) == other.named_process_states(host))
-            && used.all(|(from, to)| is_same_link(from, to))
+                .all(|kind| self.message_chaos(from, to, *kind) == other.message_chaos(from, to, *kind))
+    }
+
+    /// Returns the directed links between hosts that are up, except those between two client hosts.
+    fn used_links(&self) -> impl Iterator<Item = (HostId, HostId)> {
+        let nodes = self.topology.all_nodes();
+        let hosts = self.topology.all_hosts();
+        let up: HostSet = hosts
+            .iter()
+            .filter(|host| !self.process_state(*host).is_down())
+            .collect();
+
+        up.iter()
+            .flat_map(move |from| up.iter().map(move |to| (from, to)))
+            .filter(move |(from, to)| from != to && (nodes.contains(*from) || nodes.contains(*to)))
     }
 }
 
-fn for_each_link_index(links: &LinkSet, hosts: usize, mut action: impl FnMut(usize)) {
+fn link_indices(links: &LinkSet, host_count: usize) -> impl Iterator<Item = usize> {
     links
         .iter()
-        .for_each(|(from, to)| action(from.index() * hosts + to.index()));
+        .map(move |(from, to)| from.index() * host_count + to.index())
+}
+
+fn chaos_index(link_index: usize, kind: MessageKind) -> usize {
+    link_index * MessageKind::ALL.len() + kind as usize
 }
 
 /// Returns the directed links that a fault affects. `role_holders` are the nodes that have the roles that it
@@ -385,11 +429,11 @@ pub fn affected_links(
     topology: &Topology,
     role_holders: impl Into<RoleHolders>,
 ) -> Vec<(HostId, HostId)> {
-    kind.effect(&TargetResolver {
+    let resolver = TargetResolver {
         topology,
         role_holders: role_holders.into(),
-    })
-    .links()
+    };
+    kind.effect(&resolver).links()
 }
 
 #[cfg(test)]

@@ -164,18 +164,19 @@ pub struct TargetResolver<'a> {
 impl TargetResolver<'_> {
     /// Returns the union of the hosts that `targets` denote.
     pub fn resolve_all(&self, targets: &[Target]) -> HostSet {
-        targets.iter().fold(HostSet::EMPTY, |set, target| {
-            set.union(match self.topology.parse_target(target) {
-                Ok(ParsedTarget::Hosts(hosts)) => hosts,
-                Ok(ParsedTarget::Role(role)) => self.role_holders.get(role).into_iter().collect(),
-                Err(_) => HostSet::EMPTY,
-            })
-        })
+        targets
+            .iter()
+            .map(|target| self.resolve(target))
+            .fold(HostSet::EMPTY, HostSet::union)
     }
 
     /// Returns the hosts that `target` denotes.
     pub fn resolve(&self, target: &Target) -> HostSet {
-        self.resolve_all(std::slice::from_ref(target))
+        match self.topology.parse_target(target) {
+            Ok(ParsedTarget::Hosts(hosts)) => hosts,
+            Ok(ParsedTarget::Role(role)) => self.role_holders.get(role).into_iter().collect(),
+            Err(_) => HostSet::EMPTY,
+        }
     }
 
     /// Returns the hosts that `targets` denote, or all hosts if the list is empty.
@@ -209,21 +210,25 @@ impl TargetResolver<'_> {
     /// Returns the links between hosts of different groups, in both directions. A node that a role selects belongs only
     /// to the group with that role, even if another group names the node or its site.
     pub(crate) fn links_between_groups(&self, groups: &[Vec<Target>]) -> LinkSet {
-        let holders = |targets: &[Target]| -> HostSet {
-            targets
-                .iter()
-                .filter_map(|target| self.role_holders.get(target.role()?))
-                .collect()
-        };
-        let all_holders = holders(&groups.concat());
-        let members = |group: &Vec<Target>| self.resolve_all(group).difference(all_holders).union(holders(group));
-        let groups: Vec<HostSet> = groups.iter().map(members).collect();
+        let all_holders = self.resolve_roles(&groups.concat());
+        let mut earlier_groups = HostSet::EMPTY;
         let mut links = self.empty_links();
-        for (index, group) in groups.iter().enumerate() {
-            groups[..index]
-                .iter()
-                .for_each(|other| links.add_both_ways(*group, *other));
+
+        for group in groups {
+            let named = self.resolve_all(group).difference(all_holders);
+            let members = named.union(self.resolve_roles(group));
+            links.add_both_ways(members, earlier_groups);
+            earlier_groups = earlier_groups.union(members);
         }
+
         links
+    }
+
+    /// Returns the holders of the roles among `targets`.
+    fn resolve_roles(&self, targets: &[Target]) -> HostSet {
+        targets
+            .iter()
+            .filter_map(|target| self.role_holders.get(target.role()?))
+            .collect()
     }
 }

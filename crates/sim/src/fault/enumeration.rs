@@ -11,7 +11,6 @@ use super::trigger::TriggerEvent;
 use crate::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::iter::once;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 use strum::VariantNames;
@@ -52,6 +51,35 @@ pub struct ScheduleBound {
     symmetric: bool,
 }
 
+/// The error for text that is not a valid [`ScheduleBound`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ScheduleBoundError {
+    /// One of the comma-separated items has an unknown key or an invalid value.
+    #[error("invalid item `{item}`; allowed: {allowed}")]
+    InvalidItem {
+        /// The item.
+        item: String,
+        /// A description of the valid alternatives.
+        allowed: String,
+    },
+    /// The bound contains more schedules than can be enumerated.
+    #[error("too many schedules; use fewer nodes or phases, or `links=partitions`")]
+    TooManySchedules,
+}
+
+/// The values that each field of one [`Phase`] can have.
+struct PhaseAlternatives {
+    ends: Vec<Option<TriggerEvent>>,
+    restarts: Vec<Option<usize>>,
+    connectivities: Vec<Connectivity>,
+}
+
+impl PhaseAlternatives {
+    fn count(&self) -> u64 {
+        (self.ends.len() * self.restarts.len() * self.connectivities.len()) as u64
+    }
+}
+
 /// One phase of a schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Phase {
@@ -79,16 +107,22 @@ impl Connectivity {
 
     /// Returns the groups of positions if this is a partition, in which no two groups have any contact.
     pub fn groups(self, nodes: usize) -> Option<Vec<Vec<usize>>> {
-        let reached =
-            Vec::from_iter((0..nodes).map(|from| Vec::from_iter((0..nodes).filter(|to| !self.drops(from, *to)))));
+        let reached_from = |from| (0..nodes).filter(|to| !self.drops(from, *to)).collect();
+        let reached: Vec<Vec<usize>> = (0..nodes).map(reached_from).collect();
+
         let is_partition = reached
             .iter()
             .all(|group| group.iter().all(|member| reached[*member] == *group));
+        if !is_partition {
+            return None;
+        }
+
+        // Each group occurs once for each member. Keep the copy of its first member.
         let groups = reached
             .into_iter()
             .enumerate()
             .filter(|(position, group)| group[0] == *position);
-        is_partition.then(|| groups.map(|(_, group)| group).collect())
+        Some(groups.map(|(_, group)| group).collect())
     }
 
     /// Returns whether no renaming of the followers that starts with `order` gives a smaller connectivity.
@@ -97,11 +131,12 @@ impl Connectivity {
             let mut unused = (0..nodes).filter(|position| !order.contains(position));
             return unused.all(|next| self.is_smallest_renaming(&[order, &[next]].concat(), nodes));
         }
-        let dropped = pairs(nodes).filter(|(from, to)| self.drops(*from, *to));
-        self.0
-            <= dropped
-                .map(|(from, to)| Connectivity::bit(order[from], order[to]))
-                .sum()
+
+        let renamed: u32 = pairs(nodes)
+            .filter(|(from, to)| self.drops(*from, *to))
+            .map(|(from, to)| Connectivity::bit(order[from], order[to]))
+            .sum();
+        self.0 <= renamed
     }
 }
 
@@ -110,6 +145,14 @@ fn pairs(nodes: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..nodes)
         .flat_map(move |from| (0..nodes).map(move |to| (from, to)))
         .filter(|(from, to)| from != to)
+}
+
+/// Removes the lowest digit from a mixed-radix `number`, and returns the choice that the digit selects.
+fn take_choice<T: Copy>(number: &mut u64, choices: &[T]) -> T {
+    let radix = choices.len() as u64;
+    let digit = *number % radix;
+    *number /= radix;
+    choices[digit as usize]
 }
 
 impl ScheduleBound {
@@ -124,6 +167,7 @@ impl ScheduleBound {
     }
 
     fn connectivities(&self) -> Vec<Connectivity> {
+        // Each link doubles the list: every connectivity so far occurs with and without its failure.
         let mut all = vec![Connectivity(0)];
         for (from, to) in pairs(self.nodes) {
             let link = match self.links {
@@ -133,127 +177,156 @@ impl ScheduleBound {
             };
             all.extend(all.clone().into_iter().map(|others| Connectivity(others.0 | link)));
         }
+
         if self.links == LinkFailures::Partitions {
             all.retain(|connectivity| connectivity.groups(self.nodes).is_some());
             all.sort_by_cached_key(|connectivity| connectivity.groups(self.nodes).map(|groups| (groups.len(), groups)));
         }
+
         all
     }
 
     /// Returns the possible ends, restarts and connectivities of the phase with this index.
-    fn alternatives(&self, index: usize) -> (Vec<Option<TriggerEvent>>, Vec<Option<usize>>, Vec<Connectivity>) {
-        let events = self.until.iter().filter(|_| index + 1 < self.phases).copied().map(Some);
-        let restarts = (0..self.nodes).filter(|_| self.restarts).map(Some);
+    fn alternatives(&self, index: usize) -> PhaseAlternatives {
+        let mut ends = vec![None];
+        if index + 1 < self.phases {
+            ends.extend(self.until.iter().copied().map(Some));
+        }
+
+        let mut restarts = vec![None];
+        if self.restarts {
+            restarts.extend((0..self.nodes).map(Some));
+        }
+
         let mut connectivities = self.connectivities();
         if self.symmetric && index == 0 {
             connectivities.retain(|connectivity| connectivity.is_smallest_renaming(&[0], self.nodes));
         }
-        (
-            once(None).chain(events).collect(),
-            once(None).chain(restarts).collect(),
+
+        PhaseAlternatives {
+            ends,
+            restarts,
             connectivities,
-        )
+        }
     }
 
     /// Returns the number of schedules.
     pub fn count(&self) -> u64 {
         (0..self.phases)
-            .map(|index| self.alternatives(index))
-            .fold(1, |count, (ends, restarts, connectivities)| {
-                count.saturating_mul((ends.len() * restarts.len() * connectivities.len()) as u64)
-            })
+            .map(|index| self.alternatives(index).count())
+            .fold(1, u64::saturating_mul)
     }
 
     /// Returns the schedule of `seed`. Any [`ScheduleBound::count`] consecutive seeds select every schedule once.
     pub fn schedule(&self, mut seed: u64) -> Vec<Phase> {
-        // The seed is a mixed-radix number with one digit for each choice.
-        let mut digit = |radix: usize| {
-            let digit = seed % radix as u64;
-            seed /= radix as u64;
-            digit as usize
-        };
-        let phase = |index| {
-            let (ends, restarts, connectivities) = self.alternatives(index);
-            let (until, restart) = (ends[digit(ends.len())], restarts[digit(restarts.len())]);
-            Phase {
-                connectivity: connectivities[digit(connectivities.len())],
+        let mut phases = Vec::new();
+        for index in 0..self.phases {
+            let alternatives = self.alternatives(index);
+            let until = take_choice(&mut seed, &alternatives.ends);
+            let restart = take_choice(&mut seed, &alternatives.restarts);
+            let connectivity = take_choice(&mut seed, &alternatives.connectivities);
+            phases.push(Phase {
+                connectivity,
                 restart,
                 until,
-            }
-        };
-        (0..self.phases).map(phase).collect()
+            });
+        }
+
+        phases
     }
 
     /// Describes the alternatives for each phase, and any assumption that reduces them.
     pub fn describe(&self) -> String {
-        let (count, nodes) = (self.connectivities().len(), self.nodes);
+        let count = self.connectivities().len();
+        let nodes = self.nodes;
         let mut text = match self.links {
             LinkFailures::Partitions => format!("each phase has one of the {count} partitions of {nodes} nodes"),
             links => format!("each phase has one of the {count} {links} connectivities of {nodes} nodes"),
         };
+
         if self.restarts {
             text += ", and starts with the restart of one node or none";
         }
         if !self.until.is_empty() && self.phases > 1 {
-            let events = Vec::from_iter(self.until.iter().map(|event| event.description())).join(" or when ");
+            let events: Vec<&str> = self.until.iter().map(|event| event.description()).collect();
+            let events = events.join(" or when ");
             text += &format!("; each but the last ends after a fixed time or when {events}");
         }
         if self.symmetric {
             text += "; followers are assumed to be interchangeable";
         }
+
         text
+    }
+
+    /// Applies one item of the text form, such as `nodes=3` or `restarts`.
+    fn apply_item(&mut self, item: &str) -> Result<(), ScheduleBoundError> {
+        let (key, value) = item.split_once('=').unwrap_or((item, ""));
+        let invalid = |allowed: &str| ScheduleBoundError::InvalidItem {
+            item: item.to_owned(),
+            allowed: allowed.to_owned(),
+        };
+        let number_in = |range: RangeInclusive<usize>| match value.parse() {
+            Ok(number) if range.contains(&number) => Ok(number),
+            _ => Err(invalid(&format!("{key}={} to {key}={}", range.start(), range.end()))),
+        };
+
+        match key {
+            "nodes" => self.nodes = number_in(2..=MAX_NODES)?,
+            "phases" => self.phases = number_in(1..=12)?,
+            "length" => self.length = number_in(1..=20)?,
+            "links" => self.links = value.parse().map_err(|_| invalid(&LinkFailures::VARIANTS.join(", ")))?,
+            "until" => {
+                let Some(event) = phase_end_events().find(|event| event.name() == value) else {
+                    let names: Vec<&str> = phase_end_events().map(TriggerEvent::name).collect();
+                    return Err(invalid(&names.join(", ")));
+                };
+                self.until.push(event);
+            }
+            _ if item == "restarts" => self.restarts = true,
+            _ if item == "symmetric" => self.symmetric = true,
+            _ => {
+                return Err(invalid(
+                    "nodes=N, phases=N, length=N, links=KIND, restarts, until=EVENT, symmetric",
+                ));
+            }
+        }
+
+        Ok(())
     }
 }
 
-impl FromStr for ScheduleBound {
-    type Err = String;
+/// Returns the events that can end a phase.
+fn phase_end_events() -> impl Iterator<Item = TriggerEvent> {
+    TriggerEvent::ALL.iter().copied().filter(|event| event.is_in_trace())
+}
 
-    fn from_str(text: &str) -> Result<ScheduleBound, String> {
-        let (links, until) = (LinkFailures::Directed, Vec::new());
+impl FromStr for ScheduleBound {
+    type Err = ScheduleBoundError;
+
+    fn from_str(text: &str) -> Result<ScheduleBound, ScheduleBoundError> {
         let mut bound = ScheduleBound {
             nodes: 3,
             phases: 2,
             length: 2,
-            links,
+            links: LinkFailures::Directed,
             restarts: false,
-            until,
+            until: Vec::new(),
             symmetric: false,
         };
-        for item in text.split(',').map(str::trim) {
-            let (key, value) = item.split_once('=').unwrap_or((item, ""));
-            let invalid = |allowed: &str| format!("invalid item `{item}`; allowed: {allowed}");
-            let number = |range: RangeInclusive<usize>| {
-                let number = value.parse().ok().filter(|number| range.contains(number));
-                number.ok_or_else(|| invalid(&format!("{key}={} to {key}={}", range.start(), range.end())))
-            };
-            match key {
-                "nodes" => bound.nodes = number(2..=MAX_NODES)?,
-                "phases" => bound.phases = number(1..=12)?,
-                "length" => bound.length = number(1..=20)?,
-                "links" => bound.links = value.parse().map_err(|_| invalid(&LinkFailures::VARIANTS.join(", ")))?,
-                "until" => {
-                    let events = || TriggerEvent::ALL.iter().copied().filter(|event| event.is_in_trace());
-                    let names = Vec::from_iter(events().map(TriggerEvent::name)).join(", ");
-                    bound.until.push(
-                        events()
-                            .find(|event| event.name() == value)
-                            .ok_or_else(|| invalid(&names))?,
-                    );
-                }
-                _ if item == "restarts" => bound.restarts = true,
-                _ if item == "symmetric" => bound.symmetric = true,
-                _ => {
-                    return Err(invalid(
-                        "nodes=N, phases=N, length=N, links=KIND, restarts, until=EVENT, symmetric",
-                    ));
-                }
-            }
+
+        for item in text.split(',') {
+            bound.apply_item(item.trim())?;
         }
         bound.until.sort_unstable();
         bound.until.dedup();
-        if bound.nodes == MAX_NODES && bound.links == LinkFailures::Directed || bound.count() > MAX_SCHEDULES {
-            return Err("too many schedules; use fewer nodes or phases, or `links=partitions`".to_owned());
+
+        // Five nodes have 2^20 directed connectivities, which would be listed for every phase of every seed.
+        let has_too_many_connectivities = bound.nodes == MAX_NODES && bound.links == LinkFailures::Directed;
+        if has_too_many_connectivities || bound.count() > MAX_SCHEDULES {
+            return Err(ScheduleBoundError::TooManySchedules);
         }
+
         Ok(bound)
     }
 }
@@ -265,18 +338,25 @@ impl fmt::Display for ScheduleBound {
             "nodes={},phases={},length={},links={}",
             self.nodes, self.phases, self.length, self.links
         )?;
-        f.write_str(if self.restarts { ",restarts" } else { "" })?;
-        self.until
-            .iter()
-            .try_for_each(|event| write!(f, ",until={}", event.name()))?;
-        f.write_str(if self.symmetric { ",symmetric" } else { "" })
+
+        if self.restarts {
+            f.write_str(",restarts")?;
+        }
+        for event in &self.until {
+            write!(f, ",until={}", event.name())?;
+        }
+        if self.symmetric {
+            f.write_str(",symmetric")?;
+        }
+
+        Ok(())
     }
 }
 
 impl TryFrom<String> for ScheduleBound {
-    type Error = String;
+    type Error = ScheduleBoundError;
 
-    fn try_from(text: String) -> Result<ScheduleBound, String> {
+    fn try_from(text: String) -> Result<ScheduleBound, ScheduleBoundError> {
         text.parse()
     }
 }
@@ -308,8 +388,10 @@ mod tests {
             ("nodes=4,links=undirected,symmetric", 20 * 64),
         ] {
             let bound: ScheduleBound = text.parse().unwrap();
-            let schedules = BTreeSet::from_iter((7..7 + count).map(|seed| bound.schedule(seed)));
-            assert_eq!((bound.count(), schedules.len() as u64), (count, count), "{text}");
+            let schedules: BTreeSet<_> = (7..7 + count).map(|seed| bound.schedule(seed)).collect();
+
+            assert_eq!(bound.count(), count, "{text}");
+            assert_eq!(schedules.len() as u64, count, "{text}");
             assert_eq!(bound.to_string().parse(), Ok(bound));
         }
     }
@@ -325,7 +407,8 @@ mod tests {
             ("nodes=5", "use fewer nodes"),
             ("phases=12", "use fewer nodes or phases"),
         ] {
-            assert!(text.parse::<ScheduleBound>().unwrap_err().contains(remedy), "{text}");
+            let error = text.parse::<ScheduleBound>().unwrap_err();
+            assert!(error.to_string().contains(remedy), "{text}");
         }
     }
 }

@@ -21,30 +21,32 @@ pub struct TriggerFiring {
 /// node on which the trigger fired. The fault ends no later than `duration_ms`, which is when the workload ends.
 pub fn to_timed_fault(fault: &Fault, firing: TriggerFiring, topology: &Topology, duration_ms: u64) -> Fault {
     let remaining_ms = duration_ms - firing.at_ms;
-    let for_ms = fault
-        .for_ms
-        .or(fault.kind.default_duration_ms().filter(|length| *length > remaining_ms));
-    let for_ms = for_ms.map(|length| length.min(remaining_ms));
-    let node_name = topology.host_name(firing.node);
-    Fault::new(firing.at_ms, for_ms, fault.kind.with_role(TargetRole::There, node_name)).with_origin(fault.origin)
+    let for_ms = match (fault.for_ms, fault.kind.default_duration_ms()) {
+        (Some(for_ms), _) => Some(for_ms.min(remaining_ms)),
+        (None, Some(default_ms)) if default_ms > remaining_ms => Some(remaining_ms),
+        (None, _) => None,
+    };
+
+    let kind = fault.kind.with_role(TargetRole::There, topology.host_name(firing.node));
+    Fault::new(firing.at_ms, for_ms, kind).with_origin(fault.origin)
 }
 
 /// Returns the schedule as executed, sorted by start time and without the faults whose triggers never fired.
 ///
 /// The second value maps each index in `schedule` to its index in the new schedule.
 pub fn resolve_triggers(schedule: &FaultSchedule) -> (FaultSchedule, Vec<Option<u32>>) {
-    let is_timed = |fault: &&usize| schedule.faults[**fault].when.is_none();
-    let order: Vec<usize> = start_order(schedule).iter().filter(is_timed).copied().collect();
+    let mut faults = Vec::new();
     let mut new_indices = vec![None; schedule.faults.len()];
-    for (new, old) in (0u32..).zip(&order) {
-        new_indices[*old] = Some(new);
+
+    for old_index in start_order(schedule) {
+        let fault = &schedule.faults[old_index];
+        if fault.when.is_none() {
+            new_indices[old_index] = Some(faults.len() as u32);
+            faults.push(fault.clone());
+        }
     }
-    (
-        FaultSchedule {
-            faults: order.iter().map(|fault| schedule.faults[*fault].clone()).collect(),
-        },
-        new_indices,
-    )
+
+    (FaultSchedule { faults }, new_indices)
 }
 
 /// Returns the indices of the faults, stably sorted by start time.
@@ -96,6 +98,7 @@ impl FaultKind {
         if self.target().is_none() {
             return self.clone();
         }
+
         let mut value = serde_json::to_value(self).expect("faults are plain data");
         value["target"] = target.0.as_str().into();
         serde_json::from_value(value).expect("a single target is stored in the `target` field")
@@ -124,10 +127,23 @@ impl FaultKind {
 
 fn rename_strings(value: &mut serde_json::Value, rename: &dyn Fn(&str) -> Option<String>) {
     use serde_json::Value;
+
     match value {
-        Value::String(text) => rename(text).into_iter().for_each(|name| *text = name),
-        Value::Array(list) => list.iter_mut().for_each(|value| rename_strings(value, rename)),
-        Value::Object(fields) => fields.values_mut().for_each(|value| rename_strings(value, rename)),
+        Value::String(text) => {
+            if let Some(name) = rename(text) {
+                *text = name;
+            }
+        }
+        Value::Array(list) => {
+            for item in list {
+                rename_strings(item, rename);
+            }
+        }
+        Value::Object(fields) => {
+            for field in fields.values_mut() {
+                rename_strings(field, rename);
+            }
+        }
         _ => {}
     }
 }
@@ -158,23 +174,15 @@ mod tests {
             triggered.to_string(),
             "crash of @there, for 0.900 s, when a node becomes leader, 20 ms later, not before 1.000 s"
         );
-        let converted = to_timed_fault(
-            &triggered,
-            TriggerFiring {
-                at_ms: 1500,
-                node: HostId(2),
-            },
-            &two_sites(),
-            2000,
-        );
-        let timed = Fault::new(
-            1500,
-            Some(500),
-            Crash {
-                target: Target("n2".into()),
-            },
-        );
+
+        let firing = TriggerFiring {
+            at_ms: 1500,
+            node: HostId(2),
+        };
+        let converted = to_timed_fault(&triggered, firing, &two_sites(), 2000);
+        let timed = Fault::new(1500, Some(500), Crash { target: "n2".into() });
         assert_eq!(converted, timed, "the fault ends with the load");
+
         // The trigger of the first fault never fired.
         let early = Fault {
             at_ms: 100,
@@ -194,6 +202,7 @@ mod tests {
             to: vec![Target("n1".into())],
         };
         let kind: FaultKind = partition.into();
+
         assert!(kind.targets_trigger_node());
         assert_eq!(
             kind.with_role(TargetRole::There, "n3").to_string(),

@@ -5,8 +5,17 @@ use super::topology::{ParsedTarget, Target, TargetRole, Topology};
 use schism_trace::HostSet;
 use std::ops::RangeInclusive;
 
-/// An error in one field of a fault, as (field name, problem, hint on the allowed values).
-pub type FieldValidationError = (&'static str, String, String);
+/// The error for an invalid value in one field.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("`{field}`: {problem}; {help}")]
+pub struct FieldValidationError {
+    /// The name of the field.
+    pub field: &'static str,
+    /// A description of the problem.
+    pub problem: String,
+    /// A hint on the allowed values.
+    pub help: String,
+}
 
 /// The valid range of durations and counts. The upper bound is one day in milliseconds, so converting a duration to
 /// nanoseconds cannot overflow.
@@ -25,7 +34,11 @@ pub fn field_error<T>(
     problem: impl Into<String>,
     help: impl Into<String>,
 ) -> Result<T, FieldValidationError> {
-    Err((field, problem.into(), help.into()))
+    Err(FieldValidationError {
+        field,
+        problem: problem.into(),
+        help: help.into(),
+    })
 }
 
 /// Checks that a duration or count is within `POSITIVE_RANGE`.
@@ -75,6 +88,7 @@ pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldValidatio
             );
         }
     }
+
     if chaos.reorder_ppm > 0 && chaos.reorder_ms == 0 {
         return field_error(
             "reorder_ms",
@@ -82,6 +96,7 @@ pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldValidatio
             "allowed: 1 or more",
         );
     }
+
     for (field, ms) in [("reorder_ms", chaos.reorder_ms), ("jitter_ms", chaos.jitter_ms)] {
         if !DELAY_RANGE_MS.contains(&ms) {
             return field_error(
@@ -91,6 +106,7 @@ pub fn validate_message_chaos(chaos: &MessageChaos) -> Result<(), FieldValidatio
             );
         }
     }
+
     Ok(())
 }
 
@@ -170,32 +186,15 @@ impl TargetValidator<'_> {
                 "list two or more groups",
             );
         }
+
         let mut seen = HostSet::EMPTY;
         for group in groups {
             let set = self.resolve_hosts_or_role("groups", group)?;
             self.validate_disjoint("groups", seen, set)?;
             seen = seen.union(set);
         }
-        let mut roles = Vec::new();
-        for role in groups.iter().flatten().filter_map(Target::role) {
-            // `@there` is replaced by a node name, which could make the groups overlap.
-            if role == TargetRole::There {
-                return field_error(
-                    "groups",
-                    "`@there` is not allowed in a group",
-                    "use `isolate` or `one_way`",
-                );
-            }
-            if roles.contains(&role) {
-                return field_error(
-                    "groups",
-                    format!("`{role}` is listed twice"),
-                    "allowed: disjoint groups",
-                );
-            }
-            roles.push(role);
-        }
-        Ok(())
+
+        validate_group_roles(groups)
     }
 
     /// Checks that two sets of hosts are disjoint.
@@ -223,6 +222,7 @@ impl TargetValidator<'_> {
         targets: &[Target],
         roles: RolePolicy,
     ) -> Result<HostSet, FieldValidationError> {
+        // A host has at most three names, such as `n1`, `east` and `east.nodes`.
         let hosts = self.topology.host_names.len();
         if targets.len() > 3 * hosts {
             return field_error(
@@ -231,6 +231,7 @@ impl TargetValidator<'_> {
                 "list each host once",
             );
         }
+
         let mut set = HostSet::EMPTY;
         for target in targets {
             match self.topology.parse_target(target) {
@@ -247,15 +248,45 @@ impl TargetValidator<'_> {
                     );
                 }
                 Err(unknown) => {
-                    let roles = |name: &&String| roles == RolePolicy::Allowed || !name.starts_with('@');
-                    let allowed: Vec<&str> = unknown.allowed.iter().filter(roles).map(String::as_str).collect();
-                    let allowed = format!("allowed: {}", allowed.join(", "));
-                    return field_error(field, format!("unknown node or site `{}`", unknown.name), allowed);
+                    let mut allowed = unknown.allowed;
+                    if roles == RolePolicy::Rejected {
+                        allowed.retain(|name| !name.starts_with('@'));
+                    }
+
+                    let help = format!("allowed: {}", allowed.join(", "));
+                    return field_error(field, format!("unknown node or site `{}`", unknown.name), help);
                 }
             }
         }
+
         Ok(set)
     }
+}
+
+/// Checks that the roles in the groups of a partition cannot make two groups overlap.
+fn validate_group_roles(groups: &[Vec<Target>]) -> Result<(), FieldValidationError> {
+    let mut roles = Vec::new();
+    for role in groups.iter().flatten().filter_map(Target::role) {
+        // `@there` is replaced by a node name, which could make the groups overlap.
+        if role == TargetRole::There {
+            return field_error(
+                "groups",
+                "`@there` is not allowed in a group",
+                "use `isolate` or `one_way`",
+            );
+        }
+        if roles.contains(&role) {
+            return field_error(
+                "groups",
+                format!("`{role}` is listed twice"),
+                "allowed: disjoint groups",
+            );
+        }
+
+        roles.push(role);
+    }
+
+    Ok(())
 }
 
 fn validate_not_empty(field: &'static str, targets: &[Target]) -> Result<(), FieldValidationError> {

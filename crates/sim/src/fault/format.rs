@@ -38,6 +38,7 @@ pub(crate) fn format_chaos_rates(chaos: &MessageChaos) -> String {
         ("reordered", chaos.reorder_ppm),
         ("duplicated", chaos.duplicate_ppm),
     ];
+
     let mut parts: Vec<String> = rates
         .into_iter()
         .filter(|(_, ppm)| *ppm > 0)
@@ -46,6 +47,7 @@ pub(crate) fn format_chaos_rates(chaos: &MessageChaos) -> String {
     if chaos.jitter_ms > 0 {
         parts.push(format!("up to {} ms late", chaos.jitter_ms));
     }
+
     parts.join(", ")
 }
 
@@ -59,12 +61,14 @@ pub fn format_message_fault(message_fault: &MessageFault, topology: &Topology) -
         None => format!("{} {}", key.kind, key.n),
         Some(AttemptId { operation, attempt }) => format!("{} of #{operation}, attempt {attempt},", key.kind),
     };
+
     let ms = message_fault.us as f64 / 1000.0;
     let action = match message_fault.action {
         MessageFaultKind::Lose => "lost".into(),
         MessageFaultKind::Delay => format!("{ms} ms late"),
         MessageFaultKind::Duplicate => format!("duplicated after {ms} ms"),
     };
+
     format!(
         "{message} from {} to {} {action}",
         topology.host_name(key.from),
@@ -90,6 +94,7 @@ mod tests {
         };
         let describe = |key, action, us| format_message_fault(&MessageFault { key, action, us }, &topology);
         assert_eq!(describe(key, MessageFaultKind::Lose, 0), "vote 2 from n1 to n3 lost");
+
         let key = MessageKey {
             from: HostId(6),
             to: HostId(1),

@@ -91,15 +91,27 @@ enum Salt {
     Jitter,
 }
 
+/// Separates these hashes from others with the same seed. The bytes spell `chaos`, and the last is left for a [`Salt`].
+const HASH_DOMAIN: u64 = 0x6368_616f_7300;
+
 fn sample_hash(seed: u64, key: &MessageKey, salt: Salt) -> u64 {
     let link = u64::from(key.from.0) << 32 | u64::from(key.to.0) << 16 | key.kind as u64;
-    rng::hash(seed, &[0x6368_616f_7300 + salt as u64, link, key.n])
+    rng::hash(seed, &[HASH_DOMAIN + salt as u64, link, key.n])
 }
 
 /// Returns a delay of at least one microsecond, rounded to whole microseconds so that a [`MessageFault`] stores it
 /// exactly.
 fn delay_ns(sample: u64, up_to_ms: u64) -> u64 {
     (1 + rng::scale_below(sample, (up_to_ms * 1000).max(1))) * 1000
+}
+
+/// Returns the probability that at least one of two independent events occurs.
+fn union_ppm(p: u32, q: u32) -> u32 {
+    const CERTAIN_PPM: u64 = 1_000_000;
+
+    let p = u64::from(p).min(CERTAIN_PPM);
+    let q = u64::from(q).min(CERTAIN_PPM);
+    (p + q - p * q / CERTAIN_PPM) as u32
 }
 
 impl MessageChaos {
@@ -115,10 +127,6 @@ impl MessageChaos {
     /// Combines two sets of rates. Probabilities are treated as independent, so p and q combine to 1 - (1 - p)(1 - q).
     /// For delays, the larger value is used.
     pub fn combine(&self, other: &MessageChaos) -> MessageChaos {
-        let union_ppm = |p: u32, q: u32| {
-            let (p, q) = (u64::from(p.min(1_000_000)), u64::from(q.min(1_000_000)));
-            (p + q - p * q / 1_000_000) as u32
-        };
         MessageChaos {
             loss_ppm: union_ppm(self.loss_ppm, other.loss_ppm),
             reorder_ppm: union_ppm(self.reorder_ppm, other.reorder_ppm),
@@ -130,37 +138,29 @@ impl MessageChaos {
 
     /// Returns whether duplication is the only enabled effect.
     pub fn only_duplicates(&self) -> bool {
-        let MessageChaos {
-            loss_ppm,
-            reorder_ppm,
-            duplicate_ppm,
-            jitter_ms,
-            ..
-        } = *self;
-        duplicate_ppm > 0 && loss_ppm == 0 && reorder_ppm == 0 && jitter_ms == 0
+        self.duplicate_ppm > 0 && self.loss_ppm == 0 && self.reorder_ppm == 0 && self.jitter_ms == 0
     }
 
     /// Decides whether the message identified by `key` is dropped, delayed or duplicated.
     pub fn decide(&self, seed: u64, key: &MessageKey) -> DeliveryDecision {
         let happens = |salt, ppm: u32| ppm > 0 && rng::bernoulli(sample_hash(seed, key, salt), ppm);
+        let mut decision = DeliveryDecision::default();
+
         if happens(Salt::Loss, self.loss_ppm) {
-            return DeliveryDecision {
-                lost: true,
-                ..DeliveryDecision::default()
-            };
+            decision.lost = true;
+            return decision;
         }
-        let reordered = happens(Salt::Reorder, self.reorder_ppm);
-        let duplicated = happens(Salt::Duplicate, self.duplicate_ppm);
-        DeliveryDecision {
-            lost: false,
-            delay_ns: if reordered {
-                delay_ns(sample_hash(seed, key, Salt::ReorderBy), self.reorder_ms)
-            } else {
-                0
-            },
-            duplicate_ns: duplicated
-                .then(|| delay_ns(sample_hash(seed, key, Salt::DuplicateBy), self.reorder_ms.max(1))),
+
+        if happens(Salt::Reorder, self.reorder_ppm) {
+            let sample = sample_hash(seed, key, Salt::ReorderBy);
+            decision.delay_ns = delay_ns(sample, self.reorder_ms);
         }
+        if happens(Salt::Duplicate, self.duplicate_ppm) {
+            let sample = sample_hash(seed, key, Salt::DuplicateBy);
+            decision.duplicate_ns = Some(delay_ns(sample, self.reorder_ms.max(1)));
+        }
+
+        decision
     }
 
     /// Returns the jitter of the message identified by `key`, in nanoseconds, uniform between 0 and `jitter_ms`.
@@ -190,6 +190,7 @@ impl DeliveryDecision {
             action: MessageFaultKind::Duplicate,
             us: ns / 1000,
         });
+
         lose.into_iter().chain(delay).chain(duplicate)
     }
 
@@ -229,11 +230,12 @@ mod tests {
     fn explicit_faults_reproduce_hashed_decisions() {
         for n in 0..20_000 {
             let decision = CHAOS.decide(9, &message_key(n));
-            let rebuilt = decision
-                .message_faults(message_key(n))
-                .fold(DeliveryDecision::default(), |decision, message_fault| {
-                    decision.with_fault(&message_fault)
-                });
+
+            let mut rebuilt = DeliveryDecision::default();
+            for message_fault in decision.message_faults(message_key(n)) {
+                rebuilt = rebuilt.with_fault(&message_fault);
+            }
+
             assert_eq!(decision, rebuilt);
         }
     }
@@ -242,6 +244,7 @@ mod tests {
     fn frequencies_match_the_probabilities() {
         let decisions: Vec<DeliveryDecision> = (0..100_000).map(|n| CHAOS.decide(9, &message_key(n))).collect();
         let count = |f: fn(&&DeliveryDecision) -> bool| decisions.iter().filter(f).count();
+
         assert!((1_800..2_200).contains(&count(|decision| decision.lost)));
         assert!((4_500..5_400).contains(&count(|decision| decision.delay_ns > 0)));
         assert!((2_650..3_250).contains(&count(|decision| decision.duplicate_ns.is_some())));
@@ -254,6 +257,7 @@ mod tests {
         other_kind.kind = MessageKind::Vote;
         let decisions =
             |seed| -> Vec<DeliveryDecision> { (0..1000).map(|n| CHAOS.decide(seed, &message_key(n))).collect() };
+
         assert_eq!(decisions(1), decisions(1));
         assert_ne!(decisions(1), decisions(2));
         assert!(

@@ -18,6 +18,7 @@ use super::trigger::{Trigger, TriggerEvent, is_zero};
 use crate::fault::kinds::FaultKindId;
 use crate::fault::schedule::Origin;
 use serde::{Deserialize, Serialize};
+use std::ops::Range;
 
 /// A generator of fault schedules.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +101,9 @@ const REQUIRED_KINDS: [FaultKindId; 4] = [
     FaultKindId::Partition,
 ];
 
+/// How much later than `start_ms` the fault that deposes the first leader may start, in milliseconds.
+const MAX_OPENING_DELAY_MS: u64 = 1000;
+
 /// How much earlier than its partner a correlated fault may start, in milliseconds.
 const MAX_LEAD_MS: u64 = 500;
 
@@ -128,27 +132,33 @@ impl Nemesis {
 
             has_enough_nodes && !matches!(nemesis_policy, NemesisPolicy::Never(_))
         };
+
         FaultKindId::ALL.iter().copied().filter(is_possible).collect()
     }
 
     /// Returns the fault kinds that this nemesis chooses from in `topology`, in declaration order.
     pub fn enabled_kinds(&self, topology: &Topology) -> Vec<FaultKindId> {
-        let weight = |kind: FaultKindId| match self.kinds.is_empty() {
-            true => usize::from(kind.descriptor().nemesis_policy == NemesisPolicy::ByDefault),
-            false => self.kinds.iter().filter(|listed| **listed == kind).count(),
-        };
         Nemesis::possible_kinds(topology)
             .into_iter()
             .filter(|kind| !self.excluded_kinds.contains(kind))
-            .flat_map(|kind| std::iter::repeat_n(kind, weight(kind)))
+            .flat_map(|kind| std::iter::repeat_n(kind, self.weight(kind)))
             .collect()
+    }
+
+    /// Returns the relative frequency with which `kind` is chosen.
+    fn weight(&self, kind: FaultKindId) -> usize {
+        if self.kinds.is_empty() && kind.descriptor().nemesis_policy == NemesisPolicy::ByDefault {
+            return 1;
+        }
+
+        self.kinds.iter().filter(|listed| **listed == kind).count()
     }
 
     /// Returns `true` if it depends on the course of a run whether a disk fault starts.
     pub fn may_react_with_disk_faults(&self, topology: &Topology) -> bool {
         let kinds = self.enabled_kinds(topology);
         let has_disk_faults = kinds.iter().any(|kind| kind.descriptor().family == FaultFamily::Disk);
-        !self.patterns.is_empty() || self.triggered_percent > 0 && has_disk_faults
+        !self.patterns.is_empty() || (self.triggered_percent > 0 && has_disk_faults)
     }
 
     /// Makes some power losses tear the write at the next seek, using a separate random stream.
@@ -156,9 +166,11 @@ impl Nemesis {
         let mut sampler = FaultParameterSampler::with_stream_name("tear", topology, &self.ranges, seed);
         for fault in faults {
             if let FaultKind::PowerLoss(loss) = &mut fault.kind
-                && sampler.uniform_between(1, 100) <= self.torn_percent
+                && sampler.percent_chance(self.torn_percent)
             {
-                (loss.torn, loss.at_operation, loss.from_seek) = (true, Some(1), true);
+                loss.torn = true;
+                loss.at_operation = Some(1);
+                loss.from_seek = true;
             }
         }
     }
@@ -170,17 +182,14 @@ impl Nemesis {
             let FaultKind::PowerLoss(PowerLoss { from_seek: true, .. }) = &faults[index].kind else {
                 continue;
             };
+
             let from_ms = faults[index].at_ms.saturating_sub(SEEK_WITHIN_MS).max(self.start_ms);
             let extended = Fault {
                 at_ms: from_ms,
                 for_ms: faults[index].end_ms().map(|end| end - from_ms),
                 ..faults[index].clone()
             };
-            let others = faults
-                .iter()
-                .enumerate()
-                .filter(|(other, fault)| *other != index && disables_node(fault));
-            if max_concurrent(others.map(|(_, fault)| fault), &extended) <= (topology.node_count - 1) / 2 {
+            if keeps_majority_up(all_except(faults, index), &extended, topology) {
                 faults[index] = extended;
             }
         }
@@ -190,6 +199,7 @@ impl Nemesis {
     /// depose the leader.
     fn shorten_crashes(&self, range: [u64; 2], faults: &mut [Fault], topology: &Topology, seed: u64) {
         let mut sampler = FaultParameterSampler::with_stream_name("restart", topology, &self.ranges, seed);
+
         for fault in faults.iter_mut().skip(1) {
             let crashes_immediately = match &fault.kind {
                 FaultKind::Crash(_) => true,
@@ -197,6 +207,7 @@ impl Nemesis {
                 FaultKind::PowerLoss(loss) => loss.at_operation.is_none(),
                 _ => false,
             };
+
             if crashes_immediately && sampler.one_in(2) {
                 let length = sampler.uniform_in(range);
                 fault.for_ms = fault.for_ms.map(|original| original.min(length));
@@ -211,76 +222,95 @@ impl Nemesis {
     /// first fault.
     fn correlate(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
         let mut sampler = FaultParameterSampler::with_stream_name("join", topology, &self.ranges, seed);
-        let max_down = (topology.node_count - 1) / 2;
+
         for index in 1..faults.len() {
-            if sampler.uniform_between(1, 100) > self.correlated_percent || faults[index].kind.target().is_none() {
+            let fault = &faults[index];
+            let is_chosen = sampler.percent_chance(self.correlated_percent);
+            if !is_chosen || fault.kind.target().is_none() {
                 continue;
             }
+
             // Favour the first fault: unlike most others, it is certain to last long enough to depose a leader.
-            let follows_first = sampler.one_in(2) && !disables_node(&faults[index]);
+            let follows_first = sampler.one_in(2) && !disables_node(fault);
             let other_index = if follows_first {
                 0
             } else {
                 sampler.uniform_between(0, faults.len() as u64 - 1) as usize
             };
-            let other = faults[other_index].clone();
-            let (Some(target), Some(length), true) = (other.kind.target(), faults[index].for_ms, other_index != index)
-            else {
+            if other_index == index {
+                continue;
+            }
+
+            let Some(correlated) = self.move_near(fault, &faults[other_index], &mut sampler) else {
                 continue;
             };
-            // A role resolves to the same node only at the same instant.
-            let last_ms = if target.0.starts_with('@') {
-                other.at_ms
-            } else {
-                other.end_ms().unwrap_or(other.at_ms)
-            };
-            let from_ms = other.at_ms.saturating_sub(MAX_LEAD_MS).max(self.start_ms);
-            let at_ms = sampler
-                .uniform_between(from_ms, last_ms.max(from_ms))
-                .min(self.until_ms - length);
-            let correlated = Fault {
-                at_ms,
-                kind: faults[index].kind.with_target(target),
-                ..faults[index].clone()
-            };
-            let others = faults
-                .iter()
-                .enumerate()
-                .filter(|(other, fault)| *other != index && disables_node(fault));
-            let fits = other_index != 0 && max_concurrent(others.map(|(_, fault)| fault), &correlated) <= max_down;
-            if !disables_node(&correlated) || fits {
+            let disturbs_first = other_index == 0 && disables_node(&correlated);
+            if !disturbs_first && keeps_majority_up(all_except(faults, index), &correlated, topology) {
                 faults[index] = correlated;
             }
         }
     }
 
+    /// Returns a copy of `fault` that has the target of `other`, and starts during or just before it. Returns `None` if
+    /// `other` has no single target or `fault` has no duration.
+    fn move_near(&self, fault: &Fault, other: &Fault, sampler: &mut FaultParameterSampler) -> Option<Fault> {
+        let target = other.kind.target()?;
+        let length_ms = fault.for_ms?;
+
+        // A role resolves to the same node only at the same instant.
+        let last_ms = if target.0.starts_with('@') {
+            other.at_ms
+        } else {
+            other.end_ms().unwrap_or(other.at_ms)
+        };
+        let from_ms = other.at_ms.saturating_sub(MAX_LEAD_MS).max(self.start_ms);
+        let at_ms = sampler.uniform_between(from_ms, last_ms.max(from_ms));
+
+        Some(Fault {
+            at_ms: at_ms.min(self.until_ms - length_ms),
+            kind: fault.kind.with_target(target),
+            ..fault.clone()
+        })
+    }
+
     /// Returns the final isolation of the leader, if enabled.
     fn final_isolation(&self) -> Option<Fault> {
+        if self.failover_ms == 0 {
+            return None;
+        }
+
         let isolation = Isolate {
             target: FaultParameterSampler::leader_target(),
             from_clients: false,
         };
-        let fault = Fault::new(self.until_ms, Some(self.failover_ms), isolation).with_origin(Origin::Generated);
-        (self.failover_ms > 0).then_some(fault)
+        Some(Fault::new(self.until_ms, Some(self.failover_ms), isolation).with_origin(Origin::Generated))
     }
 
     /// Adds triggers to some faults. A separate random stream keeps the other faults unchanged.
     fn add_triggers(&self, faults: &mut [Fault], topology: &Topology, seed: u64) {
         let mut sampler = FaultParameterSampler::with_stream_name("aim", topology, &self.ranges, seed);
+
         for fault in faults {
-            if sampler.uniform_between(1, 100) > self.triggered_percent {
+            if !sampler.percent_chance(self.triggered_percent) {
                 continue;
             }
+
             let event = TriggerEvent::sample(&mut sampler);
+
             // A zero delay catches short-lived states, and longer delays catch slow operations.
-            let delay_ms = if sampler.one_in(3) {
+            let mut delay_ms = if sampler.one_in(3) {
                 0
             } else {
                 sampler.uniform_in(self.ranges.trigger_delay_ms)
             };
-            let delay_ms = delay_ms.max(u64::from(event == TriggerEvent::LeaderSilence));
+            // The delay of this trigger is the duration of the silence, which must be positive.
+            if event == TriggerEvent::LeaderSilence {
+                delay_ms = delay_ms.max(1);
+            }
+
             fault.when = Some(Trigger { event, delay_ms });
             fault.at_ms = sampler.uniform_between(self.start_ms, fault.at_ms);
+
             if fault.kind.target().is_some() && sampler.one_in(2) {
                 fault.kind = fault.kind.with_trigger_node_target();
             }
@@ -292,80 +322,15 @@ impl Nemesis {
     /// # Panics
     /// Panics if the durations are inconsistent, which scenario validation rules out.
     pub fn generate(&self, topology: &Topology, seed: u64) -> Vec<Fault> {
-        let mut sampler = FaultParameterSampler::new(topology, &self.ranges, seed);
         let kinds = self.enabled_kinds(topology);
         if kinds.is_empty() {
-            return Vec::from_iter(self.final_isolation());
+            return self.final_isolation().into_iter().collect();
         }
-        assert!(self.min_ms <= self.max_ms && self.start_ms + self.max_ms <= self.until_ms);
-        let max_down = (topology.node_count - 1) / 2;
-        let (mut faults, mut start_ms) = (Vec::<Fault>::new(), self.start_ms);
-        let (required, others) = self.choose_kinds(&kinds, &mut sampler);
-        let required = required.into_iter().map(|kind| (kind, true));
-        for (kind, guaranteed) in required.chain(others.into_iter().map(|kind| (kind, false))) {
-            let targets_leader = match kind {
-                FaultKindId::Isolate => guaranteed,
-                // A crash targets the leader only if it is the first fault. Later, there may be no leader to crash.
-                FaultKindId::Crash => guaranteed && faults.is_empty(),
-                _ => false,
-            };
-            // The guaranteed faults last long enough to depose a leader.
-            let shortest = if guaranteed {
-                self.min_ms.midpoint(self.max_ms)
-            } else {
-                self.min_ms
-            };
-            let kind = match kind {
-                FaultKindId::Isolate if targets_leader => Isolate::sample_for_leader(&mut sampler).into(),
-                FaultKindId::Crash if targets_leader => Crash {
-                    target: FaultParameterSampler::leader_target(),
-                }
-                .into(),
-                FaultKindId::Crash if guaranteed => Crash {
-                    target: sampler.random_node(),
-                }
-                .into(),
-                kind => FaultKind::sample(kind, &mut sampler),
-            };
-            let mut fault = Fault::new(0, None, kind).with_origin(Origin::Generated);
-            if targets_leader && faults.is_empty() {
-                let length = sampler.uniform_between(shortest, self.max_ms);
-                fault.at_ms =
-                    self.start_ms + sampler.uniform_between(0, (self.until_ms - self.start_ms - length).min(1000));
-                fault.for_ms = Some(length);
-                let end_ms = fault.at_ms + length;
-                // Start the other faults after this one, unless the window is too short.
-                start_ms = if end_ms + self.max_ms <= self.until_ms {
-                    end_ms
-                } else {
-                    self.start_ms
-                };
-                faults.push(fault);
-                continue;
-            }
-            let [shortest, longest] = fault
-                .kind
-                .duration_range_ms(&self.ranges)
-                .unwrap_or([shortest, self.max_ms]);
-            for _ in 0..MAX_PLACEMENT_ATTEMPTS {
-                let length = sampler.uniform_between(shortest, longest);
-                // A long pause may not fit after the first fault.
-                fault.at_ms = sampler.uniform_between(start_ms.min(self.until_ms - length), self.until_ms - length);
-                fault.for_ms = Some(length);
-                let others = faults.iter().filter(|other| disables_node(other));
-                if !disables_node(&fault) || max_concurrent(others, &fault) <= max_down {
-                    break;
-                }
-                fault.for_ms = None;
-            }
-            if fault.for_ms.is_none() {
-                fault.for_ms = Some(self.min_ms);
-                // The start time may have been chosen for a shorter fault.
-                fault.at_ms = fault.at_ms.min(self.until_ms - self.min_ms);
-                fault.kind = Latency::sample(&mut sampler).into();
-            }
-            faults.push(fault);
-        }
+        assert!(self.min_ms <= self.max_ms);
+        assert!(self.start_ms + self.max_ms <= self.until_ms);
+
+        let mut faults = self.sample_faults(&kinds, topology, seed);
+
         self.tear_seeks(&mut faults, topology, seed);
         self.extend_seek_windows(&mut faults, topology);
         if let Some(range) = self.ranges.restart_ms {
@@ -377,9 +342,101 @@ impl Nemesis {
         if self.triggered_percent > 0 {
             self.add_triggers(&mut faults, topology, seed);
         }
-        faults.extend(self.final_isolation());
+
+        if let Some(isolation) = self.final_isolation() {
+            faults.push(isolation);
+        }
         faults.sort_by_key(|fault| fault.at_ms);
         faults
+    }
+
+    /// Samples independent, timed faults from the main random stream.
+    fn sample_faults(&self, kinds: &[FaultKindId], topology: &Topology, seed: u64) -> Vec<Fault> {
+        let mut sampler = FaultParameterSampler::new(topology, &self.ranges, seed);
+        let (mut required, others) = self.choose_kinds(kinds, &mut sampler);
+        let mut faults = Vec::new();
+        let mut earliest_ms = self.start_ms;
+
+        if let Some(FaultKindId::Isolate | FaultKindId::Crash) = required.first() {
+            let kind = required.remove(0);
+            let opening = self.sample_opening_fault(kind, &mut sampler);
+
+            // Start the other faults after this one, unless the window is too short.
+            let end_ms = active_span_ms(&opening).end;
+            if end_ms + self.max_ms <= self.until_ms {
+                earliest_ms = end_ms;
+            }
+            faults.push(opening);
+        }
+
+        for kind in required {
+            let kind = sample_required_kind(kind, &mut sampler);
+            let fault = self.place(kind, earliest_ms, self.min_required_ms(), &faults, &mut sampler);
+            faults.push(fault);
+        }
+
+        for kind in others {
+            let kind = FaultKind::sample(kind, &mut sampler);
+            let fault = self.place(kind, earliest_ms, self.min_ms, &faults, &mut sampler);
+            faults.push(fault);
+        }
+
+        faults
+    }
+
+    /// Returns the minimum duration of the [`REQUIRED_KINDS`], which must last long enough to depose a leader.
+    fn min_required_ms(&self) -> u64 {
+        self.min_ms.midpoint(self.max_ms)
+    }
+
+    /// Samples the crash or isolation of the leader with which a schedule starts.
+    fn sample_opening_fault(&self, kind: FaultKindId, sampler: &mut FaultParameterSampler) -> Fault {
+        let kind = match kind {
+            FaultKindId::Crash => FaultKind::Crash(Crash {
+                target: FaultParameterSampler::leader_target(),
+            }),
+            _ => FaultKind::Isolate(Isolate::sample_for_leader(sampler)),
+        };
+
+        let length_ms = sampler.uniform_between(self.min_required_ms(), self.max_ms);
+        let spare_ms = self.until_ms - self.start_ms - length_ms;
+        let delay_ms = sampler.uniform_between(0, spare_ms.min(MAX_OPENING_DELAY_MS));
+
+        Fault::new(self.start_ms + delay_ms, Some(length_ms), kind).with_origin(Origin::Generated)
+    }
+
+    /// Samples a start time and a duration with which a fault of `kind` and the `placed` faults leave a majority up.
+    /// Returns a latency fault instead if no attempt succeeds.
+    fn place(
+        &self,
+        kind: FaultKind,
+        earliest_ms: u64,
+        shortest_ms: u64,
+        placed: &[Fault],
+        sampler: &mut FaultParameterSampler,
+    ) -> Fault {
+        let length_range = kind
+            .duration_range_ms(&self.ranges)
+            .unwrap_or([shortest_ms, self.max_ms]);
+        let mut fault = Fault::new(0, None, kind).with_origin(Origin::Generated);
+
+        for _ in 0..MAX_PLACEMENT_ATTEMPTS {
+            let length_ms = sampler.uniform_in(length_range);
+            let latest_ms = self.until_ms - length_ms;
+            // A long pause may not fit after the first fault.
+            fault.at_ms = sampler.uniform_between(earliest_ms.min(latest_ms), latest_ms);
+            fault.for_ms = Some(length_ms);
+
+            if keeps_majority_up(placed.iter(), &fault, sampler.topology) {
+                return fault;
+            }
+        }
+
+        fault.kind = Latency::sample(sampler).into();
+        fault.for_ms = Some(self.min_ms);
+        // The start time may have been chosen for a shorter fault.
+        fault.at_ms = fault.at_ms.min(self.until_ms - self.min_ms);
+        fault
     }
 
     /// Returns two lists of fault kinds: the required kinds, and the kinds for the rest of the schedule. The second
@@ -390,13 +447,17 @@ impl Nemesis {
         sampler: &mut FaultParameterSampler,
     ) -> (Vec<FaultKindId>, Vec<FaultKindId>) {
         let count = self.faults as usize;
+
         let mut required: Vec<FaultKindId> = Vec::new();
         if count >= MIN_FAULTS_FOR_REQUIRED_KINDS {
             required.extend(REQUIRED_KINDS.into_iter().filter(|kind| kinds.contains(kind)));
+
+            // The schedule opens with an isolation or a crash equally often.
             if required.starts_with(&REQUIRED_KINDS[..2]) && sampler.one_in(2) {
                 required.swap(0, 1);
             }
         }
+
         let mut others: Vec<FaultKindId> = Vec::new();
         while others.len() + required.len() < count {
             let mut round = kinds.to_vec();
@@ -404,8 +465,39 @@ impl Nemesis {
             others.extend(round);
         }
         others.truncate(count - required.len());
+
         (required, others)
     }
+}
+
+/// Samples one of the [`REQUIRED_KINDS`] for a fault that is not the first of its schedule.
+fn sample_required_kind(kind: FaultKindId, sampler: &mut FaultParameterSampler) -> FaultKind {
+    match kind {
+        FaultKindId::Isolate => Isolate::sample_for_leader(sampler).into(),
+        // After the first fault, there may be no leader to crash.
+        FaultKindId::Crash => FaultKind::Crash(Crash {
+            target: sampler.random_node(),
+        }),
+        kind => FaultKind::sample(kind, sampler),
+    }
+}
+
+fn all_except(faults: &[Fault], index: usize) -> impl Iterator<Item = &Fault> {
+    faults[..index].iter().chain(&faults[index + 1..])
+}
+
+/// Returns whether `fault` can be added to `others` without making a majority of the nodes unavailable.
+fn keeps_majority_up<'a>(others: impl Iterator<Item = &'a Fault>, fault: &Fault, topology: &Topology) -> bool {
+    if !disables_node(fault) {
+        return true;
+    }
+
+    let max_down = (topology.node_count - 1) / 2;
+    max_concurrent(others.filter(|other| disables_node(other)), fault) <= max_down
+}
+
+fn active_span_ms(fault: &Fault) -> Range<u64> {
+    fault.at_ms..fault.end_ms().unwrap_or(u64::MAX)
 }
 
 /// Returns whether `fault` makes a node unavailable.
@@ -415,20 +507,15 @@ fn disables_node(fault: &Fault) -> bool {
 
 /// Returns the maximum number of concurrently active faults during `fault`, including `fault` itself.
 fn max_concurrent<'a>(others: impl Iterator<Item = &'a Fault>, fault: &Fault) -> usize {
-    let span = |fault: &Fault| (fault.at_ms, fault.end_ms().unwrap_or(u64::MAX));
-    let (from, to) = span(fault);
-    let overlapping: Vec<(u64, u64)> = others
-        .map(span)
-        .filter(|(start, end)| *start < to && from < *end)
+    let span = active_span_ms(fault);
+    let overlapping: Vec<Range<u64>> = others
+        .map(active_span_ms)
+        .filter(|other| other.start < span.end && span.start < other.end)
         .collect();
+
     // The count increases only when a fault starts.
-    let instants = overlapping.iter().map(|(start, _)| (*start).max(from));
-    let count_at = |instant: u64| {
-        overlapping
-            .iter()
-            .filter(|(start, end)| *start <= instant && instant < *end)
-            .count()
-    };
+    let instants = overlapping.iter().map(|other| other.start.max(span.start));
+    let count_at = |instant: u64| overlapping.iter().filter(|other| other.contains(&instant)).count();
     1 + instants.map(count_at).max().unwrap_or(0)
 }
 
@@ -437,8 +524,7 @@ mod tests {
     use super::*;
     use crate::fault::kinds::{Clock, Flapping, Messages, SlowDisk};
     use crate::fault::schedule_validation::validate_schedule;
-    use crate::fault::topology::SiteSpec;
-    use crate::fault::topology::tests::two_sites;
+    use crate::fault::topology::tests::{site, two_sites};
     use std::collections::BTreeMap;
 
     fn chaos() -> Nemesis {
@@ -455,22 +541,20 @@ mod tests {
     #[test]
     fn every_schedule_is_valid_ordered_and_within_its_window() {
         for nodes in [2, 3, 4, 7] {
-            let site = |name: &str, nodes| SiteSpec {
-                name: name.into(),
-                nodes,
-                has_clients: true,
-                is_witness: false,
-            };
             let topology = Topology::from_sites([site("east", nodes - 1), site("west", 1)]);
             for seed in 0..300 {
                 let faults = chaos().generate(&topology, seed);
+
                 assert_eq!(faults.len(), 10);
                 validate_schedule(&faults, &topology, 50_000).unwrap();
                 assert!(faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
-                assert!(faults.iter().all(|fault| {
+
+                for fault in faults {
                     let length = fault.for_ms.expect("every fault ends");
-                    fault.at_ms >= 4000 && (1000..=6000).contains(&length) && fault.at_ms + length <= 50_000
-                }));
+                    assert!(fault.at_ms >= 4000, "{fault}");
+                    assert!((1000..=6000).contains(&length), "{fault}");
+                    assert!(fault.at_ms + length <= 50_000, "{fault}");
+                }
             }
         }
     }
@@ -483,6 +567,7 @@ mod tests {
             kinds,
             ..chaos()
         };
+
         let mut max = 0;
         for seed in 0..100 {
             let faults = dense.generate(&two_sites(), seed);
@@ -494,6 +579,7 @@ mod tests {
                 max = max.max(down.count());
             }
         }
+
         assert_eq!(max, 2, "two of five nodes may be down, and sometimes are");
     }
 
@@ -506,46 +592,56 @@ mod tests {
             [FaultKindId::Crash, FaultKindId::PowerLoss, FaultKindId::PowerLoss],
             "a kind that is listed twice is chosen twice"
         );
-        let (mut waiting, mut longer) = (0, 0);
+
+        let mut waiting = 0;
+        let mut extended = 0;
         for seed in 0..100 {
             let faults = nemesis.generate(&two_sites(), seed);
-            assert!(
-                faults
-                    .iter()
-                    .all(|fault| max_concurrent(faults.iter().filter(|other| *other != fault), fault) <= 2)
-            );
             for fault in &faults {
-                if let FaultKind::PowerLoss(PowerLoss {
-                    from_seek: true, torn, ..
-                }) = fault.kind
+                let others = faults.iter().filter(|other| *other != fault);
+                assert!(max_concurrent(others, fault) <= 2);
+
+                if let FaultKind::PowerLoss(loss) = &fault.kind
+                    && loss.from_seek
                 {
-                    assert!(torn);
+                    assert!(loss.torn);
                     waiting += 1;
-                    longer += usize::from(fault.for_ms > Some(nemesis.max_ms));
+                    if fault.for_ms > Some(nemesis.max_ms) {
+                        extended += 1;
+                    }
                 }
             }
         }
-        assert!(waiting > 50 && longer * 3 > waiting, "{longer} of {waiting}");
+
+        assert!(waiting > 50, "{waiting}");
+        assert!(extended * 3 > waiting, "{extended} of {waiting}");
     }
 
     #[test]
     fn eight_faults_include_required_kinds_for_every_seed() {
+        let leader = FaultParameterSampler::leader_target();
         let mut seen: BTreeMap<FaultKindId, usize> = BTreeMap::new();
+
         for seed in 0..1000 {
             let faults = Nemesis { faults: 8, ..chaos() }.generate(&two_sites(), seed);
+
             let count = |wanted: &dyn Fn(&FaultKind) -> bool| faults.iter().filter(|fault| wanted(&fault.kind)).count();
             assert!(count(&FaultKind::is_partition) >= 3);
             assert!(count(&FaultKind::is_one_way_partition) >= 1);
-            let leader = FaultParameterSampler::leader_target();
             assert!(count(&|kind| matches!(kind, FaultKind::Crash { .. })) >= 1);
             assert!(count(&|kind| matches!(kind, FaultKind::Isolate(isolate) if isolate.target == leader)) >= 1);
+
             // The first fault targets the leader and overlaps no other fault.
-            assert!(faults[0].kind.role_targets().contains(&&leader) && faults[0].for_ms >= Some(3500));
-            assert!(faults[0].at_ms <= 5000 && faults[1].at_ms >= faults[0].end_ms().unwrap());
-            faults
-                .iter()
-                .for_each(|fault| *seen.entry(fault.kind.id()).or_default() += 1);
+            assert!(faults[0].kind.role_targets().contains(&&leader));
+            assert!(faults[0].for_ms >= Some(3500));
+            assert!(faults[0].at_ms <= 5000);
+            assert!(faults[1].at_ms >= faults[0].end_ms().unwrap());
+
+            for fault in &faults {
+                *seen.entry(fault.kind.id()).or_default() += 1;
+            }
         }
+
         assert_eq!(seen.len(), 11, "every kind occurs: {seen:?}");
         assert!(seen.values().all(|count| *count >= 300), "no kind is rare: {seen:?}");
     }
@@ -564,6 +660,7 @@ mod tests {
             until_ms: 11_000,
             ..chaos()
         };
+
         for seed in 0..200 {
             let faults = short.generate(&two_sites(), seed);
             validate_schedule(&faults, &two_sites(), 11_000).unwrap();
@@ -575,6 +672,7 @@ mod tests {
     fn schedule_depends_only_on_seed_and_respects_kinds() {
         assert_eq!(chaos().generate(&two_sites(), 5), chaos().generate(&two_sites(), 5));
         assert_ne!(chaos().generate(&two_sites(), 5), chaos().generate(&two_sites(), 6));
+
         let only = Nemesis {
             kinds: vec![FaultKindId::Hold, FaultKindId::Flapping],
             ..chaos()
@@ -616,9 +714,11 @@ mod tests {
             ranges,
             ..chaos()
         };
+
         for seed in 0..50 {
             let faults = mild.generate(&two_sites(), seed);
             validate_schedule(&faults, &two_sites(), 50_000).unwrap();
+
             for fault in faults {
                 let length = fault.for_ms.unwrap();
                 let is_in_range = match fault.kind {
@@ -628,7 +728,7 @@ mod tests {
                     }) => offset_ms == 0 && drift_ppm != 0 && drift_ppm.abs() <= 100,
                     FaultKind::Pause { .. } => (8000..=9000).contains(&length),
                     FaultKind::Latency(Latency { extra_ms, .. }) => (3..=4).contains(&extra_ms),
-                    FaultKind::Flapping(Flapping { down_ms, up_ms, .. }) => (down_ms, up_ms) == (7, 7),
+                    FaultKind::Flapping(Flapping { down_ms, up_ms, .. }) => down_ms == 7 && up_ms == 7,
                     FaultKind::SlowDisk(SlowDisk { extra_ms, .. }) => extra_ms == 2,
                     _ => false,
                 };
@@ -651,28 +751,33 @@ mod tests {
             ranges,
             ..original.clone()
         };
-        let (mut short, mut long) = (0, 0);
+
+        let mut short = 0;
+        let mut long = 0;
         for seed in 0..50 {
-            let faults = |nemesis: &Nemesis| nemesis.generate(&two_sites(), seed);
-            for (index, (before, after)) in faults(&original).into_iter().zip(faults(&nemesis)).enumerate() {
-                assert_eq!(
-                    Fault {
-                        for_ms: before.for_ms,
-                        ..after.clone()
-                    },
-                    before
-                );
-                let waits = matches!(&after.kind, FaultKind::PowerLoss(loss) if loss.at_operation.is_some());
-                let is_short = after.for_ms != before.for_ms;
-                assert!(
-                    !is_short || (index > 0 && !waits && (20..=600).contains(&after.for_ms.unwrap())),
-                    "{after}"
-                );
-                if index > 0 && !waits {
-                    *(if is_short { &mut short } else { &mut long }) += 1;
+            let original_faults = original.generate(&two_sites(), seed);
+            let faults = nemesis.generate(&two_sites(), seed);
+
+            for (index, (before, after)) in original_faults.into_iter().zip(faults).enumerate() {
+                let with_original_duration = Fault {
+                    for_ms: before.for_ms,
+                    ..after.clone()
+                };
+                assert_eq!(with_original_duration, before);
+
+                let waits_for_disk = matches!(&after.kind, FaultKind::PowerLoss(loss) if loss.at_operation.is_some());
+                if index == 0 || waits_for_disk {
+                    assert_eq!(after.for_ms, before.for_ms, "{after}");
+                } else if after.for_ms == before.for_ms {
+                    long += 1;
+                } else {
+                    assert!((20..=600).contains(&after.for_ms.unwrap()), "{after}");
+                    short += 1;
                 }
             }
         }
-        assert!(short * 3 > long && long * 3 > short, "{short} short, {long} long");
+
+        assert!(short * 3 > long, "{short} short, {long} long");
+        assert!(long * 3 > short, "{short} short, {long} long");
     }
 }

@@ -1,7 +1,8 @@
 //! The ranges from which the nemesis samples fault parameters.
 
-use super::field_validation::FieldValidationError;
+use super::field_validation::{FieldValidationError, field_error};
 use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
 
 /// The inclusive `[min, max]` ranges from which the nemesis samples fault parameters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,49 +82,61 @@ impl NemesisRanges {
     pub fn validate(&self, window_ms: u64) -> Result<(), FieldValidationError> {
         const HOUR_MS: u64 = 3_600_000;
         const MAX_PPM: u64 = 1_000_000;
-        if self.drift_ppm > 900_000 {
-            let problem = format!("a drift of {} ppm is out of range", self.drift_ppm);
-            return Err(("drift_ppm", problem, "allowed: 0 to 900000 (ten times slower)".into()));
-        }
-        if self.offset_ms > 86_400_000 || self.drift_ppm == 0 && self.offset_ms == 0 {
-            let help = "allowed: 0 to 86400000 (a day); must be positive if `drift_ppm` is 0";
-            return Err((
-                "offset_ms",
-                format!("an offset of {} ms is out of range", self.offset_ms),
-                help.into(),
-            ));
-        }
-        let ranges = [
-            ("latency_ms", self.latency_ms, 1, HOUR_MS),
-            ("flap_ms", self.flap_ms, 1, HOUR_MS),
-            ("pause_ms", self.pause_ms.unwrap_or([1, 1]), 1, window_ms),
-            ("restart_ms", self.restart_ms.unwrap_or([1, 1]), 1, window_ms),
-            ("slow_disk_ms", self.slow_disk_ms, 1, HOUR_MS),
-            ("loss_ppm", self.loss_ppm, 0, MAX_PPM),
-            ("reorder_ppm", self.reorder_ppm, 0, MAX_PPM),
-            ("reorder_ms", self.reorder_ms, 1, HOUR_MS),
-            ("duplicate_ppm", self.duplicate_ppm, 0, MAX_PPM),
-            ("jitter_ms", self.jitter_ms, 0, HOUR_MS),
-            ("trigger_delay_ms", self.trigger_delay_ms, 0, HOUR_MS),
-        ];
-        for (field, [min, max], from, to) in ranges {
-            if min > max || min < from || max > to {
-                let help = format!("allowed: [min, max] with min <= max, both from {from} to {to}");
-                return Err((field, format!("invalid range [{min}, {max}]"), help));
-            }
-        }
+
+        self.validate_clock_limits()?;
+
+        validate_range("latency_ms", self.latency_ms, 1..=HOUR_MS)?;
+        validate_range("flap_ms", self.flap_ms, 1..=HOUR_MS)?;
+        validate_range("pause_ms", self.pause_ms.unwrap_or([1, 1]), 1..=window_ms)?;
+        validate_range("restart_ms", self.restart_ms.unwrap_or([1, 1]), 1..=window_ms)?;
+        validate_range("slow_disk_ms", self.slow_disk_ms, 1..=HOUR_MS)?;
+        validate_range("loss_ppm", self.loss_ppm, 0..=MAX_PPM)?;
+        validate_range("reorder_ppm", self.reorder_ppm, 0..=MAX_PPM)?;
+        validate_range("reorder_ms", self.reorder_ms, 1..=HOUR_MS)?;
+        validate_range("duplicate_ppm", self.duplicate_ppm, 0..=MAX_PPM)?;
+        validate_range("jitter_ms", self.jitter_ms, 0..=HOUR_MS)?;
+        validate_range("trigger_delay_ms", self.trigger_delay_ms, 0..=HOUR_MS)?;
+
         let message_ranges = [self.loss_ppm, self.reorder_ppm, self.duplicate_ppm, self.jitter_ms];
         if message_ranges.iter().all(|[min, _]| *min == 0) {
-            let help = "allowed: at least one of `loss_ppm`, `reorder_ppm`, `duplicate_ppm` and `jitter_ms` must have a \
-             positive minimum";
-            return Err((
-                "loss_ppm",
-                "a message fault sampled from these ranges might have no effect".into(),
-                help.into(),
-            ));
+            let problem = "a message fault sampled from these ranges might have no effect";
+            let help = "allowed: at least one of `loss_ppm`, `reorder_ppm`, `duplicate_ppm` and `jitter_ms` must have \
+                        a positive minimum";
+            return field_error("loss_ppm", problem, help);
         }
+
         Ok(())
     }
+
+    fn validate_clock_limits(&self) -> Result<(), FieldValidationError> {
+        if self.drift_ppm > 900_000 {
+            let problem = format!("a drift of {} ppm is out of range", self.drift_ppm);
+            return field_error("drift_ppm", problem, "allowed: 0 to 900000 (ten times slower)");
+        }
+
+        let has_no_effect = self.drift_ppm == 0 && self.offset_ms == 0;
+        if self.offset_ms > 86_400_000 || has_no_effect {
+            let problem = format!("an offset of {} ms is out of range", self.offset_ms);
+            let help = "allowed: 0 to 86400000 (a day); must be positive if `drift_ppm` is 0";
+            return field_error("offset_ms", problem, help);
+        }
+
+        Ok(())
+    }
+}
+
+fn validate_range(
+    field: &'static str,
+    [min, max]: [u64; 2],
+    allowed: RangeInclusive<u64>,
+) -> Result<(), FieldValidationError> {
+    if min <= max && allowed.contains(&min) && allowed.contains(&max) {
+        return Ok(());
+    }
+
+    let (from, to) = allowed.into_inner();
+    let help = format!("allowed: [min, max] with min <= max, both from {from} to {to}");
+    field_error(field, format!("invalid range [{min}, {max}]"), help)
 }
 
 #[cfg(test)]
@@ -133,16 +146,14 @@ mod tests {
     #[test]
     fn invalid_ranges_are_rejected() {
         assert_eq!(NemesisRanges::default().validate(5000), Ok(()));
+
         let invalid_field = |change: fn(&mut NemesisRanges)| {
             let mut ranges = NemesisRanges::default();
             change(&mut ranges);
-            ranges.validate(5000).unwrap_err().0
+            ranges.validate(5000).unwrap_err().field
         };
+
         assert_eq!(invalid_field(|ranges| ranges.drift_ppm = 900_001), "drift_ppm");
-        assert_eq!(
-            invalid_field(|ranges| (ranges.drift_ppm, ranges.offset_ms) = (0, 0)),
-            "offset_ms"
-        );
         assert_eq!(invalid_field(|ranges| ranges.latency_ms = [0, 5]), "latency_ms");
         assert_eq!(invalid_field(|ranges| ranges.flap_ms = [5, 4]), "flap_ms");
         assert_eq!(invalid_field(|ranges| ranges.pause_ms = Some([100, 5001])), "pause_ms");
@@ -150,8 +161,17 @@ mod tests {
             invalid_field(|ranges| ranges.duplicate_ppm = [0, 1_000_001]),
             "duplicate_ppm"
         );
+
+        let no_skew = |ranges: &mut NemesisRanges| {
+            ranges.drift_ppm = 0;
+            ranges.offset_ms = 0;
+        };
+        assert_eq!(invalid_field(no_skew), "offset_ms");
+
         let no_effect = |ranges: &mut NemesisRanges| {
-            (ranges.loss_ppm, ranges.reorder_ppm, ranges.duplicate_ppm) = ([0, 1], [0, 1], [0, 1]);
+            ranges.loss_ppm = [0, 1];
+            ranges.reorder_ppm = [0, 1];
+            ranges.duplicate_ppm = [0, 1];
         };
         assert_eq!(invalid_field(no_effect), "loss_ppm");
     }

@@ -10,7 +10,7 @@ use schism_trace::rng::{self, RngStream};
 /// A seeded sampler for the targets and parameters of faults.
 pub struct FaultParameterSampler<'a> {
     stream: RngStream,
-    topology: &'a Topology,
+    pub(super) topology: &'a Topology,
     /// The ranges from which parameters are sampled.
     pub ranges: &'a NemesisRanges,
 }
@@ -47,9 +47,12 @@ impl<'a> FaultParameterSampler<'a> {
 
     /// Samples from an inclusive range so that each power of two is equally likely.
     pub fn log_uniform_in(&mut self, [min, max]: [u64; 2]) -> u64 {
-        let doublings = u64::from((max / min.max(1)).max(1).ilog2());
-        let from = min << self.uniform_between(0, doublings);
-        self.uniform_between(from, (from * 2).min(max).max(from)).min(max)
+        let ratio = (max / min.max(1)).max(1);
+        let doublings = self.uniform_between(0, u64::from(ratio.ilog2()));
+
+        let from = min << doublings;
+        let to = (from * 2).min(max).max(from);
+        self.uniform_between(from, to).min(max)
     }
 
     /// Samples one of `items`, which must not be empty.
@@ -65,6 +68,11 @@ impl<'a> FaultParameterSampler<'a> {
     /// Returns `true` with probability 1/`n`.
     pub fn one_in(&mut self, n: u64) -> bool {
         self.uniform_between(1, n) == 1
+    }
+
+    /// Returns `true` with a probability of `percent` in 100.
+    pub(super) fn percent_chance(&mut self, percent: u64) -> bool {
+        self.uniform_between(1, 100) <= percent
     }
 
     /// Shuffles a list.
@@ -106,12 +114,7 @@ impl<'a> FaultParameterSampler<'a> {
     /// Samples two disjoint groups. The groups consist either of whole sites, including their clients, or of nodes
     /// only. In the second case, clients can reach both groups.
     pub(crate) fn bipartition(&mut self) -> (Vec<Target>, Vec<Target>) {
-        let by_site = self.topology.sites.len() >= 2 && self.one_in(2);
-        let all = if by_site {
-            self.shuffled_sites()
-        } else {
-            self.shuffled_nodes()
-        };
+        let all = self.shuffled_sites_or_nodes();
         self.random_split(all)
     }
 
@@ -136,13 +139,19 @@ impl<'a> FaultParameterSampler<'a> {
     /// # Panics
     /// Panics if the topology has fewer than two nodes.
     pub fn random_link_endpoints(&mut self) -> (Vec<Target>, Vec<Target>) {
-        let mut all = if self.topology.sites.len() >= 2 && self.one_in(2) {
+        let mut all = self.shuffled_sites_or_nodes();
+        let b = all.swap_remove(1);
+        let a = all.swap_remove(0);
+        (vec![a], vec![b])
+    }
+
+    fn shuffled_sites_or_nodes(&mut self) -> Vec<Target> {
+        let by_site = self.topology.sites.len() >= 2 && self.one_in(2);
+        if by_site {
             self.shuffled_sites()
         } else {
             self.shuffled_nodes()
-        };
-        let b = all.swap_remove(1);
-        (vec![all.swap_remove(0)], vec![b])
+        }
     }
 
     fn shuffled_sites(&mut self) -> Vec<Target> {

@@ -98,6 +98,7 @@ impl fmt::Display for Fault {
                 format_ms_as_seconds(self.at_ms)
             );
         }
+
         let until = self.end_ms().map_or("the end".into(), format_ms_as_seconds);
         write!(f, "{}, from {} to {until}", self.kind, format_ms_as_seconds(self.at_ms))
     }
@@ -137,6 +138,7 @@ mod tests {
         };
         let fault = Fault::new(6000, Some(500), kind);
         assert_eq!(fault.to_string(), "partition n1, n2 | west, from 6.000 s to 6.500 s");
+
         let kind = Isolate {
             target: Target("@leader".into()),
             from_clients: true,

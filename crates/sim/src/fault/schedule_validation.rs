@@ -34,10 +34,12 @@ pub fn validate_schedule(faults: &[Fault], topology: &Topology, duration_ms: u64
         topology,
         kinds_with_roles: &FaultKind::kinds_with_roles(),
     };
+
     for (index, fault) in faults.iter().enumerate() {
-        validate_timing(fault, duration_ms)
+        validate_trigger(fault, duration_ms)
+            .and_then(|()| validate_timing(fault, duration_ms))
             .and_then(|()| fault.kind.validate(&validator))
-            .map_err(|(field, problem, help)| ScheduleError {
+            .map_err(|FieldValidationError { field, problem, help }| ScheduleError {
                 fault: index,
                 kind: fault.kind.name(),
                 at_ms: fault.at_ms,
@@ -46,14 +48,16 @@ pub fn validate_schedule(faults: &[Fault], topology: &Topology, duration_ms: u64
                 help,
             })?;
     }
+
     Ok(())
 }
 
-fn validate_timing(fault: &Fault, duration_ms: u64) -> Result<(), FieldValidationError> {
+fn validate_trigger(fault: &Fault, duration_ms: u64) -> Result<(), FieldValidationError> {
     if fault.when.is_none() && fault.kind.targets_trigger_node() {
         let help = "add `when = { event = \"...\" }`, or target a node or another role";
         return field_error("when", "`@there` is only valid in a triggered fault", help);
     }
+
     if let Some(Trigger { event, delay_ms }) = fault.when {
         if delay_ms > duration_ms {
             let help = format!("allowed: `delay_ms` of 0 to {duration_ms}");
@@ -64,6 +68,11 @@ fn validate_timing(fault: &Fault, duration_ms: u64) -> Result<(), FieldValidatio
             return field_error("when", "the `leader_silence` trigger requires a nonzero duration", help);
         }
     }
+
+    Ok(())
+}
+
+fn validate_timing(fault: &Fault, duration_ms: u64) -> Result<(), FieldValidationError> {
     if fault.at_ms >= duration_ms {
         return field_error(
             "at_ms",
@@ -71,6 +80,7 @@ fn validate_timing(fault: &Fault, duration_ms: u64) -> Result<(), FieldValidatio
             format!("allowed: 0 to {}", duration_ms.max(1) - 1),
         );
     }
+
     match fault.end_ms() {
         Some(_) if fault.for_ms == Some(0) => field_error(
             "for_ms",
@@ -108,6 +118,7 @@ mod tests {
                 .unwrap_err()
                 .to_string()
         };
+
         assert!(error(10_000, None).contains("allowed: 0 to 9999"));
         assert!(error(9_000, Some(0)).contains("duration is zero"));
         assert!(error(9_000, Some(1_001)).contains("allowed: up to 1000;"));

@@ -45,6 +45,7 @@ impl FaultTimeline {
         for (fault, spec) in (0u32..).zip(&schedule.faults).filter(|(_, spec)| spec.when.is_none()) {
             transitions.extend(FaultTimeline::fault_transitions(fault, spec, until_ms));
         }
+
         transitions.sort_unstable();
         FaultTimeline { transitions }
     }
@@ -52,37 +53,35 @@ impl FaultTimeline {
     /// Returns the transitions of the fault with index `fault`, in unspecified order.
     pub(crate) fn fault_transitions(fault: u32, spec: &Fault, until_ms: u64) -> Vec<FaultTransition> {
         let mut transitions = Vec::new();
-        let mut transition = |at_ms: u64, kind| {
+        let mut add = |at_ms: u64, kind| {
             transitions.push(FaultTransition {
                 t_ns: at_ms.saturating_mul(NS_PER_MS),
                 kind,
                 fault,
             })
         };
-        transition(spec.at_ms, TransitionKind::Start);
+
+        add(spec.at_ms, TransitionKind::Start);
+
         if let Some(FlapIntervals { down_ms, up_ms }) = spec.kind.flap_intervals() {
             let end_ms = spec.end_ms().unwrap_or(until_ms);
-            let (mut at_ms, mut is_down) = (spec.at_ms, true);
-            loop {
+            let mut at_ms = spec.at_ms;
+            let cycle = [(down_ms, TransitionKind::FlapUp), (up_ms, TransitionKind::FlapDown)];
+
+            for (wait_ms, next_transition) in cycle.into_iter().cycle() {
                 // Advance by at least 1 ms so that the loop terminates even for invalid intervals.
-                at_ms = at_ms.saturating_add(if is_down { down_ms } else { up_ms }.max(1));
+                at_ms = at_ms.saturating_add(wait_ms.max(1));
                 if at_ms >= end_ms {
                     break;
                 }
-                is_down = !is_down;
-                transition(
-                    at_ms,
-                    if is_down {
-                        TransitionKind::FlapDown
-                    } else {
-                        TransitionKind::FlapUp
-                    },
-                );
+                add(at_ms, next_transition);
             }
         }
+
         if let Some(end_ms) = spec.end_ms() {
-            transition(end_ms, TransitionKind::End);
+            add(end_ms, TransitionKind::End);
         }
+
         transitions
     }
 
@@ -106,7 +105,8 @@ pub fn max_flap_transitions(schedule: &[Fault], duration_ms: u64) -> u64 {
     let count = |fault: &Fault| match fault.kind.flap_intervals() {
         Some(FlapIntervals { down_ms, up_ms }) => {
             let duration = fault.for_ms.unwrap_or(duration_ms).min(duration_ms);
-            2 * (duration / down_ms.saturating_add(up_ms).max(1) + 1)
+            let period_ms = down_ms.saturating_add(up_ms).max(1);
+            2 * (duration / period_ms + 1)
         }
         None => 0,
     };
@@ -155,6 +155,7 @@ mod tests {
         ];
         let schedule = FaultSchedule { faults };
         assert!(!schedule.all_faults_end());
+
         use TransitionKind::{End, Start};
         assert_eq!(
             transitions(schedule),
@@ -179,6 +180,7 @@ mod tests {
             .into()
         };
         use TransitionKind::{End, FlapDown, FlapUp, Start};
+
         let bounded = transitions(FaultSchedule {
             faults: vec![fault(100, Some(90), flapping())],
         });
@@ -192,6 +194,7 @@ mod tests {
                 (190, End, 0)
             ]
         );
+
         let open = transitions(FaultSchedule {
             faults: vec![fault(900, None, flapping())],
         });

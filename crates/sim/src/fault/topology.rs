@@ -170,14 +170,16 @@ impl Topology {
             node_count: 0,
             sites: Vec::new(),
         };
+
         let mut client_flags = Vec::new();
         for spec in specs {
-            let nodes = (0..spec.nodes).map(|_| {
+            let mut nodes = Vec::new();
+            for _ in 0..spec.nodes {
                 topology.node_count += 1;
                 topology.host_names.push(format!("n{}", topology.node_count));
-                HostId(topology.node_count as u16)
-            });
-            let nodes = nodes.collect();
+                nodes.push(HostId(topology.node_count as u16));
+            }
+
             topology.sites.push(SiteHosts {
                 name: spec.name,
                 nodes,
@@ -186,12 +188,15 @@ impl Topology {
             });
             client_flags.push(spec.has_clients);
         }
+
+        // Client hosts are numbered after all nodes.
         for (site, has_clients) in topology.sites.iter_mut().zip(client_flags) {
             if has_clients {
                 site.client_host = Some(HostId(topology.host_names.len() as u16));
                 topology.host_names.push(format!("{}.clients", site.name));
             }
         }
+
         assert!(
             topology.host_names.len() <= Topology::MAX_HOSTS,
             "a topology can have at most {} hosts",
@@ -257,8 +262,11 @@ impl Topology {
         for site in &self.sites {
             names.push(site.name.clone());
             names.push(format!("{}.nodes", site.name));
-            names.extend(site.client_host.map(|_| format!("{}.clients", site.name)));
+            if site.client_host.is_some() {
+                names.push(format!("{}.clients", site.name));
+            }
         }
+
         names.extend(TargetRole::ALL.iter().map(|role| role.name().to_string()));
         names
     }
@@ -272,21 +280,29 @@ impl Topology {
         if let Some(role) = target.role() {
             return Ok(ParsedTarget::Role(role));
         }
-        let hosts = self.sites.iter().find_map(|site| {
-            let nodes: HostSet = site.nodes.iter().copied().collect();
+        if let Some(hosts) = self.site_hosts_by_name(name) {
+            return Ok(ParsedTarget::Hosts(hosts));
+        }
+        if let Some(host) = self.host_by_name(name) {
+            return Ok(ParsedTarget::Hosts(HostSet::singleton(host)));
+        }
+
+        Err(UnknownTargetError {
+            name: name.to_string(),
+            allowed: self.target_names(),
+        })
+    }
+
+    /// Resolves a name of the form `SITE` or `SITE.nodes`.
+    fn site_hosts_by_name(&self, name: &str) -> Option<HostSet> {
+        self.sites.iter().find_map(|site| {
+            let nodes = site.nodes.iter().copied();
             match name.strip_prefix(site.name.as_str())? {
-                "" => Some(site.client_host.iter().copied().collect::<HostSet>().union(nodes)),
-                ".nodes" => Some(nodes),
+                "" => Some(nodes.chain(site.client_host).collect()),
+                ".nodes" => Some(nodes.collect()),
                 _ => None,
             }
-        });
-        hosts
-            .or_else(|| self.host_by_name(name).map(HostSet::singleton))
-            .map(ParsedTarget::Hosts)
-            .ok_or_else(|| UnknownTargetError {
-                name: name.to_string(),
-                allowed: self.target_names(),
-            })
+        })
     }
 }
 
@@ -294,15 +310,19 @@ impl Topology {
 pub(crate) mod tests {
     use super::*;
 
-    /// Returns a topology with sites east (3 nodes) and west (2 nodes). The nodes are hosts 1 to 5, and the client
-    /// hosts are 6 and 7.
-    pub(crate) fn two_sites() -> Topology {
-        let site = |name: &str, nodes| SiteSpec {
+    /// Returns a site with clients.
+    pub(crate) fn site(name: &str, nodes: u16) -> SiteSpec {
+        SiteSpec {
             name: name.into(),
             nodes,
             has_clients: true,
             is_witness: false,
-        };
+        }
+    }
+
+    /// Returns a topology with sites east (3 nodes) and west (2 nodes). The nodes are hosts 1 to 5, and the client
+    /// hosts are 6 and 7.
+    pub(crate) fn two_sites() -> Topology {
         Topology::from_sites([site("east", 3), site("west", 2)])
     }
 
@@ -324,6 +344,7 @@ pub(crate) mod tests {
         assert_eq!(hosts(&topology, "east"), [1, 2, 3, 6]);
         assert_eq!(hosts(&topology, "west.nodes"), [4, 5]);
         assert_eq!(hosts(&topology, "west.clients"), [7]);
+
         let leader = topology.parse_target(&Target("@leader".into()));
         assert_eq!(leader, Ok(ParsedTarget::Role(TargetRole::Leader)));
         assert_eq!(topology.site_index(HostId(7)), Some(1));

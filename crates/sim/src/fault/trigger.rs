@@ -84,7 +84,7 @@ impl TriggerEvent {
             .copied()
             .filter(|trigger_event| *trigger_event < TriggerEvent::RequestArriving)
             .collect();
-        candidates[sampler.uniform_between(0, candidates.len() as u64 - 1) as usize]
+        sampler.choose(&candidates)
     }
 
     /// Returns whether [`TriggerEvent::firing_host`] alone detects this event.
@@ -114,13 +114,12 @@ impl TriggerEvent {
 
     fn matches(self, event: &Event) -> bool {
         match (self, event.kind) {
-            (TriggerEvent::LeaderElected, EventKind::Role { role: Role::Leader, .. })
-            | (TriggerEvent::Candidacy, EventKind::Role { role: Role::Candidate, .. })
-            | (TriggerEvent::VoteSaved, EventKind::Vote { .. })
+            (TriggerEvent::LeaderElected, EventKind::Role { role, .. }) => role == Role::Leader,
+            (TriggerEvent::Candidacy, EventKind::Role { role, .. }) => role == Role::Candidate,
+            (TriggerEvent::VoteSaved, EventKind::Vote { .. })
             | (TriggerEvent::EntryAppended, EventKind::Append { .. })
             | (TriggerEvent::LogTruncated, EventKind::Truncate { .. })
             | (TriggerEvent::SnapshotBuilt, EventKind::SnapshotBuilt { .. })
-            | (TriggerEvent::SnapshotArriving, EventKind::Deliver { class: MessageKind::InstallSnapshot, .. })
             | (TriggerEvent::SnapshotInstalled, EventKind::SnapshotInstalled { .. })
             | (TriggerEvent::CommandAcknowledged, EventKind::Acknowledge { .. })
             | (TriggerEvent::VotersChanged, EventKind::VotersChanged)
@@ -128,15 +127,20 @@ impl TriggerEvent {
             | (TriggerEvent::FileRenamed, EventKind::Rename)
             | (TriggerEvent::ConnectionAccepted, EventKind::Accept)
             | (TriggerEvent::CommandStarted, EventKind::CommandStart)
-            | (TriggerEvent::NewLogLine, EventKind::NewOutput { .. })
+            | (TriggerEvent::NewLogLine, EventKind::NewOutput { .. }) => true,
+            (TriggerEvent::SnapshotArriving, EventKind::Deliver { class, .. }) => class == MessageKind::InstallSnapshot,
             // The simulator separately checks that the sender is a client and, for a segment, that the segment carries
             // data.
-            | (TriggerEvent::RequestArriving, EventKind::Deliver { class: MessageKind::Request | MessageKind::Segment, .. }) => true,
+            (TriggerEvent::RequestArriving, EventKind::Deliver { class, .. }) => {
+                matches!(class, MessageKind::Request | MessageKind::Segment)
+            }
             (TriggerEvent::MembersJoint, EventKind::Members { joint, .. }) => !joint.is_empty(),
             (TriggerEvent::ReplySent, EventKind::Send { class, .. }) => {
-                class == class.reply()
-                    && !matches!(class, MessageKind::RequestReply | MessageKind::MembersReply | MessageKind::Segment)
+                let is_reply = class == class.reply() && class != MessageKind::Segment;
+                let is_for_client = matches!(class, MessageKind::RequestReply | MessageKind::MembersReply);
+                is_reply && !is_for_client
             }
+            // A host's first event is its initial start.
             (TriggerEvent::Restarted, EventKind::Start) => event.seq > 0,
             _ => false,
         }

@@ -47,14 +47,15 @@ impl FaultDefinition for Bridge {
         let left = validator.resolve_hosts("left", &self.left)?;
         let right = validator.resolve_hosts("right", &self.right)?;
         let middle = validator.resolve_hosts("middle", std::slice::from_ref(&self.middle))?;
+
         validator.validate_disjoint("right", left, right)?;
         validator.validate_disjoint("middle", left.union(right), middle)
     }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
-        FaultEffect::Partition(
-            resolver.two_way_links(resolver.resolve_all(&self.left), resolver.resolve_all(&self.right)),
-        )
+        let left = resolver.resolve_all(&self.left);
+        let right = resolver.resolve_all(&self.right);
+        FaultEffect::Partition(resolver.two_way_links(left, right))
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
@@ -65,11 +66,10 @@ impl FaultDefinition for Bridge {
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
-        let (left, right) = (remaining.map_targets(&self.left)?, remaining.map_targets(&self.right)?);
         Some(Bridge {
-            left,
+            left: remaining.map_targets(&self.left)?,
             middle: remaining.map_target(&self.middle)?,
-            right,
+            right: remaining.map_targets(&self.right)?,
         })
     }
 
@@ -118,6 +118,7 @@ mod tests {
         let plain = Partition {
             groups: vec![targets(&["n1"]), targets(&["n4", "n5"])],
         };
+
         assert_eq!(without("n3"), Some(plain.into()));
         assert_eq!(without("n1"), None);
     }

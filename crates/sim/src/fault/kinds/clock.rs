@@ -2,7 +2,6 @@
 
 use super::prelude::*;
 use crate::fault::combined_effects::{ClockSkew, MAX_DRIFT_PPM, MIN_DRIFT_PPM};
-use crate::fault::nemesis_ranges::NemesisRanges;
 
 /// Clock skew on a node. The offset affects wall-clock time, and the drift also affects timers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +53,7 @@ impl FaultDefinition for Clock {
     })];
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
-        if (self.offset_ms, self.drift_ppm) == (0, 0) {
+        if self.offset_ms == 0 && self.drift_ppm == 0 {
             return field_error(
                 "offset_ms",
                 "offset and drift are both zero",
@@ -68,6 +67,7 @@ impl FaultDefinition for Clock {
                 "allowed: -900000 (ten times slower) to 9000000",
             );
         }
+
         validator.validate_node_or_role(&self.target)
     }
 
@@ -83,24 +83,20 @@ impl FaultDefinition for Clock {
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
-        let NemesisRanges {
-            drift_ppm: max_drift,
-            offset_ms: max_offset,
-            ..
-        } = *sampler.ranges;
-        let drift_ppm = sampler.symmetric(max_drift);
+        let ranges = sampler.ranges;
+        let mut drift_ppm = sampler.symmetric(ranges.drift_ppm);
         let target = sampler.random_node_or_role();
-        let offset_ms = match sampler.symmetric(max_offset) {
-            // Offset and drift must not both be zero.
-            0 if drift_ppm == 0 => max_offset as i64,
-            offset_ms => offset_ms,
-        };
-        // Both values can still be zero only if the ranges allow no offset.
-        let drift_ppm = if (offset_ms, drift_ppm) == (0, 0) {
-            max_drift as i64
-        } else {
-            drift_ppm
-        };
+        let mut offset_ms = sampler.symmetric(ranges.offset_ms);
+
+        // Offset and drift must not both be zero.
+        if offset_ms == 0 && drift_ppm == 0 {
+            if ranges.offset_ms > 0 {
+                offset_ms = ranges.offset_ms as i64;
+            } else {
+                drift_ppm = ranges.drift_ppm as i64;
+            }
+        }
+
         Clock {
             target,
             offset_ms,
@@ -149,7 +145,10 @@ mod tests {
             faults: vec![fault(), fault()],
         };
         let mut active = ActiveFaults::new(&two_sites(), &schedule, MessageChaos::NONE, 1000).unwrap();
-        (0..2).for_each(|fault| active.start(fault, None));
+
+        active.start(0, None);
+        active.start(1, None);
+
         assert_eq!(active.clock_state(HostId(2)).drift_ppm, MIN_DRIFT_PPM);
     }
 

@@ -18,7 +18,10 @@ pub struct Command {
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "command `{}` on {}", self.name, self.target.0)?;
-        self.peer.iter().try_for_each(|peer| write!(f, " for {}", peer.0))
+        if let Some(peer) = &self.peer {
+            write!(f, " for {}", peer.0)?;
+        }
+        Ok(())
     }
 }
 
@@ -42,12 +45,11 @@ impl FaultDefinition for Command {
 
     fn validate(&self, validator: &TargetValidator) -> Result<(), FieldValidationError> {
         validator.validate_node_or_role(&self.target)?;
-        let validate_peer = |peer| {
-            validator
-                .validate_node_or_role(peer)
-                .map_err(|(_, problem, help)| ("peer", problem, help))
-        };
-        self.peer.iter().try_for_each(validate_peer)
+
+        let Some(peer) = &self.peer else { return Ok(()) };
+        validator
+            .validate_node_or_role(peer)
+            .map_err(|error| FieldValidationError { field: "peer", ..error })
     }
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {

@@ -24,12 +24,8 @@ impl fmt::Display for CorruptFile {
         } else {
             format!("file `{}`", self.file)
         };
-        write!(
-            f,
-            "{file} of {} {}",
-            self.target.0,
-            if self.truncate { "truncated" } else { "corrupted" }
-        )
+        let damage = if self.truncate { "truncated" } else { "corrupted" };
+        write!(f, "{file} of {} {damage}", self.target.0)
     }
 }
 

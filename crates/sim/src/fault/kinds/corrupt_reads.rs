@@ -78,13 +78,11 @@ mod tests {
     #[test]
     fn invalid_fields_are_reported() {
         for ppm in [0, 1_000_001] {
-            assert!(
-                validation_error(CorruptReads {
-                    target: target("n2"),
-                    ppm
-                })
-                .contains("probability is out of range")
-            );
+            let fault = CorruptReads {
+                target: target("n2"),
+                ppm,
+            };
+            assert!(validation_error(fault).contains("probability is out of range"));
         }
     }
 }

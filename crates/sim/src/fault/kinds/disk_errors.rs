@@ -22,8 +22,10 @@ pub struct DiskErrors {
 impl fmt::Display for DiskErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "disk of {} failing", self.target.0)?;
-        self.at_operation
-            .map_or(Ok(()), |n| write!(f, " at operation {n} only"))
+        if let Some(n) = self.at_operation {
+            write!(f, " at operation {n} only")?;
+        }
+        Ok(())
     }
 }
 
@@ -96,7 +98,9 @@ mod tests {
     fn single_error_is_listed_only_for_its_target() {
         let active = started(errors(Some(7)), None);
         let errors_of = |host| active.single_operation_disk_errors(HostId(host)).collect::<Vec<_>>();
-        assert_eq!([1, 2].map(errors_of), [vec![], vec![(0, 7)]]);
+
+        assert_eq!(errors_of(1), []);
+        assert_eq!(errors_of(2), [(0, 7)]);
     }
 
     #[test]

@@ -103,8 +103,10 @@ mod tests {
     fn links_start_down_and_alternate() {
         let mut active = started(flapping(5, 5), None);
         assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
+
         active.flap(0, false);
         assert_eq!(partitioned_links(&active), []);
+
         active.flap(0, true);
         assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
     }

@@ -87,7 +87,9 @@ mod tests {
             None,
         );
         let status = |from, to| active.link_state(HostId(from), HostId(to)).status();
-        assert_eq!([status(1, 2), status(2, 1)], [LinkStatus::Held; 2]);
+
+        assert_eq!(status(1, 2), LinkStatus::Held);
+        assert_eq!(status(2, 1), LinkStatus::Held);
         assert_eq!(status(1, 3), LinkStatus::Open { extra_ns: 0 });
     }
 }

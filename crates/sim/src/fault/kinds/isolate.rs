@@ -103,15 +103,18 @@ mod tests {
             partitioned_links(&started(isolate(false), Some(5))),
             both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5)])
         );
+
         let all = both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5), (5, 6), (5, 7)]);
         assert_eq!(partitioned_links(&started(isolate(true), Some(5))), all);
-        let site = partitioned_links(&started(
-            Isolate {
-                target: target("west"),
-                from_clients: false,
-            },
-            None,
-        ));
-        assert!(site.contains(&(4, 1)) && site.contains(&(7, 1)) && !site.contains(&(4, 5)) && !site.contains(&(6, 4)));
+
+        let isolate_west = Isolate {
+            target: target("west"),
+            from_clients: false,
+        };
+        let links = partitioned_links(&started(isolate_west, None));
+        assert!(links.contains(&(4, 1)), "a node of the site cannot reach other nodes");
+        assert!(links.contains(&(7, 1)), "the site's clients cannot reach other nodes");
+        assert!(!links.contains(&(4, 5)), "the site's nodes reach each other");
+        assert!(!links.contains(&(6, 4)), "other clients reach the site");
     }
 }

@@ -103,10 +103,10 @@ mod tests {
         let active = started(latency(7), None);
         let status = |from, to| active.link_state(HostId(from), HostId(to)).status();
         let slow = LinkStatus::Open { extra_ns: 7_000_000 };
-        assert_eq!(
-            [status(1, 4), status(5, 1), status(4, 5)],
-            [slow, slow, LinkStatus::Open { extra_ns: 0 }]
-        );
+
+        assert_eq!(status(1, 4), slow);
+        assert_eq!(status(5, 1), slow);
+        assert_eq!(status(4, 5), LinkStatus::Open { extra_ns: 0 });
     }
 
     #[test]

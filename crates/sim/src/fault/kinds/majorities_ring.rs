@@ -45,10 +45,12 @@ impl FaultDefinition for MajoritiesRing {
             "allowed: each of {} exactly once",
             topology.host_names[1..=topology.node_count].join(", ")
         );
+
         let mut seen = HostSet::EMPTY;
         for target in &self.order {
             let set = validator.resolve_hosts("order", std::slice::from_ref(target))?;
-            if set.len() != 1 || !set.difference(topology.all_nodes()).is_empty() {
+            let is_single_node = set.len() == 1 && set.difference(topology.all_nodes()).is_empty();
+            if !is_single_node {
                 return field_error("order", format!("`{}` is not a single node", target.0), help);
             }
             if !seen.intersection(set).is_empty() {
@@ -56,6 +58,7 @@ impl FaultDefinition for MajoritiesRing {
             }
             seen = seen.union(set);
         }
+
         if topology.node_count < MIN_NODES {
             return field_error(
                 "order",
@@ -63,6 +66,7 @@ impl FaultDefinition for MajoritiesRing {
                 "use `partition` instead",
             );
         }
+
         match topology.all_nodes().difference(seen).iter().next() {
             Some(missing) => field_error("order", format!("`{}` is missing", topology.host_name(missing)), help),
             None => Ok(()),
@@ -74,13 +78,16 @@ impl FaultDefinition for MajoritiesRing {
         // the node form a majority.
         let ring: Vec<HostSet> = self.order.iter().map(|target| resolver.resolve(target)).collect();
         let majority = ring.len() / 2 + 1;
+
         let mut links = resolver.empty_links();
         for (index, receiver) in ring.iter().enumerate() {
+            let first_neighbour = index + ring.len() - majority / 2;
             for step in majority..ring.len() {
-                let blocked_sender = ring[(index + ring.len() - majority / 2 + step) % ring.len()];
+                let blocked_sender = ring[(first_neighbour + step) % ring.len()];
                 links.add(blocked_sender, *receiver);
             }
         }
+
         FaultEffect::Partition(links)
     }
 
@@ -102,37 +109,32 @@ mod tests {
     use crate::fault::kinds::tests::{
         both_directions, partitioned_links, started, started_in, target, targets, validation_error,
     };
-    use crate::fault::topology::{SiteSpec, Topology};
+    use crate::fault::topology::Topology;
+    use crate::fault::topology::tests::site;
     use schism_trace::HostId;
 
     #[test]
     fn every_node_sees_a_different_majority() {
         for nodes in 3u16..=9 {
-            let site = SiteSpec {
-                name: "all".into(),
-                nodes,
-                has_clients: true,
-                is_witness: false,
-            };
-            let topology = Topology::from_sites([site]);
+            let topology = Topology::from_sites([site("all", nodes)]);
+            let client = HostId(nodes + 1);
             let order: Vec<Target> = topology.node_ids().map(|id| target(topology.host_name(id))).collect();
             let active = started_in(&topology, MajoritiesRing { order }, None);
-            let mut views: Vec<Vec<u16>> = Vec::new();
-            for to in topology.node_ids() {
-                let reachable_senders = topology
+
+            let mut views = Vec::new();
+            for node in topology.node_ids() {
+                let view: Vec<HostId> = topology
                     .node_ids()
-                    .filter(|from| !active.link_state(*from, to).partitioned)
-                    .map(|from| from.0)
+                    .filter(|from| !active.link_state(*from, node).partitioned)
                     .collect();
-                views.push(reachable_senders);
-                let client = HostId(nodes + 1);
-                assert!(!active.link_state(client, to).partitioned && !active.link_state(to, client).partitioned);
+                assert_eq!(view.len(), usize::from(nodes / 2 + 1), "{nodes}: {view:?}");
+                assert!(view.contains(&node));
+                views.push(view);
+
+                assert!(!active.link_state(client, node).partitioned);
+                assert!(!active.link_state(node, client).partitioned);
             }
-            assert!(
-                views.iter().all(|view| view.len() == usize::from(nodes / 2 + 1)),
-                "{nodes}: {views:?}"
-            );
-            assert!((0..views.len()).all(|index| views[index].contains(&(index as u16 + 1))));
+
             views.sort();
             views.dedup();
             assert_eq!(views.len(), usize::from(nodes));

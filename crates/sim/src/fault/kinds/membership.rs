@@ -76,10 +76,14 @@ impl FaultDefinition for Membership {
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
         let mut voters = sampler.shuffled_nodes();
+
         // The voters must include at least two nodes and a majority of all nodes. Some voter is then running whenever
         // only a minority of nodes is down.
         let max = voters.len() - 1;
-        voters.truncate(sampler.uniform_between((max / 2 + 1).max(2) as u64, max as u64) as usize);
+        let min = (max / 2 + 1).max(2);
+        let count = sampler.uniform_between(min as u64, max as u64);
+
+        voters.truncate(count as usize);
         Membership::from_voters(sorted_targets(voters))
     }
 
@@ -118,6 +122,7 @@ mod tests {
     fn voters_are_restored_when_fault_ends() {
         let mut active = started(Membership::from_voters(targets(&["n2", "west.nodes"])), None);
         assert_eq!(active.members().voters, [2, 4, 5].map(HostId).into_iter().collect());
+
         active.end(0);
         assert_eq!(active.members().voters, active.topology().all_nodes());
     }

@@ -32,6 +32,7 @@ impl fmt::Display for Messages {
         } else {
             kinds.join(", ")
         };
+
         write!(
             f,
             "{kinds} from {} to {} {}",
@@ -83,8 +84,10 @@ impl FaultDefinition for Messages {
                 "list each kind once",
             );
         }
+
         validator.resolve_optional_hosts("from", &self.from)?;
         validator.resolve_optional_hosts("to", &self.to)?;
+
         if self.chaos == MessageChaos::NONE {
             return field_error(
                 "fault",
@@ -103,6 +106,7 @@ impl FaultDefinition for Messages {
         };
         kinds.sort_unstable();
         kinds.dedup();
+
         let links = resolver.one_way_links(
             resolver.resolve_or_all_hosts(&self.from),
             resolver.resolve_or_all_hosts(&self.to),
@@ -123,11 +127,12 @@ impl FaultDefinition for Messages {
             MessageKind::Replicate,
         ];
         let kinds = if sampler.one_in(3) {
-            let kind = exchanges[sampler.uniform_between(0, exchanges.len() as u64 - 1) as usize];
+            let kind = sampler.choose(&exchanges);
             vec![kind, kind.reply()]
         } else {
             Vec::new()
         };
+
         let ranges = sampler.ranges;
         let chaos = MessageChaos {
             loss_ppm: sampler.uniform_in(ranges.loss_ppm) as u32,
@@ -136,6 +141,7 @@ impl FaultDefinition for Messages {
             duplicate_ppm: sampler.uniform_in(ranges.duplicate_ppm) as u32,
             jitter_ms: sampler.uniform_in(ranges.jitter_ms),
         };
+
         Messages {
             from: Vec::new(),
             to: Vec::new(),
@@ -149,13 +155,9 @@ impl FaultDefinition for Messages {
     }
 
     fn restrict_to(&self, remaining: &RemainingHosts) -> Option<Self> {
-        let (from, to) = (
-            remaining.map_targets_or_all(&self.from)?,
-            remaining.map_targets_or_all(&self.to)?,
-        );
         Some(Messages {
-            from,
-            to,
+            from: remaining.map_targets_or_all(&self.from)?,
+            to: remaining.map_targets_or_all(&self.to)?,
             ..self.clone()
         })
     }
@@ -196,7 +198,9 @@ mod tests {
         let faults = vec![Fault::new(0, None, kind)];
         let mut active = ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, baseline, 1000).unwrap();
         let chaos_at = |active: &ActiveFaults, from, to, kind| active.message_chaos(HostId(from), HostId(to), kind);
+
         assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), baseline);
+
         active.start(0, None);
         let both = MessageChaos {
             loss_ppm: 550_000,
@@ -208,6 +212,7 @@ mod tests {
         assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), both);
         assert_eq!(chaos_at(&active, 1, 7, MessageKind::VoteReply), baseline);
         assert_eq!(chaos_at(&active, 7, 1, MessageKind::Vote), baseline);
+
         active.end(0);
         assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), baseline);
     }
@@ -220,21 +225,20 @@ mod tests {
             kinds: vec![],
             chaos,
         };
+
         assert!(validation_error(messages(MessageChaos::NONE)).contains("no effect on any message"));
-        assert!(
-            validation_error(messages(MessageChaos {
-                loss_ppm: 1_000_001,
-                ..MessageChaos::NONE
-            }))
-            .contains("parts per million")
-        );
-        assert!(
-            validation_error(messages(MessageChaos {
-                reorder_ppm: 1,
-                ..MessageChaos::NONE
-            }))
-            .contains("requires a nonzero delay")
-        );
+
+        let excessive_loss = MessageChaos {
+            loss_ppm: 1_000_001,
+            ..MessageChaos::NONE
+        };
+        assert!(validation_error(messages(excessive_loss)).contains("parts per million"));
+
+        let reorder_without_delay = MessageChaos {
+            reorder_ppm: 1,
+            ..MessageChaos::NONE
+        };
+        assert!(validation_error(messages(reorder_without_delay)).contains("requires a nonzero delay"));
     }
 
     #[test]
@@ -250,6 +254,7 @@ mod tests {
             kinds: vec![MessageKind::Vote],
             chaos,
         };
+
         assert_eq!(
             kind.to_string(),
             "vote from all hosts to n1 1.5 % lost, up to 2 ms late"

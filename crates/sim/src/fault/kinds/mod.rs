@@ -66,11 +66,13 @@ impl PlaygroundMenuItem {
     pub const B: &'static str = "{b}";
 
     fn from_action<K: FaultDefinition + Into<FaultKind>>(action: &MenuAction<K>) -> PlaygroundMenuItem {
-        let [a, b] = [PlaygroundMenuItem::A, PlaygroundMenuItem::B].map(|end| Target(end.to_owned()));
+        let a = Target::from(PlaygroundMenuItem::A);
+        let b = Target::from(PlaygroundMenuItem::B);
         let (on, label, fault): (_, _, FaultKind) = match action {
             MenuAction::Link(label, fault) => ("link", label, fault(a, b).into()),
             MenuAction::Node(label, fault) => ("node", label, fault(a).into()),
         };
+
         PlaygroundMenuItem {
             on,
             label,
@@ -198,7 +200,9 @@ macro_rules! kinds {
            /// possible with those hosts, returns its simplified partition instead. Returns `None` if the fault affects
            /// none of the remaining hosts.
            pub fn restrict_to(&self, remaining_hosts: &RemainingHosts) -> Option<FaultKind> {
-               let same = match self { $(FaultKind::$Kind(definition) => definition.restrict_to(remaining_hosts).map(FaultKind::$Kind),)* };
+                let same = match self {
+                    $(FaultKind::$Kind(definition) => definition.restrict_to(remaining_hosts).map(FaultKind::$Kind),)*
+                };
                same.or_else(|| self.simplified_partition()?.restrict_to(remaining_hosts))
            }
 

@@ -31,15 +31,17 @@ pub struct PowerLoss {
 
 impl fmt::Display for PowerLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "power loss of {}{}",
-            self.target.0,
-            if self.torn { ", torn writes" } else { "" }
-        )?;
-        self.at_operation
-            .map_or(Ok(()), |n| write!(f, ", at disk operation {n}"))?;
-        f.write_str(if self.from_seek { " after a seek" } else { "" })
+        write!(f, "power loss of {}", self.target.0)?;
+        if self.torn {
+            f.write_str(", torn writes")?;
+        }
+        if let Some(n) = self.at_operation {
+            write!(f, ", at disk operation {n}")?;
+        }
+        if self.from_seek {
+            f.write_str(" after a seek")?;
+        }
+        Ok(())
     }
 }
 
@@ -77,7 +79,7 @@ impl FaultDefinition for PowerLoss {
         validate_disk_operation_number(self.at_operation)?;
         if self.from_seek && self.at_operation.is_none() {
             let help = "set `at_operation` to choose which operation after the seek loses power";
-            return Err(("from_seek", "`from_seek` requires `at_operation`".into(), help.into()));
+            return field_error("from_seek", "`from_seek` requires `at_operation`", help);
         }
         validator.validate_node_or_role(&self.target)
     }
@@ -103,19 +105,25 @@ impl FaultDefinition for PowerLoss {
         } else {
             None
         };
-        let (target, torn) = (sampler.random_node_or_role(), sampler.one_in(2));
+        let mut loss = PowerLoss {
+            target: sampler.random_node_or_role(),
+            torn: sampler.one_in(2),
+            at_operation,
+            from_seek: false,
+        };
+
         // Torn writes do the most damage right after a seek. Seeks are rare, so three in four power losses with torn
         // writes wait for one. The choice is derived from `n`, because sampling another value would change the rest of
         // the schedule.
-        let near_seek = at_operation
-            .filter(|n| torn && n % 4 != 0)
-            .map(|n| 1 + n / 4 % OPERATIONS_AFTER_SEEK);
-        PowerLoss {
-            target,
-            torn,
-            at_operation: near_seek.or(at_operation),
-            from_seek: near_seek.is_some(),
+        if let Some(n) = at_operation
+            && loss.torn
+            && n % 4 != 0
+        {
+            loss.at_operation = Some(1 + (n / 4) % OPERATIONS_AFTER_SEEK);
+            loss.from_seek = true;
         }
+
+        loss
     }
 
     single_target!();
@@ -149,6 +157,7 @@ mod tests {
                 ..DiskState::default()
             }
         );
+
         let mut deferred = started(power_loss(false, Some(3)), None);
         assert_eq!(deferred.process_state(HostId(2)), ProcessState::Running);
         assert_eq!(
@@ -162,6 +171,7 @@ mod tests {
                 ..DiskState::default()
             }
         );
+
         deferred.apply_deferred_power_loss(0);
         assert_eq!(deferred.process_state(HostId(2)), ProcessState::PoweredOff);
         assert_eq!(deferred.disk_state(HostId(2)), DiskState::default());

@@ -6,8 +6,8 @@ use crate::fault::combined_effects::DiskState;
 use crate::fault::definition::{FieldDescriptor, NemesisPolicy, NodeImpact};
 use crate::fault::nemesis::Nemesis;
 use crate::fault::schedule::{Fault, FaultSchedule, MessageChaos};
-use crate::fault::schedule_validation::validate_schedule;
-use crate::fault::topology::tests::two_sites;
+use crate::fault::schedule_validation::{ScheduleError, validate_schedule};
+use crate::fault::topology::tests::{site, two_sites};
 use crate::fault::topology::{SiteSpec, TargetRole, Topology};
 use schism_trace::HostId;
 use serde_json::{Map, Value, json};
@@ -58,9 +58,9 @@ pub(crate) fn validation_error(kind: impl Into<FaultKind>) -> String {
         .to_string()
 }
 
-fn validate_kind(kind: &FaultKind, topology: &Topology) -> Result<(), String> {
+fn validate_kind(kind: &FaultKind, topology: &Topology) -> Result<(), ScheduleError> {
     let fault = Fault::new(0, None, kind.clone());
-    validate_schedule(&[fault], topology, 1000).map_err(|error| error.to_string())
+    validate_schedule(&[fault], topology, 1000)
 }
 
 /// Returns sampled faults of the given kind.
@@ -83,17 +83,43 @@ fn to_json_object(kind: &FaultKind) -> Map<String, Value> {
     serde_json::to_value(kind).unwrap().as_object().unwrap().clone()
 }
 
-fn from_json_object(object: Map<String, Value>) -> Result<FaultKind, String> {
-    serde_json::from_value(Value::Object(object)).map_err(|error| error.to_string())
+fn from_json_object(object: Map<String, Value>) -> serde_json::Result<FaultKind> {
+    serde_json::from_value(Value::Object(object))
 }
 
-/// Calls `visit` on every string in `value`.
-fn for_each_string(value: &mut Value, visit: &mut dyn FnMut(&mut String)) {
+/// Returns the strings in a JSON string or in nested arrays.
+fn strings_mut(value: &mut Value) -> Vec<&mut String> {
     match value {
-        Value::String(name) => visit(name),
-        Value::Array(values) => values.iter_mut().for_each(|value| for_each_string(value, visit)),
-        _ => {}
+        Value::String(name) => vec![name],
+        Value::Array(values) => values.iter_mut().flat_map(strings_mut).collect(),
+        _ => Vec::new(),
     }
+}
+
+/// Returns the names in one field of a serialized fault.
+fn names_mut<'a>(object: &'a mut Map<String, Value>, field: &FieldDescriptor) -> Vec<&'a mut String> {
+    object.get_mut(field.name).map(strings_mut).unwrap_or_default()
+}
+
+/// Returns a copy of `kind` in which every target is `nobody`.
+fn with_unknown_targets(kind: &FaultKind) -> FaultKind {
+    let mut object = to_json_object(kind);
+    for field in kind.descriptor().fields.iter().filter(|field| holds_targets(field)) {
+        for name in names_mut(&mut object, field) {
+            *name = "nobody".into();
+        }
+    }
+
+    from_json_object(object).unwrap()
+}
+
+/// Returns a copy of `kind` in which the first target of `field` is `@leader`, or `None` if the field has no target.
+fn with_leader_in(kind: &FaultKind, field: &FieldDescriptor) -> Option<FaultKind> {
+    let mut object = to_json_object(kind);
+    let first = names_mut(&mut object, field).into_iter().next()?;
+    *first = "@leader".into();
+
+    Some(from_json_object(object).unwrap())
 }
 
 fn holds_targets(field: &FieldDescriptor) -> bool {
@@ -104,10 +130,8 @@ fn holds_targets(field: &FieldDescriptor) -> bool {
 fn target_names(kind: &FaultKind) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for field in kind.descriptor().fields.iter().filter(|field| holds_targets(field)) {
-        if let Some(value) = to_json_object(kind).get_mut(field.name) {
-            for_each_string(value, &mut |name| {
-                names.insert(name.clone());
-            });
+        for name in names_mut(&mut to_json_object(kind), field) {
+            names.insert(name.clone());
         }
     }
     names
@@ -120,12 +144,11 @@ fn kind_name_matches_module_and_serialized_name() {
         FaultKind::NAMES.iter().collect::<BTreeSet<_>>().len(),
         FaultKind::NAMES.len()
     );
+
     for descriptor in FaultKind::DESCRIPTORS {
         for kind in examples(descriptor, &two_sites()) {
-            assert_eq!(
-                (kind.name(), &to_json_object(&kind)["fault"]),
-                (descriptor.name, &json!(descriptor.name))
-            );
+            assert_eq!(kind.name(), descriptor.name);
+            assert_eq!(to_json_object(&kind)["fault"], json!(descriptor.name));
         }
     }
 }
@@ -138,26 +161,16 @@ fn every_kind_is_validated() {
         has_clients: false,
         is_witness: false,
     };
+
     for topology in [two_sites(), Topology::from_sites([five_nodes])] {
         for descriptor in FaultKind::DESCRIPTORS {
             for kind in examples(descriptor, &topology) {
                 assert_eq!(validate_kind(&kind, &topology), Ok(()), "{kind:?}");
-                let unknown_target = {
-                    let mut object = to_json_object(&kind);
-                    for field in descriptor.fields.iter().filter(|field| holds_targets(field)) {
-                        if let Some(value) = object.get_mut(field.name) {
-                            for_each_string(value, &mut |name| *name = "nobody".into());
-                        }
-                    }
-                    from_json_object(object).unwrap()
-                };
+
                 if !target_names(&kind).is_empty() {
-                    assert!(
-                        validate_kind(&unknown_target, &topology)
-                            .unwrap_err()
-                            .contains("`nobody`"),
-                        "{unknown_target:?}"
-                    );
+                    let invalid = with_unknown_targets(&kind);
+                    let error = validate_kind(&invalid, &topology).unwrap_err();
+                    assert!(error.to_string().contains("`nobody`"), "{invalid:?}");
                 }
             }
         }
@@ -171,20 +184,15 @@ fn declared_fields_match_serialized_fields() {
         let examples = examples(descriptor, &two_sites());
         for kind in &examples {
             let serialized = to_json_object(kind);
-            assert!(
-                serialized
-                    .keys()
-                    .all(|key| key == "fault" || declared.contains(&key.as_str())),
-                "{serialized:?}"
-            );
-            assert_eq!(from_json_object(serialized.clone()).as_ref(), Ok(kind));
+            for key in serialized.keys().filter(|key| *key != "fault") {
+                assert!(declared.contains(&key.as_str()), "{serialized:?}");
+            }
+            assert_eq!(from_json_object(serialized.clone()).unwrap(), *kind);
+
             let mut with_unknown_field = serialized;
             with_unknown_field.insert("ponies".into(), json!(1));
-            assert!(
-                from_json_object(with_unknown_field).unwrap_err().contains("ponies"),
-                "{}",
-                descriptor.name
-            );
+            let error = from_json_object(with_unknown_field).unwrap_err();
+            assert!(error.to_string().contains("ponies"), "{}", descriptor.name);
         }
     }
 }
@@ -196,8 +204,9 @@ fn every_number_except_a_clock_offset_has_an_upper_bound() {
         for field in descriptor.fields.iter().filter(|field| field.name != "offset_ms") {
             let mut object = example.clone();
             object.insert(field.name.into(), json!(86_400_001));
-            let result = from_json_object(object).and_then(|kind| validate_kind(&kind, &two_sites()));
-            assert!(result.is_err(), "{}: {}", descriptor.name, field.name);
+
+            let is_accepted = from_json_object(object).is_ok_and(|kind| validate_kind(&kind, &two_sites()).is_ok());
+            assert!(!is_accepted, "{}: {}", descriptor.name, field.name);
         }
     }
 }
@@ -211,20 +220,12 @@ fn roles_are_accepted_where_declared() {
             .iter()
             .find(|kind| target_names(kind).iter().all(|name| !name.starts_with('@')));
         let plain = plain.unwrap_or_else(|| panic!("{}: no example without a role", descriptor.name));
+
         for field in descriptor.fields.iter().filter(|field| holds_targets(field)) {
-            let mut object = to_json_object(plain);
-            let mut is_changed = false;
-            if let Some(value) = object.get_mut(field.name) {
-                for_each_string(value, &mut |name| {
-                    if !std::mem::replace(&mut is_changed, true) {
-                        *name = "@leader".into();
-                    }
-                });
-            }
-            if !is_changed {
+            let Some(kind) = with_leader_in(plain, field) else {
                 continue;
-            }
-            let kind = from_json_object(object).unwrap();
+            };
+
             match validate_kind(&kind, &two_sites()) {
                 Ok(()) => {
                     assert!(field.accepts_role, "{kind}");
@@ -233,7 +234,7 @@ fn roles_are_accepted_where_declared() {
                 Err(error) => {
                     assert!(!field.accepts_role, "{error}");
                     let kinds = FaultKind::kinds_with_roles().join(", ");
-                    assert!(error.ends_with(&format!("roles only in {kinds}")), "{error}");
+                    assert!(error.help.ends_with(&format!("roles only in {kinds}")), "{error}");
                 }
             }
         }
@@ -244,93 +245,73 @@ fn roles_are_accepted_where_declared() {
 fn every_kind_has_a_distinct_description() {
     let mut seen = BTreeSet::new();
     for descriptor in FaultKind::DESCRIPTORS {
-        assert!(
-            !descriptor.summary.is_empty() && !descriptor.title.is_empty() && descriptor.title.len() <= 14,
-            "{}",
-            descriptor.name
-        );
-        for kind in examples(descriptor, &two_sites()).iter().take(1) {
-            let description = kind.to_string();
-            target_names(kind)
-                .iter()
-                .for_each(|name| assert!(description.contains(name.as_str()), "{description}: {name}"));
-            assert!(
-                seen.insert(description.clone()),
-                "two kinds have the description {description}"
-            );
+        assert!(!descriptor.summary.is_empty(), "{}", descriptor.name);
+        assert!((1..=14).contains(&descriptor.title.len()), "{}", descriptor.name);
+
+        let kind = &examples(descriptor, &two_sites())[0];
+        let description = kind.to_string();
+        for name in target_names(kind) {
+            assert!(description.contains(&name), "{description}: {name}");
         }
+
+        let is_new = seen.insert(description.clone());
+        assert!(is_new, "two kinds have the description {description}");
     }
+}
+
+/// Returns the kinds of fault in 20 schedules of `nemesis`.
+fn generated_kinds(nemesis: &Nemesis) -> BTreeSet<FaultKindId> {
+    let faults = (0..20).flat_map(|seed| nemesis.generate(&two_sites(), seed));
+    faults.map(|fault| fault.kind.id()).collect()
 }
 
 #[test]
 fn every_kind_follows_its_nemesis_policy() {
+    let default_kinds = generated_kinds(&Nemesis::default());
+
     for kind in FaultKindId::ALL {
         let descriptor = kind.descriptor();
+        if let NemesisPolicy::Never(reason) = descriptor.nemesis_policy {
+            assert!(!reason.is_empty());
+            assert!(!Nemesis::possible_kinds(&two_sites()).contains(kind));
+            continue;
+        }
+
+        let is_default = descriptor.nemesis_policy == NemesisPolicy::ByDefault;
+        assert_eq!(default_kinds.contains(kind), is_default, "{kind}");
+
         let nemesis = Nemesis {
             kinds: vec![*kind],
             ..Nemesis::default()
         };
-        if let NemesisPolicy::Never(reason) = descriptor.nemesis_policy {
-            assert!(!reason.is_empty() && !Nemesis::possible_kinds(&two_sites()).contains(kind));
-            continue;
-        }
-        let sampled: Vec<Fault> = (0..20).flat_map(|seed| nemesis.generate(&two_sites(), seed)).collect();
-        assert!(
-            sampled.iter().any(|fault| fault.kind.name() == descriptor.name),
-            "{}",
-            descriptor.name
-        );
+        let generated = generated_kinds(&nemesis);
+        assert!(generated.contains(kind), "{kind}");
         // The nemesis falls back to latency if too many nodes would be down.
         assert!(
-            sampled
-                .iter()
-                .all(|fault| [descriptor.name, "latency"].contains(&fault.kind.name())),
-            "{}",
-            descriptor.name
+            generated.is_subset(&BTreeSet::from([*kind, FaultKindId::Latency])),
+            "{kind}"
         );
-        let by_default = (0..20).flat_map(|seed| Nemesis::default().generate(&two_sites(), seed));
-        let is_generated = by_default
-            .map(|fault| fault.kind.name())
-            .any(|name| name == descriptor.name);
-        assert_eq!(
-            is_generated,
-            descriptor.nemesis_policy == NemesisPolicy::ByDefault,
-            "{}",
-            descriptor.name
-        );
-        let too_few = SiteSpec {
-            name: "a".into(),
-            nodes: descriptor.min_nodes as u16 - 1,
-            has_clients: true,
-            is_witness: false,
-        };
+
         // Patterns may inject a fault into a single node, although no majority then remains.
+        let too_few = site("a", descriptor.min_nodes as u16 - 1);
         let is_local = too_few.nodes == 1 && !descriptor.family.affects_links();
         let is_possible = Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(kind);
-        assert_eq!(is_possible, is_local, "{}", descriptor.name);
+        assert_eq!(is_possible, is_local, "{kind}");
     }
 }
 
 /// After a node is removed, the fault is still valid and no longer targets that node.
 #[test]
 fn every_kind_can_be_restricted_to_fewer_hosts() {
-    let site = |name: &str, nodes| SiteSpec {
-        name: name.into(),
-        nodes,
-        has_clients: true,
-        is_witness: false,
-    };
     let smaller = Topology::from_sites([site("east", 3), site("west", 1)]);
     let without_n5 = |target: &Target| smaller.parse_target(target).is_ok().then(|| target.clone());
+
     for descriptor in FaultKind::DESCRIPTORS {
         let mut survivors = 0;
         for kind in examples(descriptor, &two_sites()) {
-            assert_eq!(
-                kind.restrict_to(&RemainingHosts(&|target| Some(target.clone())))
-                    .as_ref(),
-                Some(&kind),
-                "a fault is unchanged if all hosts remain"
-            );
+            let with_all_hosts = kind.restrict_to(&RemainingHosts(&|target| Some(target.clone())));
+            assert_eq!(with_all_hosts.as_ref(), Some(&kind));
+
             if let Some(restricted) = kind.restrict_to(&RemainingHosts(&without_n5)) {
                 assert_eq!(
                     validate_kind(&restricted, &smaller),
@@ -339,21 +320,23 @@ fn every_kind_can_be_restricted_to_fewer_hosts() {
                 );
                 survivors += 1;
             }
-            match kind.restrict_to(&RemainingHosts(&|_| None)) {
-                Some(restricted) => {
-                    assert!(
-                        target_names(&kind).is_empty() && restricted == kind,
-                        "{kind} became {restricted}"
-                    )
-                }
-                None => assert!(!target_names(&kind).is_empty(), "{kind}"),
+
+            // Only a fault that names no target survives the removal of all hosts.
+            let without_hosts = kind.restrict_to(&RemainingHosts(&|_| None));
+            if target_names(&kind).is_empty() {
+                assert_eq!(without_hosts.as_ref(), Some(&kind));
+            } else {
+                assert_eq!(without_hosts, None, "{kind}");
             }
+
             let renamed = kind
                 .restrict_to(&RemainingHosts(&|target| Some(Target(format!("{}-new", target.0)))))
                 .unwrap();
             let expected: BTreeSet<String> = target_names(&kind).iter().map(|name| format!("{name}-new")).collect();
-            assert_eq!((target_names(&renamed), renamed.name()), (expected, descriptor.name));
+            assert_eq!(target_names(&renamed), expected);
+            assert_eq!(renamed.name(), descriptor.name);
         }
+
         assert!(survivors > 0, "{} never survives", descriptor.name);
     }
 }
@@ -381,25 +364,33 @@ fn declared_family_and_impact_match_effect() {
     for descriptor in FaultKind::DESCRIPTORS {
         for kind in examples(descriptor, &two_sites()) {
             let active = started(kind.clone(), Some(1));
+
             let is_stopped = (1..=5).any(|host| active.process_state(HostId(host)) != ProcessState::Running);
             let waits = (1..=5).any(|host| active.disk_state(HostId(host)).power_loss_at.is_some());
             assert_eq!(is_stopped || waits, descriptor.impact == NodeImpact::Stopped, "{kind}");
+
             assert_eq!(
                 !partitioned_links(&active).is_empty(),
                 descriptor.family == FaultFamily::Partition,
                 "{kind}"
             );
-            let is_affected = (1..=5).any(|host| active.disk_state(HostId(host)) != Default::default());
-            assert!(!is_affected || descriptor.family == FaultFamily::Disk, "{kind}");
-            let is_affected = (1..=5).any(|host| active.clock_state(HostId(host)) != Default::default());
-            assert_eq!(is_affected, descriptor.family == FaultFamily::Clock, "{kind}");
+
+            let affects_disk = (1..=5).any(|host| active.disk_state(HostId(host)) != Default::default());
+            if affects_disk {
+                assert_eq!(descriptor.family, FaultFamily::Disk, "{kind}");
+            }
+
+            let affects_clock = (1..=5).any(|host| active.clock_state(HostId(host)) != Default::default());
+            assert_eq!(affects_clock, descriptor.family == FaultFamily::Clock, "{kind}");
         }
     }
 }
 
 #[test]
 fn disk_faults_affect_only_their_target() {
-    let (n2, healthy) = (|| target("n2"), DiskState::default());
+    let n2 = || target("n2");
+    let healthy = DiskState::default();
+
     let cases: [(FaultKind, DiskState); 6] = [
         (
             SlowDisk {
@@ -447,45 +438,30 @@ fn disk_faults_affect_only_their_target() {
             },
         ),
     ];
+
     for (kind, state) in cases {
         let active = started(kind.clone(), None);
-        assert_eq!(
-            [1, 2].map(|host| active.disk_state(HostId(host))),
-            [healthy, state],
-            "{kind}"
-        );
+        assert_eq!(active.disk_state(HostId(1)), healthy, "{kind}");
+        assert_eq!(active.disk_state(HostId(2)), state, "{kind}");
     }
 }
 
 #[test]
 fn menu_items_create_valid_faults() {
     for entry in FaultKind::catalogue() {
-        for PlaygroundMenuItem {
-            on,
-            label: description,
-            fault,
-            ..
-        } in entry.clicks
-        {
-            let placeholders: &[&str] = if on == "link" {
-                &[PlaygroundMenuItem::A, PlaygroundMenuItem::B]
-            } else {
-                &[PlaygroundMenuItem::A]
-            };
-            assert_eq!(
-                target_names(&fault),
-                placeholders
-                    .iter()
-                    .map(|placeholder| (*placeholder).to_owned())
-                    .collect(),
-                "{description}"
-            );
+        for PlaygroundMenuItem { on, label, fault, .. } in entry.clicks {
+            let mut placeholders = BTreeSet::from([PlaygroundMenuItem::A.to_owned()]);
+            if on == "link" {
+                placeholders.insert(PlaygroundMenuItem::B.to_owned());
+            }
+            assert_eq!(target_names(&fault), placeholders, "{label}");
+
             let filled = serde_json::to_string(&fault)
                 .unwrap()
                 .replace(PlaygroundMenuItem::A, "n1")
                 .replace(PlaygroundMenuItem::B, "n2");
             let fault: FaultKind = serde_json::from_str(&filled).unwrap();
-            assert_eq!(validate_kind(&fault, &two_sites()), Ok(()), "{description}");
+            assert_eq!(validate_kind(&fault, &two_sites()), Ok(()), "{label}");
         }
     }
 }
