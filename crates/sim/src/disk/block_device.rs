@@ -73,8 +73,13 @@ impl BlockDevice for MemoryDevice {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let (bytes, from) = (lock(&self.0), offset as usize);
-        out.copy_from_slice(bytes.get(from..from + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?);
+        let bytes = lock(&self.0);
+        let start = offset as usize;
+        let stored = bytes
+            .get(start..start + out.len())
+            .ok_or(io::ErrorKind::UnexpectedEof)?;
+
+        out.copy_from_slice(stored);
         Ok(())
     }
 
@@ -88,10 +93,14 @@ impl BlockDevice for MemoryDevice {
     }
 
     fn write(&self, offset: u64, new: &[u8]) -> io::Result<()> {
-        let (mut bytes, at) = (lock(&self.0), offset as usize);
-        let end = bytes.len().max(at + new.len());
-        bytes.resize(end, 0);
-        bytes[at..at + new.len()].copy_from_slice(new);
+        let start = offset as usize;
+        let end = start + new.len();
+
+        let mut bytes = lock(&self.0);
+        if bytes.len() < end {
+            bytes.resize(end, 0);
+        }
+        bytes[start..end].copy_from_slice(new);
         Ok(())
     }
 }

@@ -4,6 +4,7 @@
 use crate::environment::{Diagnosis, Feature};
 use std::path::Path;
 use std::process::Command;
+use std::{fmt, io};
 
 /// The `unshare` options that create the namespaces and tie the child's lifetime to its parent.
 const NAMESPACE_ARGS: [&str; 6] = [
@@ -23,9 +24,10 @@ const USER_NAMESPACE_ARGS: [&str; 2] = ["--user", "--map-root-user"];
 /// kills `program`, and the kernel kills the rest of the PID namespace when its first process exits.
 pub fn sandboxed_command(program: &Path, role: &str, with_user_namespace: bool) -> Command {
     let mut command = Command::new("setpriv");
-    command
-        .args(["--pdeathsig", "KILL", "unshare"])
-        .args(with_user_namespace.then_some(USER_NAMESPACE_ARGS).into_iter().flatten());
+    command.args(["--pdeathsig", "KILL", "unshare"]);
+    if with_user_namespace {
+        command.args(USER_NAMESPACE_ARGS);
+    }
     command.args(NAMESPACE_ARGS).arg(program).arg(role);
     command
 }
@@ -40,16 +42,42 @@ pub fn mount_namespace_command(program: &Path) -> Command {
 /// Checks that [`mount_namespace_command`] works on this machine.
 ///
 /// # Errors
-/// Returns a message with a [`Diagnosis`] if `unshare` is missing or not permitted.
-pub fn check_can_mount() -> Result<(), String> {
-    match mount_namespace_command(Path::new("true")).output() {
-        Ok(output) if output.status.success() => Ok(()),
-        Ok(output) => Err(explain_mount_error(String::from_utf8_lossy(&output.stderr).trim())),
-        Err(error) => Err(explain_mount_error(format!("cannot run `unshare`: {error}"))),
+/// Returns an error if `unshare` is missing or not permitted.
+pub fn check_can_mount() -> Result<(), MountError> {
+    let output = mount_namespace_command(Path::new("true"))
+        .output()
+        .map_err(MountError::UnshareUnavailable)?;
+    if output.status.success() {
+        return Ok(());
     }
+
+    let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    Err(MountError::UnshareFailed { stderr })
 }
 
-/// Returns the message for a data directory that cannot be mounted.
-pub(crate) fn explain_mount_error(error: impl std::fmt::Display) -> String {
-    Diagnosis::new(Feature::DataDir).explain(format!("host.data_dir() cannot mount a file system: {error}"))
+/// The error for a data directory that cannot be mounted. Its message includes a [`Diagnosis`] of the machine.
+#[derive(Debug, thiserror::Error)]
+pub enum MountError {
+    /// `unshare` could not be started.
+    UnshareUnavailable(io::Error),
+    /// `unshare` could not create the namespaces.
+    UnshareFailed {
+        /// Its error output.
+        stderr: String,
+    },
+    /// The mount point could not be created, or the kernel refused the mount.
+    Io(io::Error),
+}
+
+impl fmt::Display for MountError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cause = match self {
+            MountError::UnshareUnavailable(error) => format!("cannot run `unshare`: {error}"),
+            MountError::UnshareFailed { stderr } => stderr.clone(),
+            MountError::Io(error) => error.to_string(),
+        };
+
+        let message = format!("host.data_dir() cannot mount a file system: {cause}");
+        f.write_str(&Diagnosis::new(Feature::DataDir).explain(message))
+    }
 }

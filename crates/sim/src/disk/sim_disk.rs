@@ -37,6 +37,11 @@ use std::time::Duration;
 /// The latency of a sync on a healthy disk.
 const SYNC_LATENCY: Duration = Duration::from_millis(1);
 
+// These salts make the disk's random decisions independent. Their bytes spell `tear`, `dama` and `bits`.
+const TORN_WRITE_SALT: u64 = 0x7465_6172;
+const DAMAGE_SALT: u64 = 0x6461_6d61;
+const BIT_FLIP_SALT: u64 = 0x6269_7473;
+
 /// The disk of a host, which outlives the host's processes.
 pub(crate) struct Disk {
     host: HostId,
@@ -112,7 +117,11 @@ impl Disk {
     /// Returns the durable content, unless the disk is off or has lost a sync.
     pub(crate) fn durable_copy(&self) -> Option<MemoryDevice> {
         let state = lock(&self.state);
-        (!state.is_off && !state.has_lost_sync).then(|| MemoryDevice::new(state.content.durable_bytes()))
+        if state.is_off || state.has_lost_sync {
+            return None;
+        }
+
+        Some(MemoryDevice::new(state.content.durable_bytes()))
     }
 
     /// Returns the number of writes and syncs so far, provided that all writes are durable.
@@ -155,9 +164,12 @@ impl Disk {
     /// Detaches the disk from its process and erases it.
     pub(crate) fn wipe(&self) {
         self.detach();
+
         let mut state = lock(&self.state);
-        (state.content, state.wipes) = (Content::default(), state.wipes + 1);
+        state.content = Content::default();
+        state.wipes += 1;
         drop(state);
+
         self.data_dir.wipe();
     }
 
@@ -170,24 +182,34 @@ impl Disk {
     /// Simulates a power loss.
     pub(crate) fn power_off(&self, torn: bool) {
         self.processes.set_halted(self.host, true);
-        let mut guard = lock(&self.state);
-        let state = &mut *guard;
+
+        let mut state = lock(&self.state);
         state.detach();
-        if std::mem::replace(&mut state.is_off, true) {
+        if state.is_off {
             return;
         }
+        state.is_off = true;
         state.power_losses += 1;
-        let (now, horizon) = (state.counter.operation_count(), DurableHorizon::synced_at(state.synced));
-        let seed = torn.then(|| rng::hash(self.context.seed(), &[0x7465_6172, u64::from(self.host.0), now]));
-        let lost = state
-            .content
-            .lose_power(&seed.map_or(horizon, |seed| horizon.with_torn_journal(seed, now)), seed);
-        drop(guard);
+
+        let horizon = DurableHorizon::synced_at(state.synced);
+        let lost = if torn {
+            let now = state.counter.operation_count();
+            let seed = rng::hash(self.context.seed(), &[TORN_WRITE_SALT, u64::from(self.host.0), now]);
+            state
+                .content
+                .lose_power(&horizon.with_torn_journal(seed, now), Some(seed))
+        } else {
+            state.content.lose_power(&horizon, None)
+        };
+        drop(state);
+
         if lost.changes > 0 {
             self.context
                 .report_lost_data(self.host, format!("the disk lost {lost}"));
         }
-        let lost = lost.changes as u32 + self.data_dir.power_off(torn);
+
+        let lost_in_data_dir = self.data_dir.power_off(torn);
+        let lost = lost.changes as u32 + lost_in_data_dir;
         self.context.recorder().record(self.host, EventKind::PowerOff { lost });
         (self.on_power_loss)();
     }
@@ -203,12 +225,16 @@ impl Disk {
     /// Applies `corrupt_file` faults.
     fn damage(&self, faults: Vec<(FaultSubject, CorruptFile)>) {
         for (index, (fault, CorruptFile { file, truncate, .. })) in (0..).zip(faults) {
-            let random = rng::hash(
-                self.context.seed(),
-                &[0x6461_6d61, self.host.0.into(), self.context.recorder().now_ns(), index],
-            );
-            let damage_device = || file.is_empty() && lock(&self.state).content.damage(random, truncate);
-            if !self.data_dir.damage(&file, random, truncate) && !damage_device() {
+            let now_ns = self.context.recorder().now_ns();
+            let random = rng::hash(self.context.seed(), &[DAMAGE_SALT, self.host.0.into(), now_ns, index]);
+
+            let mut is_damaged = self.data_dir.damage(&file, random, truncate);
+            // The block device has no name, so only a fault that names no file can damage it.
+            if !is_damaged && file.is_empty() {
+                is_damaged = lock(&self.state).content.damage(random, truncate);
+            }
+
+            if !is_damaged {
                 let reason = format!(
                     "corrupt_file has no effect: no file of {} that has data matches `{file}`",
                     self.host
@@ -224,12 +250,13 @@ impl Disk {
 
     /// Counts a write or sync and decides its outcome. `written` is the byte range of a write.
     fn record_operation(&self, faults: &DiskState, written: Option<Range<u64>>) -> IoOutcome {
-        let errors: BTreeMap<u32, u64> = match faults.has_single_errors {
-            true => self
-                .context
-                .with_active_faults(|active| active.single_operation_disk_errors(self.host).collect()),
-            false => BTreeMap::new(),
+        let errors: BTreeMap<u32, u64> = if faults.has_single_errors {
+            self.context
+                .with_active_faults(|active| active.single_operation_disk_errors(self.host).collect())
+        } else {
+            BTreeMap::new()
         };
+
         let mut state = lock(&self.state);
         state.counter.set_faults(&errors, faults.power_loss_at);
         state.counter.record(written.map(|range| (0, range)))
@@ -245,13 +272,24 @@ impl Disk {
             }
             IoOutcome::PowerLost => {
                 self.power_off(faults.torn);
-                faults
-                    .power_loss_at
-                    .iter()
-                    .for_each(|point| self.processes.push_power_loss(point.fault_id));
+                if let Some(point) = faults.power_loss_at {
+                    self.processes.push_power_loss(point.fault_id);
+                }
                 Err(io::Error::other("simulated power loss"))
             }
         }
+    }
+
+    /// Flips one bit in the result of the read with number `read`, with a probability of `ppm`.
+    fn maybe_flip_bit(&self, bytes: &mut [u8], read: u64, ppm: u32) {
+        let sample = rng::hash(self.context.seed(), &[BIT_FLIP_SALT, u64::from(self.host.0), read]);
+        if !rng::bernoulli(sample, ppm) {
+            return;
+        }
+
+        let bit = rng::scale_below(rng::hash(sample, &[1]), bytes.len() as u64 * 8) as usize;
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        self.context.report_disk_failure(self.host);
     }
 }
 
@@ -274,6 +312,7 @@ impl DiskFile {
         if lock(&self.disk.state).process != self.process || self.disk.processes.is_halted(self.disk.host) {
             return Err(io::Error::other("simulated process crash"));
         }
+
         let faults = self.disk.faults();
         if faults.fails {
             self.disk.context.report_disk_failure(self.disk.host);
@@ -297,17 +336,21 @@ impl DiskFile {
                 .and_then(|range| content.next_hole(range.start));
             end > content.length() || first_hole.is_some_and(|hole| hole < end)
         };
+
         if faults.full && needs_space(&lock(&self.disk.state).content) {
             self.disk.context.report_disk_failure(self.disk.host);
             return Err(io::Error::from(io::ErrorKind::StorageFull));
         }
+
         let outcome = self.disk.record_operation(&faults, written);
         // If torn writes are enabled, a write that is interrupted by a power loss may partly reach the disk.
-        if outcome == IoOutcome::Done || outcome == IoOutcome::PowerLost && faults.torn {
+        let reaches_disk = outcome == IoOutcome::Done || (outcome == IoOutcome::PowerLost && faults.torn);
+        if reaches_disk {
             let mut state = lock(&self.disk.state);
             let now = state.counter.operation_count();
             change(&mut state.content, now);
         }
+
         self.disk.apply_outcome(outcome, &faults)
     }
 }
@@ -325,20 +368,14 @@ impl BlockDevice for DiskFile {
         if offset + length > state.content.length() {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
         }
+
         let mut bytes = Vec::with_capacity(out.len());
         state.content.read(offset, length, &mut bytes);
         out.copy_from_slice(&bytes);
         state.reads += 1;
+
         if faults.corrupt_ppm > 0 && !out.is_empty() {
-            let sample = rng::hash(
-                self.disk.context.seed(),
-                &[0x6269_7473, u64::from(self.disk.host.0), state.reads],
-            );
-            if rng::bernoulli(sample, faults.corrupt_ppm) {
-                let bit = rng::scale_below(rng::hash(sample, &[1]), out.len() as u64 * 8) as usize;
-                out[bit / 8] ^= 1 << (bit % 8);
-                self.disk.context.report_disk_failure(self.disk.host);
-            }
+            self.disk.maybe_flip_bit(out, state.reads, faults.corrupt_ppm);
         }
         Ok(())
     }
@@ -354,6 +391,7 @@ impl BlockDevice for DiskFile {
         let faults = self.check_usable()?;
         let outcome = self.disk.record_operation(&faults, None);
         self.disk.apply_outcome(outcome, &faults)?;
+
         let mut state = lock(&self.disk.state);
         let writes = state.content.unsynced_count() as u32;
         state.has_lost_sync = faults.loses_syncs;
@@ -362,6 +400,7 @@ impl BlockDevice for DiskFile {
             state.synced = state.counter.operation_count();
         }
         drop(state);
+
         self.disk
             .context
             .recorder()

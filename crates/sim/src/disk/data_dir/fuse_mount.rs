@@ -14,7 +14,7 @@
 use crate::clock::interpose;
 use crate::context::AbortCause;
 use crate::context::RunContext;
-use crate::disk::linux_namespaces::explain_mount_error;
+use crate::disk::linux_namespaces::MountError;
 use crate::executor::process_table::ProcessTable;
 use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
@@ -31,6 +31,9 @@ use std::time::Duration;
 
 /// The capacity of a node's file system.
 const CAPACITY_BYTES: u64 = 4 << 30;
+
+/// Separates the hash that decides what a power loss keeps from others with the same seed. The bytes spell `file`.
+const POWER_LOSS_SALT: u64 = 0x6669_6c65;
 
 thread_local! {
     /// The directory under which this thread's run mounts data directories, or `None` if they are disabled.
@@ -109,31 +112,29 @@ impl DataDir {
         files.set_faults(self.faults());
     }
 
-    fn mount(&self) -> Result<PathBuf, (AbortCause, String)> {
-        let Some(root) = MOUNT_ROOT.with_borrow(Clone::clone) else {
-            let reason = "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
-            return Err((AbortCause::NoMountNamespace, reason.into()));
-        };
+    fn mount(&self, root: &Path) -> std::io::Result<PathBuf> {
         let path = root.join(self.context.host_name(self.host));
-        let disk = std::fs::create_dir_all(&path)
-            .and_then(|()| {
-                interpose::without_interposition(|| {
-                    MountedDisk::new(&path, self.crash_model, CAPACITY_BYTES, DiskClient::current_thread())
-                })
-            })
-            .map_err(|error| (AbortCause::MissingRequirement, explain_mount_error(error)))?;
+        std::fs::create_dir_all(&path)?;
+
+        let disk = interpose::without_interposition(|| {
+            MountedDisk::new(&path, self.crash_model, CAPACITY_BYTES, DiskClient::current_thread())
+        })?;
         self.attach(disk);
         Ok(path)
     }
 
     fn attach(&self, disk: MountedDisk) {
         self.update_file_system(&disk, Duration::from_nanos(self.context.recorder().now_ns()));
-        let (processes, host) = (self.processes.clone(), self.host);
+
+        let processes = self.processes.clone();
+        let host = self.host;
         disk.file_system()
             .on_power_loss(move || processes.set_halted(host, true));
+
         // Code of a process that has ended may be the first to use the directory.
         let is_detached = self.processes.is_halted(host);
         disk.file_system().set_power(!is_detached);
+
         *lock(&self.mount) = Some(Mount {
             disk,
             is_detached,
@@ -146,13 +147,21 @@ impl DataDir {
         if let Some(path) = self.path.get() {
             return path;
         }
-        match self.mount() {
+
+        let Some(root) = MOUNT_ROOT.with_borrow(Clone::clone) else {
+            let reason = "host.data_dir() requires one process per run: leave `isolation` set to \"process\"";
+            self.abort_and_panic(AbortCause::NoMountNamespace, reason.into());
+        };
+
+        match self.mount(&root) {
             Ok(path) => self.path.get_or_init(|| path),
-            Err((cause, reason)) => {
-                self.context.abort(cause, reason.clone());
-                panic!("{reason}")
-            }
+            Err(error) => self.abort_and_panic(AbortCause::MissingRequirement, MountError::Io(error).to_string()),
         }
+    }
+
+    fn abort_and_panic(&self, cause: AbortCause, reason: String) -> ! {
+        self.context.abort(cause, reason.clone());
+        panic!("{reason}")
     }
 
     /// Serves the directory to external programs through a FUSE device.
@@ -166,8 +175,10 @@ impl DataDir {
             );
             self.attach(disk.expect("creating a disk should not fail unless it is mounted"));
         }
-        let mount = lock(&self.mount);
-        interpose::without_interposition(|| mount.as_ref().map(|mount| mount.disk.serve_device(device)));
+
+        if let Some(mount) = &*lock(&self.mount) {
+            interpose::without_interposition(|| mount.disk.serve_device(device));
+        }
     }
 
     /// Calls `f` with the file system, unless the directory has never been used.
@@ -195,7 +206,41 @@ impl DataDir {
     /// during one of those calls, also returns the ID of the fault that caused it.
     pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
         let mut mount = lock(&self.mount);
-        if let Some(thread) = mount.as_ref().and_then(|mount| mount.disk.other_thread()) {
+        let Some(mount) = &mut *mount else {
+            return (Duration::ZERO, None);
+        };
+
+        self.abort_if_used_by_other_thread(mount);
+        if mount.is_detached {
+            return (Duration::ZERO, None);
+        }
+
+        let counts = mount.disk.file_system().counts();
+        let [syncs, synced, failures] = [0, 1, 2].map(|index| counts[index] - mount.last_counts[index]);
+        mount.last_counts = counts;
+
+        // `schism_process` simulates the syncs of external programs.
+        let syncs = if mount.is_external() { 0 } else { syncs };
+        if syncs > 0 {
+            self.context
+                .recorder()
+                .record(self.host, EventKind::Sync { writes: synced as u32 });
+        }
+        if failures > 0 {
+            self.context.report_disk_failure(self.host);
+        }
+
+        let files = mount.disk.file_system();
+        let latency = files.sync_latency() * syncs as u32;
+        if !files.is_powered_off() {
+            return (latency, None);
+        }
+
+        (latency, self.faults().power_loss_at.map(|point| point.fault_id))
+    }
+
+    fn abort_if_used_by_other_thread(&self, mount: &Mount) {
+        if let Some(thread) = mount.disk.other_thread() {
             self.context.abort(
                 AbortCause::SimulatorLimit,
                 format!(
@@ -206,27 +251,6 @@ impl DataDir {
                 ),
             );
         }
-        let Some(mount) = mount.as_mut().filter(|mount| !mount.is_detached) else {
-            return (Duration::ZERO, None);
-        };
-        let counts = mount.disk.file_system().counts();
-        let [syncs, synced, failures] = [0, 1, 2].map(|index| counts[index] - mount.last_counts[index]);
-        mount.last_counts = counts;
-        let syncs = if mount.is_external() { 0 } else { syncs };
-        if syncs > 0 {
-            self.context
-                .recorder()
-                .record(self.host, EventKind::Sync { writes: synced as u32 });
-        }
-        if failures > 0 {
-            self.context.report_disk_failure(self.host);
-        }
-        let files = mount.disk.file_system();
-        let power_loss_fault = files
-            .is_powered_off()
-            .then(|| self.faults().power_loss_at.map(|index| index.fault_id))
-            .flatten();
-        (files.sync_latency() * syncs as u32, power_loss_fault)
     }
 
     /// Returns whether a power loss would discard any change.
@@ -239,18 +263,19 @@ impl DataDir {
         let mut mount = lock(&self.mount);
         let Some(mount) = &mut *mount else { return 0 };
         mount.is_detached = true;
+
         let now_ns = self.context.recorder().now_ns();
         self.update_file_system(&mount.disk, Duration::from_nanos(now_ns));
         let mut files = mount.disk.file_system();
         files.set_faults(DiskFaults { torn, ..self.faults() });
-        let lost = files.lose_power(rng::hash(
-            self.context.seed(),
-            &[0x6669_6c65, u64::from(self.host.0), now_ns],
-        ));
+
+        let seed = rng::hash(self.context.seed(), &[POWER_LOSS_SALT, u64::from(self.host.0), now_ns]);
+        let lost = files.lose_power(seed);
         files.set_power(false);
-        lost.descriptions
-            .into_iter()
-            .for_each(|text| self.context.report_lost_data(self.host, text));
+
+        for description in lost.descriptions {
+            self.context.report_lost_data(self.host, description);
+        }
         (lost.writes + lost.dir_entries) as u32
     }
 
@@ -275,11 +300,10 @@ impl DataDir {
     pub(crate) fn export(&self, visit: &mut dyn FnMut(&str, &[u8])) -> bool {
         let mount = lock(&self.mount);
         let Some(mount) = &*mount else { return false };
-        mount
-            .disk
-            .file_system()
-            .export()
-            .for_each(|(path, contents)| visit(&path, &contents));
+
+        for (path, contents) in mount.disk.file_system().export() {
+            visit(&path, &contents);
+        }
         true
     }
 
@@ -294,12 +318,13 @@ impl DataDir {
         let Some(mount) = mount.as_mut().filter(|mount| mount.is_detached) else {
             return;
         };
+
         mount.is_detached = false;
         mount.disk.unmount();
         mount.disk.file_system().set_power(true);
         if let Err(error) = interpose::without_interposition(|| mount.disk.power_on()) {
             self.context
-                .abort(AbortCause::MissingRequirement, explain_mount_error(error));
+                .abort(AbortCause::MissingRequirement, MountError::Io(error).to_string());
         }
         mount.last_counts = mount.disk.file_system().counts();
     }
