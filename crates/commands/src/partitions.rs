@@ -37,7 +37,9 @@ impl PartitionsArgs {
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         // The partition lasts long enough for each client to try every node after a failover.
         let bound = format!("nodes={},phases=1,length=6,links=partitions", self.nodes);
-        let bound: ScheduleBound = bound.parse().map_err(CliError::Usage)?;
+        let bound = bound
+            .parse::<ScheduleBound>()
+            .map_err(|error| CliError::Usage(error.to_string()))?;
         let faults = FaultArgs {
             random_sequences: false,
             enumerate: Some(bound.clone()),

@@ -192,7 +192,7 @@ pub(super) fn validate_settings(settings: &RunSettings) -> ValidationResult {
     validate_latency(settings)?;
     validate_storage(settings)?;
     validate_message_chaos(&settings.messages)
-        .or_else(|(field, problem, help)| invalid(path!["messages", field], problem, help))?;
+        .or_else(|error| invalid(path!["messages", error.field], error.problem, error.help))?;
 
     for (system, expectation) in &settings.expect {
         validate_expectation(system, expectation, Some(&settings.sites))?;
@@ -638,8 +638,8 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             format!("allowed: up to `until_ms` - `start_ms`, which is {window}"),
         );
     }
-    if let Err((field, problem, help)) = nemesis.ranges.validate(window) {
-        return invalid(path!["nemesis", "ranges", field], problem, help);
+    if let Err(error) = nemesis.ranges.validate(window) {
+        return invalid(path!["nemesis", "ranges", error.field], error.problem, error.help);
     }
     for (field, percent) in [
         ("triggered_percent", nemesis.triggered_percent),
