@@ -40,28 +40,31 @@ pub enum Feature {
 }
 
 impl Feature {
-    /// Returns the name and the requirements. The first of them is the platform.
-    fn row(self) -> (&'static str, &'static [Requirement]) {
+    fn name(self) -> &'static str {
         match self {
-            Feature::Programs => (
-                "unmodified programs",
-                &[
-                    Platform,
-                    Namespaces,
-                    Mounts,
-                    Proc,
-                    Personality,
-                    Ptrace,
-                    PidfdGetfd,
-                    Fuse,
-                ],
-            ),
-            Feature::DataDir => ("`host.data_dir()`", &[Linux, UtilLinux, Namespaces, Mounts, Fuse]),
-            Feature::Real => ("`real`", &[Linux, UtilLinux, Iproute2, Namespaces, Mounts, Proc, Tun]),
-            Feature::Grader => (
-                "the grader's sandbox",
-                &[Linux, UtilLinux, Namespaces, Mounts, Proc, SysAdmin],
-            ),
+            Feature::Programs => "unmodified programs",
+            Feature::DataDir => "`host.data_dir()`",
+            Feature::Real => "`real`",
+            Feature::Grader => "the grader's sandbox",
+        }
+    }
+
+    /// Returns the requirements. The first of them is the platform.
+    fn requirements(self) -> &'static [Requirement] {
+        match self {
+            Feature::Programs => &[
+                Platform,
+                Namespaces,
+                Mounts,
+                Proc,
+                Personality,
+                Ptrace,
+                PidfdGetfd,
+                Fuse,
+            ],
+            Feature::DataDir => &[Linux, UtilLinux, Namespaces, Mounts, Fuse],
+            Feature::Real => &[Linux, UtilLinux, Iproute2, Namespaces, Mounts, Proc, Tun],
+            Feature::Grader => &[Linux, UtilLinux, Namespaces, Mounts, Proc, SysAdmin],
         }
     }
 }
@@ -85,55 +88,90 @@ enum Requirement {
 }
 
 impl Requirement {
-    /// Returns the name, the commands that meet the requirement on a machine, and the options that do so for a container.
-    fn row(self) -> (&'static str, &'static [&'static str], &'static [&'static str]) {
-        let is_set = |name: &str, value| read(&format!("/proc/sys/{name}")).trim() == value;
-        // This setting also applies in an unconfined container, except to processes that have the capability.
-        let is_ubuntu = is_set("kernel/apparmor_restrict_unprivileged_userns", "1");
-        let is_yama = is_set("kernel/yama/ptrace_scope", "2") || is_set("kernel/yama/ptrace_scope", "3");
-        let (users, mounts) = ("user namespaces", "mounts in a user namespace");
+    fn name(self) -> &'static str {
         match self {
-            Linux => ("Linux", &["Use a virtual machine or another computer."], &[]),
-            Platform => (
-                "Linux 5.12 or later on x86-64",
-                &["Use a virtual machine or another computer."],
-                &[],
-            ),
-            UtilLinux => ("the package util-linux", &[], &[]),
-            Iproute2 => ("the package iproute2", &[], &[]),
-            Namespaces if is_ubuntu => (users, &[UBUNTU], &[SECCOMP, APPARMOR, SYS_ADMIN, "--user 0"]),
-            Namespaces if is_set("kernel/unprivileged_userns_clone", "0") => (users, &[DEBIAN], &["--privileged"]),
-            Namespaces if is_set("user/max_user_namespaces", "0") => (users, &[LIMIT], &[]),
-            // Mounts cannot be checked in this case, and Docker's AppArmor profile forbids them.
-            Namespaces => (users, &[FILTER], &[SECCOMP, APPARMOR]),
-            Mounts if is_ubuntu => (mounts, &[UBUNTU], &[APPARMOR, SYS_ADMIN, "--user 0"]),
-            Mounts => (mounts, &[FILTER], &[APPARMOR]),
-            Proc => (
-                "a new mount of /proc",
-                &[FILTER],
-                &["--security-opt systempaths=unconfined"],
-            ),
-            SysAdmin => ("CAP_SYS_ADMIN for root", &["Run schism as another user."], &[SYS_ADMIN]),
-            Personality => ("personality(ADDR_NO_RANDOMIZE)", &[FILTER], &[SECCOMP]),
-            Ptrace if is_yama => (
-                "ptrace",
-                &["sudo sysctl kernel.yama.ptrace_scope=1"],
-                &["--cap-add SYS_PTRACE"],
-            ),
-            Ptrace => ("ptrace", &[FILTER], &[SECCOMP]),
-            PidfdGetfd => ("pidfd_getfd", &[FILTER], &[SECCOMP]),
-            Fuse => (
-                "/dev/fuse (disks)",
-                &["sudo modprobe fuse; sudo chmod 666 /dev/fuse"],
-                &["--device /dev/fuse"],
-            ),
-            Tun => (
-                "/dev/net/tun",
-                &["sudo modprobe tun; sudo chmod 666 /dev/net/tun"],
-                &["--device /dev/net/tun"],
-            ),
+            Linux => "Linux",
+            Platform => "Linux 5.12 or later on x86-64",
+            UtilLinux => "the package util-linux",
+            Iproute2 => "the package iproute2",
+            Namespaces => "user namespaces",
+            Mounts => "mounts in a user namespace",
+            Proc => "a new mount of /proc",
+            SysAdmin => "CAP_SYS_ADMIN for root",
+            Personality => "personality(ADDR_NO_RANDOMIZE)",
+            Ptrace => "ptrace",
+            PidfdGetfd => "pidfd_getfd",
+            Fuse => "/dev/fuse (disks)",
+            Tun => "/dev/net/tun",
         }
     }
+
+    /// Returns the lines of advice that meet the requirement in `environment`.
+    fn remedy(self, environment: Environment) -> &'static [&'static str] {
+        match environment {
+            Environment::Kubernetes if self.container_options().is_empty() => &[],
+            Environment::Kubernetes => &POD,
+            Environment::Container => self.container_options(),
+            Environment::GithubActions | Environment::Machine => self.machine_commands(),
+        }
+    }
+
+    /// Returns the commands that meet the requirement outside a container.
+    fn machine_commands(self) -> &'static [&'static str] {
+        match self {
+            Linux | Platform => &["Use a virtual machine or another computer."],
+            UtilLinux | Iproute2 => &[],
+            Namespaces | Mounts if ubuntu_restricts_namespaces() => &[UBUNTU],
+            Namespaces if debian_restricts_namespaces() => &[DEBIAN],
+            Namespaces if is_namespace_limit_zero() => &[LIMIT],
+            Ptrace if yama_restricts_ptrace() => &["sudo sysctl kernel.yama.ptrace_scope=1"],
+            Namespaces | Mounts | Proc | Personality | Ptrace | PidfdGetfd => &[FILTER],
+            SysAdmin => &["Run schism as another user."],
+            Fuse => &["sudo modprobe fuse; sudo chmod 666 /dev/fuse"],
+            Tun => &["sudo modprobe tun; sudo chmod 666 /dev/net/tun"],
+        }
+    }
+
+    /// Returns the options of `docker run` that meet the requirement.
+    fn container_options(self) -> &'static [&'static str] {
+        match self {
+            Linux | Platform | UtilLinux | Iproute2 => &[],
+            Namespaces if ubuntu_restricts_namespaces() => &[SECCOMP, APPARMOR, SYS_ADMIN, "--user 0"],
+            Namespaces if debian_restricts_namespaces() => &["--privileged"],
+            Namespaces if is_namespace_limit_zero() => &[],
+            // Mounts cannot be checked in this case, and Docker's AppArmor profile forbids them.
+            Namespaces => &[SECCOMP, APPARMOR],
+            Mounts if ubuntu_restricts_namespaces() => &[APPARMOR, SYS_ADMIN, "--user 0"],
+            Mounts => &[APPARMOR],
+            Proc => &["--security-opt systempaths=unconfined"],
+            SysAdmin => &[SYS_ADMIN],
+            Ptrace if yama_restricts_ptrace() => &["--cap-add SYS_PTRACE"],
+            Personality | Ptrace | PidfdGetfd => &[SECCOMP],
+            Fuse => &["--device /dev/fuse"],
+            Tun => &["--device /dev/net/tun"],
+        }
+    }
+}
+
+/// This setting also applies in an unconfined container, except to processes that have `CAP_SYS_ADMIN`.
+fn ubuntu_restricts_namespaces() -> bool {
+    sysctl("kernel/apparmor_restrict_unprivileged_userns") == "1"
+}
+
+fn debian_restricts_namespaces() -> bool {
+    sysctl("kernel/unprivileged_userns_clone") == "0"
+}
+
+fn is_namespace_limit_zero() -> bool {
+    sysctl("user/max_user_namespaces") == "0"
+}
+
+fn yama_restricts_ptrace() -> bool {
+    matches!(sysctl("kernel/yama/ptrace_scope").as_str(), "2" | "3")
+}
+
+fn sysctl(name: &str) -> String {
+    read(&format!("/proc/sys/{name}")).trim().to_owned()
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -178,29 +216,29 @@ pub struct Diagnosis {
 impl Diagnosis {
     /// Checks each requirement of `feature`.
     pub fn new(feature: Feature) -> Diagnosis {
-        #[cfg(target_os = "linux")]
-        let requirements = BTreeMap::from_iter(feature.row().1.iter().map(|needed| (*needed, check(*needed))));
-        #[cfg(not(target_os = "linux"))]
-        let requirements = BTreeMap::from([(feature.row().1[0], Status::Missing(format!("this is {OS}")))]);
-        let mut missing = Vec::from_iter(
-            requirements
-                .keys()
-                .filter(|key| matches!(requirements[key], Status::Missing(_))),
-        );
-        let (mut environment, mut remedy) = (detect_environment(), Vec::new());
+        let requirements = check_all(feature.requirements());
+        let mut missing: Vec<Requirement> = requirements
+            .iter()
+            .filter(|(_, status)| matches!(status, Status::Missing(_)))
+            .map(|(requirement, _)| *requirement)
+            .collect();
+        let mut environment = detect_environment();
+
         // No setting helps on the wrong platform.
         if matches!(missing.first(), Some(Linux | Platform)) {
-            (environment, missing) = (Environment::Machine, missing[..1].to_vec());
+            environment = Environment::Machine;
+            missing.truncate(1);
         }
+
+        let mut remedy = Vec::new();
         for requirement in missing {
-            let (_, commands, options) = requirement.row();
-            let lines = match environment {
-                Environment::Kubernetes if !options.is_empty() => &POD,
-                Environment::Kubernetes | Environment::Container => options,
-                Environment::GithubActions | Environment::Machine => commands,
-            };
-            remedy.extend(Vec::from_iter(lines.iter().filter(|line| !remedy.contains(*line))));
+            for line in requirement.remedy(environment) {
+                if !remedy.contains(line) {
+                    remedy.push(*line);
+                }
+            }
         }
+
         Diagnosis {
             feature,
             environment,
@@ -216,10 +254,11 @@ impl Diagnosis {
             .values()
             .any(|status| matches!(status, Status::Missing(_)));
         if is_missing {
-            Some(false)
-        } else {
-            self.requirements.values().all(|s| *s == Status::Met).then_some(true)
+            return Some(false);
         }
+
+        let is_all_met = self.requirements.values().all(|status| *status == Status::Met);
+        is_all_met.then_some(true)
     }
 
     /// Returns `true` if everything but a simulated disk would work.
@@ -241,44 +280,57 @@ impl Diagnosis {
 
 impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Requirements of {}:", self.feature.row().0)?;
+        write!(f, "Requirements of {}:", self.feature.name())?;
         for (requirement, status) in &self.requirements {
-            match (requirement.row().0, status) {
-                (name, Status::Met) => write!(f, "\n  ok           {name}")?,
-                (name, Status::Missing(reason)) => write!(f, "\n  missing      {name}: {reason}")?,
-                (name, Status::NotChecked(reason)) => write!(f, "\n  not checked  {name}: {reason}")?,
+            let name = requirement.name();
+            match status {
+                Status::Met => write!(f, "\n  ok           {name}")?,
+                Status::Missing(reason) => write!(f, "\n  missing      {name}: {reason}")?,
+                Status::NotChecked(reason) => write!(f, "\n  not checked  {name}: {reason}")?,
             }
         }
+
+        if self.remedy.is_empty() {
+            return Ok(());
+        }
+
         f.write_str(match self.environment {
-            _ if self.remedy.is_empty() => "",
             Environment::Kubernetes => "\nRemedy in Kubernetes, as the container's whole security context and a label:",
             Environment::Container => "\nRemedy in a container, as options of `docker run` or `podman run`:",
             Environment::GithubActions => "\nRemedy in GitHub Actions, as an earlier step of the job:",
             Environment::Machine => "\nRemedy on this machine:",
         })?;
-        self.remedy.iter().try_for_each(|line| write!(f, "\n  {line}"))
+        for line in &self.remedy {
+            write!(f, "\n  {line}")?;
+        }
+
+        Ok(())
     }
+}
+
+#[cfg(target_os = "linux")]
+fn check_all(requirements: &[Requirement]) -> BTreeMap<Requirement, Status> {
+    requirements.iter().map(|needed| (*needed, check(*needed))).collect()
+}
+
+/// Reports only the platform, which is the first requirement.
+#[cfg(not(target_os = "linux"))]
+fn check_all(requirements: &[Requirement]) -> BTreeMap<Requirement, Status> {
+    BTreeMap::from([(requirements[0], Status::Missing(format!("this is {OS}")))])
 }
 
 /// Tries what the requirement is needed for.
 #[cfg(target_os = "linux")]
 fn check(requirement: Requirement) -> Status {
-    use nix::sys::{personality, personality::Persona, ptrace};
+    use nix::sys::{personality, personality::Persona};
     use rustix::process::{PidfdFlags, PidfdGetfdFlags, geteuid, getpid, pidfd_getfd, pidfd_open};
+
     let start = |program| Command::new(program).arg("-V").output();
     let open = |device| status(File::options().read(true).write(true).open(device));
     let copy_stdin = |process| pidfd_getfd(process, 0, PidfdGetfdFlags::empty());
+
     match requirement {
-        Platform => {
-            let release = read("/proc/sys/kernel/osrelease");
-            let version: Vec<u32> = release.split(['.', '-']).map_while(|part| part.parse().ok()).collect();
-            let is_met = ARCH == "x86_64" && (version.is_empty() || version >= vec![5, 12]);
-            if is_met {
-                Status::Met
-            } else {
-                Status::Missing(format!("this is {OS} {} on {ARCH}", release.trim()))
-            }
-        }
+        Platform => check_platform(),
         UtilLinux => status(start("unshare").and(start("setpriv"))),
         Iproute2 => status(start("ip")),
         Namespaces => unshare("--map-root-user"),
@@ -289,23 +341,46 @@ fn check(requirement: Requirement) -> Status {
         Proc => Status::NotChecked("needs mounts".into()),
         SysAdmin if geteuid().is_root() => unshare("--ipc"), // Root grades without a user namespace.
         SysAdmin | Linux => Status::Met,
+        // The first call returns the previous personality, which the second restores.
         Personality => status(personality::set(Persona::ADDR_NO_RANDOMIZE).and_then(personality::set)),
-        Ptrace => match Command::new("cat").stdin(Stdio::piped()).spawn() {
-            Ok(mut child) => {
-                let traced = ptrace::seize(nix::unistd::Pid::from_raw(child.id() as i32), ptrace::Options::empty());
-                let _ = child.kill().and_then(|()| child.wait());
-                status(traced)
-            }
-            Err(error) => Status::NotChecked(format!("cannot start `cat`: {error}")),
-        },
+        Ptrace => check_ptrace(),
         PidfdGetfd => status(pidfd_open(getpid(), PidfdFlags::empty()).and_then(copy_stdin)),
         Fuse => open("/dev/fuse"),
         Tun => open("/dev/net/tun"),
     }
 }
 
+fn check_platform() -> Status {
+    let release = read("/proc/sys/kernel/osrelease");
+    let version: Vec<u32> = release.split(['.', '-']).map_while(|part| part.parse().ok()).collect();
+
+    let is_met = ARCH == "x86_64" && (version.is_empty() || version >= vec![5, 12]);
+    if is_met {
+        Status::Met
+    } else {
+        Status::Missing(format!("this is {OS} {} on {ARCH}", release.trim()))
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn check_ptrace() -> Status {
+    use nix::sys::ptrace;
+
+    let mut child = match Command::new("cat").stdin(Stdio::piped()).spawn() {
+        Ok(child) => child,
+        Err(error) => return Status::NotChecked(format!("cannot start `cat`: {error}")),
+    };
+
+    let traced = ptrace::seize(nix::unistd::Pid::from_raw(child.id() as i32), ptrace::Options::empty());
+    let _ = child.kill().and_then(|()| child.wait());
+    status(traced)
+}
+
 fn status<T>(result: Result<T, impl Into<std::io::Error>>) -> Status {
-    result.map_or_else(|error| Status::Missing(error.into().to_string()), |_| Status::Met)
+    match result {
+        Ok(_) => Status::Met,
+        Err(error) => Status::Missing(error.into().to_string()),
+    }
 }
 
 /// Runs `unshare`, because a process with several threads cannot create a user namespace itself.

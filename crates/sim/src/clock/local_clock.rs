@@ -57,6 +57,7 @@ impl Drift {
         if self.ppm == 0 || duration.is_zero() {
             return duration;
         }
+
         let ns = duration.as_nanos() as i128 * MILLION / (MILLION + i128::from(self.ppm)).max(1);
         // A loop that sleeps until a deadline would never end if its last nanosecond took no time.
         Duration::from_nanos(u64::try_from(ns).unwrap_or(u64::MAX).max(1))
@@ -88,15 +89,18 @@ impl Clocks {
     }
 
     pub(crate) fn set_offset(&self, host: HostId, offset_ns: i64) {
-        if lock(&self.offsets_ns).insert(host, offset_ns).unwrap_or(0) != offset_ns {
+        let previous_ns = lock(&self.offsets_ns).insert(host, offset_ns).unwrap_or(0);
+        if previous_ns != offset_ns {
             self.steps.notify_waiters();
         }
     }
 
     fn drift(&self, host: HostId) -> Option<Drift> {
-        self.have_drifted
-            .load(Ordering::Relaxed)
-            .then(|| lock(&self.drifted).get(&host).copied())?
+        if !self.have_drifted.load(Ordering::Relaxed) {
+            return None;
+        }
+
+        lock(&self.drifted).get(&host).copied()
     }
 
     /// Returns the local time of `host` at true time `now_ns`.

@@ -8,6 +8,7 @@
 use super::livelock_detection::LivelockDetector;
 use crate::mutex::lock;
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
@@ -90,6 +91,7 @@ impl Log {
             }
             _ => {}
         }
+
         let seq = self.seqs[host.index()];
         self.seqs[host.index()] += 1;
         self.trace.events.push(Event { t_ns, host, seq, kind });
@@ -110,6 +112,7 @@ impl EventRecorder {
             livelock: LivelockDetector::new(hosts, 0),
             ..Log::default()
         };
+
         EventRecorder {
             log: Mutex::new(log),
             messages: (0..hosts).map(|_| AtomicU32::new(0)).collect(),
@@ -134,17 +137,21 @@ impl EventRecorder {
     /// Starts scenario time. Call this between two steps.
     pub(crate) fn end_warm_up(&self) {
         self.scenario_start_ns.store(self.now_ns(), Ordering::Relaxed);
+
         let mut log = lock(&self.log);
         log.trace.sort();
-        log.trace.events.iter_mut().for_each(|event| event.t_ns = 0);
+        for event in &mut log.trace.events {
+            event.t_ns = 0;
+        }
         log.warm_up_events = log.trace.events.len();
     }
 
     /// Returns the simulated time at which the scenario started, or `None` during the warm-up.
     pub fn scenario_start(&self) -> Option<Duration> {
-        Some(self.scenario_start_ns.load(Ordering::Relaxed))
-            .filter(|ns| *ns != UNKNOWN_TIME)
-            .map(Duration::from_nanos)
+        match self.scenario_start_ns.load(Ordering::Relaxed) {
+            UNKNOWN_TIME => None,
+            start_ns => Some(Duration::from_nanos(start_ns)),
+        }
     }
 
     /// Returns the scenario time, in nanoseconds.
@@ -163,7 +170,9 @@ impl EventRecorder {
 
     /// Marks `now` as the start of a run in real time.
     pub fn start_real_time(&self, now: std::time::Instant) {
-        self.real_start.as_ref().map(|start| start.get_or_init(|| now));
+        if let Some(start) = &self.real_start {
+            start.get_or_init(|| now);
+        }
     }
 
     /// Returns `false` if the run is in real time and has not started.
@@ -188,10 +197,12 @@ impl EventRecorder {
         if self.is_between_steps.load(Ordering::Relaxed) {
             return self.step_ns.load(Ordering::Relaxed);
         }
+
         let polled_ns = self.polled_ns.load(Ordering::Relaxed);
         if polled_ns != UNKNOWN_TIME {
             return polled_ns;
         }
+
         let polled = HostId(self.polled.load(Ordering::Relaxed));
         if polled == HostId::WORLD {
             // The task was not started with `Host::spawn`, so the end of its poll is unknown and the time cannot be
@@ -203,6 +214,7 @@ impl EventRecorder {
                 self.now_at_ns(running)
             };
         }
+
         let now_ns = self.now_at_ns(polled);
         self.polled_ns.store(now_ns, Ordering::Relaxed);
         now_ns
@@ -214,10 +226,11 @@ impl EventRecorder {
             Some(start) => Handle::try_current().is_ok().then(|| start.elapsed()),
             None => turmoil::sim_elapsed(),
         };
-        elapsed.map_or_else(
-            || self.step_ns.load(Ordering::Relaxed),
-            |elapsed| elapsed.as_nanos() as u64,
-        )
+
+        match elapsed {
+            Some(elapsed) => elapsed.as_nanos() as u64,
+            None => self.step_ns.load(Ordering::Relaxed),
+        }
     }
 
     /// Returns the simulated time of `host`. The time is read from the clock of the host's runtime, which advances at
@@ -285,19 +298,22 @@ impl EventRecorder {
         if !self.has_started() {
             return;
         }
+
         let t_ns = self.now_ns();
+        let scenario_start_ns = self.scenario_start_ns.load(Ordering::Relaxed);
+        // The events of the warm-up keep their simulated time until it ends.
+        let event_ns = t_ns.checked_sub(scenario_start_ns).unwrap_or(t_ns);
+
+        let mut log = lock(&self.log);
+        log.push(event_ns, host, kind);
+
         // Events recorded between steps, such as drops caused by a partition, come from the simulator. Their number is
         // finite, so they cannot indicate a livelock.
-        let by_process = !self.is_between_steps.load(Ordering::Relaxed);
-        let mut log = lock(&self.log);
-        // The events of the warm-up keep their simulated time until it ends.
-        log.push(
-            t_ns.checked_sub(self.scenario_start_ns.load(Ordering::Relaxed))
-                .unwrap_or(t_ns),
-            host,
-            kind,
-        );
-        if by_process && let Some(events) = log.livelock.count_event(host, t_ns, &kind) {
+        if self.is_between_steps.load(Ordering::Relaxed) {
+            return;
+        }
+
+        if let Some(events) = log.livelock.count_event(host, t_ns, &kind) {
             let name = log.trace.names.get(host.index()).cloned().unwrap_or_default();
             drop(log);
             panic!(
@@ -374,14 +390,14 @@ impl EventRecorder {
     pub fn leader(&self) -> Option<HostId> {
         let log = lock(&self.log);
         if !log.has_roles {
-            return log
-                .last_writer
-                .map(|writer| forwarding_target(&log.trace, writer).unwrap_or(writer));
+            let writer = log.last_writer?;
+            return Some(forwarding_target(&log.trace, writer).unwrap_or(writer));
         }
+
         log.roles
             .iter()
             .filter(|(_, (role, _))| *role == Role::Leader)
-            .max_by_key(|((host, scope), (_, term))| (std::cmp::Reverse(*scope), *term, std::cmp::Reverse(*host)))
+            .max_by_key(|((host, scope), (_, term))| (Reverse(*scope), *term, Reverse(*host)))
             .map(|((host, _), _)| *host)
     }
 
@@ -389,7 +405,9 @@ impl EventRecorder {
     pub fn take_trace(&self) -> Trace {
         let mut log = lock(&self.log);
         let mut trace = std::mem::take(&mut log.trace);
+
         let warm_up: Vec<Event> = trace.events.drain(..log.warm_up_events).collect();
+
         trace.sort();
         trace.events.splice(0..0, warm_up);
         trace
@@ -399,7 +417,26 @@ impl EventRecorder {
 /// Returns the only peer to which `node` has sent messages recently, if that peer has sent messages to all other nodes.
 /// A follower that forwards requests to its leader has this pattern of traffic.
 fn forwarding_target(trace: &Trace, node: HostId) -> Option<HostId> {
+    // With two nodes, the traffic of a leader and of a follower looks the same.
+    if trace.nodes <= 2 {
+        return None;
+    }
+
+    let links = recently_used_links(trace);
+    let receivers = |sender| links.iter().filter(move |(from, _)| *from == sender).map(|(_, to)| *to);
+    if receivers(node).count() != 1 {
+        return None;
+    }
+
+    let peer = receivers(node).next()?;
+    let reaches_all_nodes = receivers(peer).count() == trace.nodes - 1;
+    reaches_all_nodes.then_some(peer)
+}
+
+/// Returns the senders and receivers of the latest messages between nodes since the last fault started.
+fn recently_used_links(trace: &Trace) -> BTreeSet<(HostId, HostId)> {
     let is_node = |host: HostId| (1..=trace.nodes).contains(&host.index());
+
     // Earlier messages may be those of a leader that the fault has deposed.
     let recent = trace
         .events
@@ -410,10 +447,8 @@ fn forwarding_target(trace: &Trace, node: HostId) -> Option<HostId> {
         EventKind::Send { to, .. } if is_node(event.host) && is_node(to) && to != event.host => Some((event.host, to)),
         _ => None,
     });
-    let links: BTreeSet<_> = links.take(RECENT_MESSAGES_PER_NODE * trace.nodes).collect();
-    let receivers = |sender| links.iter().filter(move |(from, _)| *from == sender).map(|(_, to)| *to);
-    let peer = receivers(node).next().filter(|_| receivers(node).count() == 1)?;
-    (trace.nodes > 2 && receivers(peer).count() == trace.nodes - 1).then_some(peer)
+
+    links.take(RECENT_MESSAGES_PER_NODE * trace.nodes).collect()
 }
 
 #[cfg(test)]
@@ -439,6 +474,7 @@ mod tests {
             let _polling = recorder.enter_poll(HostId(1));
             recorder.now_ns()
         };
+
         paused().block_on(async {
             recorder.on_boot(HostId(1));
             recorder.start_step();
@@ -452,49 +488,48 @@ mod tests {
     fn leader_is_the_node_to_which_the_last_writer_forwards() {
         let recorder = EventRecorder::new(["world", "n1", "n2", "n3"].map(String::from).into(), 3);
         let send = |from, to| {
-            let (message, class) = (
-                MessageId {
-                    host: HostId(from),
-                    number: 1,
-                },
-                schism_trace::MessageKind::Request,
-            );
-            recorder.record(
-                HostId(from),
-                EventKind::Send {
-                    to: HostId(to),
-                    message,
-                    class,
-                    cause: None,
-                    payload: 0,
-                },
-            );
+            let host = HostId(from);
+            let event = EventKind::Send {
+                to: HostId(to),
+                message: MessageId { host, number: 1 },
+                class: schism_trace::MessageKind::Request,
+                cause: None,
+                payload: 0,
+            };
+            recorder.record(host, event);
         };
+
         recorder.record_write_ack(HostId(1));
-        [(1, 2), (2, 1)].into_iter().for_each(|(from, to)| send(from, to));
-        assert_eq!(recorder.leader(), Some(HostId(1)));
+        send(1, 2);
+        send(2, 1);
+        assert_eq!(recorder.leader(), Some(HostId(1)), "n2 does not reach all nodes");
+
         send(2, 3);
-        assert_eq!(recorder.leader(), Some(HostId(2)));
+        assert_eq!(recorder.leader(), Some(HostId(2)), "n1 forwards to n2");
+
         send(1, 3);
-        assert_eq!(recorder.leader(), Some(HostId(1)));
+        assert_eq!(recorder.leader(), Some(HostId(1)), "n1 has two peers");
     }
 
     #[test]
     fn events_before_the_start_of_real_time_are_discarded() {
         let recorder = EventRecorder::new(vec!["world".into(), "n1".into()], 1).with_real_time();
+
         recorder.record(HostId(1), EventKind::Pause);
         recorder.start_real_time(Instant::now().into_std());
         recorder.record(HostId(1), EventKind::Resume);
-        assert_eq!(
-            Vec::from_iter(recorder.take_trace().events.iter().map(|event| event.kind)),
-            [EventKind::Resume]
-        );
+
+        let kinds: Vec<EventKind> = recorder.take_trace().events.iter().map(|event| event.kind).collect();
+        assert_eq!(kinds, [EventKind::Resume]);
     }
 
     #[test]
     fn events_between_steps_are_never_a_livelock() {
         let recorder = EventRecorder::new(vec!["world".into(), "n1".into()], 1);
-        (0..300_000).for_each(|_| recorder.record(HostId(1), EventKind::Pause));
+        for _ in 0..300_000 {
+            recorder.record(HostId(1), EventKind::Pause);
+        }
+
         assert_eq!(recorder.take_trace().events.len(), 300_000);
     }
 }

@@ -37,16 +37,15 @@ impl LivelockDetector {
     /// Creates a detector for a run with the given numbers of hosts and client operations.
     pub(crate) fn new(hosts: usize, operations: usize) -> LivelockDetector {
         let budget = BASE_EVENT_BUDGET + EVENTS_PER_OPERATION * operations;
+        let idle = HostActivity {
+            t_ns: u64::MAX,
+            events: 0,
+            budget,
+        };
+
         LivelockDetector {
             base_budget: budget,
-            hosts: vec![
-                HostActivity {
-                    t_ns: u64::MAX,
-                    events: 0,
-                    budget
-                };
-                hosts
-            ],
+            hosts: vec![idle; hosts],
         }
     }
 
@@ -60,6 +59,7 @@ impl LivelockDetector {
                 budget: self.base_budget,
             };
         }
+
         activity.events += 1;
         match kind {
             // Messages to self may take no time, so they add no budget.
@@ -68,12 +68,15 @@ impl LivelockDetector {
             }
             _ => {}
         }
+
         let events = activity.events;
-        (events > activity.budget).then(|| {
-            // Reset the count so that the events which record the panic do not cause another panic.
-            activity.events = 0;
-            events
-        })
+        if events <= activity.budget {
+            return None;
+        }
+
+        // Reset the count so that the events which record the panic do not cause another panic.
+        activity.events = 0;
+        Some(events)
     }
 }
 
@@ -95,30 +98,32 @@ mod tests {
     /// Counts `events` events and returns `true` if they stay within the budget. Every tenth event is of kind `tenth`.
     fn is_within_budget(livelock: &mut LivelockDetector, events: usize, tenth: EventKind) -> bool {
         let t_ns = livelock.hosts[NODE.index()].t_ns.wrapping_add(1);
-        (0..events).all(|index| {
-            livelock
-                .count_event(
-                    NODE,
-                    t_ns,
-                    if index % 10 == 0 {
-                        &tenth
-                    } else {
-                        &EventKind::Sync { writes: 1 }
-                    },
-                )
-                .is_none()
-        })
+        for index in 0..events {
+            let kind = if index % 10 == 0 {
+                tenth
+            } else {
+                EventKind::Sync { writes: 1 }
+            };
+            let excess = livelock.count_event(NODE, t_ns, &kind);
+            if excess.is_some() {
+                return false;
+            }
+        }
+
+        true
     }
 
     #[test]
     fn self_messages_exhaust_budget_but_remote_messages_do_not() {
         let mut livelock = LivelockDetector::new(3, 0);
         let many = 20 * BASE_EVENT_BUDGET;
+
         assert!(
             is_within_budget(&mut livelock, BASE_EVENT_BUDGET, EventKind::Start),
             "the budget is reset in each step"
         );
         assert!(is_within_budget(&mut livelock, BASE_EVENT_BUDGET, EventKind::Start));
+
         assert!(!is_within_budget(
             &mut livelock,
             BASE_EVENT_BUDGET + 1,
@@ -128,6 +133,7 @@ mod tests {
             livelock.count_event(NODE, 2, &EventKind::Panic).is_none(),
             "the resulting panic is not another livelock"
         );
+
         assert!(
             !is_within_budget(&mut livelock, many, delivery_from(NODE)),
             "messages to self add no budget"
@@ -139,6 +145,7 @@ mod tests {
     fn simultaneous_timeouts_of_many_clients_are_not_a_livelock() {
         let clients = 40_000;
         let retry_events = EVENTS_PER_OPERATION * clients;
+
         assert!(!is_within_budget(
             &mut LivelockDetector::new(3, 0),
             retry_events,

@@ -53,12 +53,12 @@ where
         spawner == id,
         "a task on host {spawner} cannot spawn a task on another host (Host({id}))"
     );
-    let (current, yielder, future) = (Some(owner.clone()), RandomYield::default(), Some(Box::pin(future) as _));
+
     tokio::task::spawn_local(HostTask::<F::Output> {
+        current: Some(owner.clone()),
         owner,
-        current,
-        yielder,
-        future,
+        yielder: RandomYield::default(),
+        future: Some(Box::pin(future)),
     })
 }
 
@@ -94,19 +94,31 @@ impl<T> Future for HostTask<T> {
         else {
             unreachable!("polled while dropped")
         };
-        let (processes, id) = (owner.processes(), owner.id());
-        if processes.is_halted(id)
-            || processes.pause_gate(id).register_if_paused(context)
-            || yielder.should_yield(|| processes.sample_task_order(id), context)
-        {
+        let processes = owner.processes();
+        let id = owner.id();
+
+        if processes.is_halted(id) {
             return Poll::Pending;
         }
+
+        let gate = processes.pause_gate(id);
+        if gate.is_paused() {
+            gate.wake_on_resume(context);
+            return Poll::Pending;
+        }
+
+        let must_yield = yielder.should_yield(|| processes.sample_task_order(id), context);
+        if must_yield {
+            return Poll::Pending;
+        }
+
         let run = processes.context();
         let _inside = CurrentOwnerGuard::enter(current);
         let _polling = run.recorder().enter_poll(id);
         if output_attribution::is_enabled() {
             output_attribution::write_tag(run.host_name(id), run.recorder().now_ns());
         }
+
         // Store the output separately, because returning a `Poll<T>` copies the whole value even when it is pending,
         // and outputs can be large.
         let mut result = None;
@@ -115,11 +127,14 @@ impl<T> Future for HostTask<T> {
                 result = Some(output);
             }
         };
+
+        // A node's panic ends only its process. That of any other host ends the run.
         if !run.is_node(id) {
             step();
         } else if let Err(panic_capture::CaughtPanic { message, origin }) = panic_capture::catch_panic(step) {
             processes.report_panic(id, message, origin);
         }
+
         result.map_or(Poll::Pending, Poll::Ready)
     }
 }

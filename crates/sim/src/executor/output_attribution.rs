@@ -6,14 +6,17 @@
 //! Output is not intercepted, so the program may print in any way (`println!`, `tracing` or a C library). Output from a
 //! task started with `tokio::spawn` is attributed to the host that ran last.
 
+use crate::mutex::lock;
 use std::fmt;
 use std::io::Write;
-use std::str::FromStr;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 /// The tag delimiter (ASCII record separator), which does not occur in ordinary text.
 const DELIMITER: char = '\u{1e}';
+
+/// The time in the tag that ends the tagged output.
+const END_NS: u64 = u64::MAX;
 
 /// Whether this process writes tags. The flag does not affect the run.
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
@@ -36,18 +39,16 @@ impl fmt::Display for OutputTag {
     }
 }
 
-impl FromStr for OutputTag {
-    type Err = ();
-
+impl OutputTag {
     /// Parses the text between two delimiters.
-    fn from_str(text: &str) -> Result<OutputTag, ()> {
-        let mut parts = text.splitn(3, ' ');
-        let mut number = || parts.next().and_then(|part| part.parse().ok()).ok_or(());
-        let (number, t_ns) = (number()?, number()?);
-        Ok(OutputTag {
-            number,
-            t_ns,
-            host: parts.next().ok_or(())?.to_owned(),
+    fn parse(text: &str) -> Option<OutputTag> {
+        let (number, rest) = text.split_once(' ')?;
+        let (t_ns, host) = rest.split_once(' ')?;
+
+        Some(OutputTag {
+            number: number.parse().ok()?,
+            t_ns: t_ns.parse().ok()?,
+            host: host.to_owned(),
         })
     }
 }
@@ -60,8 +61,9 @@ pub fn enable_output_tags() {
 
 /// Disables output tags. Later output is not attributed to any host.
 pub fn disable_output_tags() {
-    if IS_ENABLED.swap(false, Ordering::Relaxed) {
-        write_tag("", u64::MAX);
+    let was_enabled = IS_ENABLED.swap(false, Ordering::Relaxed);
+    if was_enabled {
+        write_tag("", END_NS);
     }
 }
 
@@ -73,16 +75,18 @@ pub fn is_enabled() -> bool {
 /// Writes a tag for `host` at time `t_ns`, unless it equals the last tag. Call this only if [`is_enabled`] returns
 /// `true`.
 pub fn write_tag(host: &str, t_ns: u64) {
-    let mut last = LAST_TAG.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut last = lock(&LAST_TAG);
     if last.as_ref().is_some_and(|last| last.t_ns == t_ns && last.host == host) {
         return;
     }
+
     let number = last.as_ref().map_or(0, |last| last.number + 1);
     let tag = OutputTag {
         number,
         t_ns,
         host: host.to_owned(),
     };
+
     // Ignore write errors: a closed stream has no reader.
     let _ = write!(std::io::stdout(), "{tag}");
     let _ = write!(std::io::stderr(), "{tag}");
@@ -99,15 +103,16 @@ pub fn parse_tagged_output(stdout: &str, stderr: &str) -> Vec<(OutputTag, String
 
 fn tagged_lines(stream: &str) -> Vec<(OutputTag, String)> {
     let mut lines = Vec::new();
-    let mut pieces = stream.split(DELIMITER);
+
     // Text and tags alternate, starting with text.
-    pieces.next();
+    let mut pieces = stream.split(DELIMITER).skip(1);
     while let (Some(tag), Some(text)) = (pieces.next(), pieces.next()) {
-        let Ok(tag) = tag.parse::<OutputTag>() else { continue };
-        if tag.t_ns != u64::MAX {
+        let Some(tag) = OutputTag::parse(tag) else { continue };
+        if tag.t_ns != END_NS {
             lines.extend(text.lines().map(|line| (tag.clone(), line.to_owned())));
         }
     }
+
     lines
 }
 
@@ -125,18 +130,18 @@ mod tests {
             }
             .to_string()
         };
-        let (start, a, b, end) = (
-            tag(0, 0, ""),
-            tag(1, 5, "n1"),
-            tag(2, 7, "east.clients"),
-            tag(3, u64::MAX, ""),
-        );
-        let out = format!("running 1 test\ntest x ... {start}made\n{a}one\ntwo{b}{end}ok\n");
-        let err = format!("warning{start}{a}{b}three\n{end}");
+        let start = tag(0, 0, "");
+        let node = tag(1, 5, "n1");
+        let clients = tag(2, 7, "east.clients");
+        let end = tag(3, END_NS, "");
+        let out = format!("running 1 test\ntest x ... {start}made\n{node}one\ntwo{clients}{end}ok\n");
+        let err = format!("warning{start}{node}{clients}three\n{end}");
+
         let parsed: Vec<(u64, String, String)> = parse_tagged_output(&out, &err)
             .into_iter()
             .map(|(tag, line)| (tag.t_ns, tag.host, line))
             .collect();
+
         let expected = [
             (0, "", "made"),
             (5, "n1", "one"),

@@ -62,21 +62,32 @@ pub struct CaughtPanic {
 /// Returns an error if `f` panics. Data borrowed by `f` may be left in an inconsistent state.
 pub fn catch_panic<T>(f: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
     static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let previous_hook = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| match IS_CATCHING.get() {
-            _ if is_current_host_halted() => {}
-            true => store_panic(describe(info)),
-            false => previous_hook(info),
-        }));
-    });
+    ONCE.call_once(install_hook);
+
     let was_catching = IS_CATCHING.replace(true);
     if !was_catching {
         FIRST_PANIC.take();
     }
+
     let result = catch_unwind(AssertUnwindSafe(f));
     IS_CATCHING.set(was_catching);
     result.map_err(|_| FIRST_PANIC.take().unwrap_or_default())
+}
+
+/// Installs a panic hook that ignores the panics of halted processes, and stores those inside [`catch_panic`].
+fn install_hook() {
+    let previous_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |info| {
+        if is_current_host_halted() {
+            return;
+        }
+
+        if IS_CATCHING.get() {
+            store_panic(describe(info));
+        } else {
+            previous_hook(info);
+        }
+    }));
 }
 
 /// Like [`catch_panic`], but for a future.
@@ -117,12 +128,7 @@ fn store_panic(panic: CaughtPanic) {
 /// Formats a panic's location and message as one machine-independent line.
 fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
     let text = info.payload_as_str().unwrap_or("no message");
-    let explanation = EXPLANATIONS
-        .iter()
-        .find(|(parts, _)| parts.iter().any(|part| text.contains(part)));
-    let text = explanation
-        .map_or(text, |(_, explanation)| explanation)
-        .replace('\n', " ");
+    let text = explanation(text).unwrap_or(text).replace('\n', " ");
     let Some(location) = info.location() else {
         return CaughtPanic {
             message: text,
@@ -135,6 +141,13 @@ fn describe(info: &PanicHookInfo<'_>) -> CaughtPanic {
         message: format!("{location}: {text}"),
         origin: PanicOrigin::Source(location),
     }
+}
+
+fn explanation(message: &str) -> Option<&'static str> {
+    EXPLANATIONS
+        .iter()
+        .find(|(parts, _)| parts.iter().any(|part| message.contains(part)))
+        .map(|(_, explanation)| *explanation)
 }
 
 /// Strips the machine-specific prefix from a source path.
@@ -158,17 +171,13 @@ mod tests {
     #[test]
     fn panic_is_returned_as_its_message() {
         assert_eq!(catch_panic(|| 7), Ok(7));
+
         let message = catch_panic(|| panic!("sixty is\ntoo much")).unwrap_err().message;
-        assert!(
-            message.starts_with(file!()) && message.ends_with(": sixty is too much"),
-            "{message}"
-        );
-        assert!(
-            catch_panic(|| Vec::<u8>::new()[1])
-                .unwrap_err()
-                .message
-                .contains("index out of bounds")
-        );
+        assert!(message.starts_with(file!()), "{message}");
+        assert!(message.ends_with(": sixty is too much"), "{message}");
+
+        let message = catch_panic(|| Vec::<u8>::new()[1]).unwrap_err().message;
+        assert!(message.contains("index out of bounds"));
     }
 
     #[test]
@@ -178,6 +187,7 @@ mod tests {
             swallow();
             panic!("consequence")
         };
+
         assert!(catch_panic(twice).unwrap_err().message.ends_with(": cause"));
         assert!(
             catch_panic_including_nested(twice)
@@ -185,6 +195,7 @@ mod tests {
                 .message
                 .ends_with(": cause")
         );
+
         assert_eq!(catch_panic(swallow), Ok(()));
         assert!(
             catch_panic(|| panic!("unrelated"))

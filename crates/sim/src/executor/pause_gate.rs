@@ -30,16 +30,14 @@ impl PauseGate {
     pub(crate) fn resume(&self) {
         self.is_paused.store(false, Ordering::Relaxed);
         let waiting = std::mem::take(&mut *lock(&self.waiting));
-        waiting.into_iter().for_each(Waker::wake);
+        for waker in waiting {
+            waker.wake();
+        }
         self.resumptions.notify_waiters();
     }
 
-    /// Returns whether the process is paused. If so, the task is woken when the process resumes.
-    pub(super) fn register_if_paused(&self, context: &Context<'_>) -> bool {
-        let is_paused = self.is_paused();
-        if is_paused {
-            lock(&self.waiting).push(context.waker().clone());
-        }
-        is_paused
+    /// Wakes the current task when the process resumes.
+    pub(super) fn wake_on_resume(&self, context: &Context<'_>) {
+        lock(&self.waiting).push(context.waker().clone());
     }
 }

@@ -124,8 +124,10 @@ impl SimulatorLimits {
 
 /// A change of process states that test code has made.
 pub struct ProcessStateChange {
-    /// The states of all processes, indexed by host, before and after the change.
-    pub states: [Vec<ProcessState>; 2],
+    /// The states of all processes before the change, indexed by host.
+    pub before: Vec<ProcessState>,
+    /// The states after the change.
+    pub after: Vec<ProcessState>,
     /// The hosts on which a power loss tears writes. The fault may have ended by the time the change is applied.
     pub torn: HostSet,
 }
@@ -155,7 +157,9 @@ pub struct ProcessTable {
 impl ProcessTable {
     /// Creates the table for the hosts of a run.
     pub(crate) fn new(context: Arc<RunContext>) -> ProcessTable {
-        let (hosts, seed) = (context.host_names().len(), context.seed());
+        let hosts = context.host_names().len();
+        let seed = context.seed();
+
         ProcessTable {
             context,
             gates: (0..hosts).map(|_| PauseGate::default()).collect(),
@@ -220,8 +224,11 @@ impl ProcessTable {
 
     /// Returns a random number for reordering the tasks of `host`, or `None` if that host keeps tokio's task order.
     pub(crate) fn sample_task_order(&self, host: HostId) -> Option<u64> {
-        let is_reordered = self.context.recorder().is_running_on_own_runtime(host);
-        is_reordered.then(|| lock(&self.task_order_rngs[host.index()]).next_u64())
+        if !self.context.recorder().is_running_on_own_runtime(host) {
+            return None;
+        }
+
+        Some(lock(&self.task_order_rngs[host.index()]).next_u64())
     }
 
     /// Records a panic and stops the node's tasks until the simulator crashes the process.
@@ -230,6 +237,7 @@ impl ProcessTable {
         if message.is_empty() && self.is_halted(host) {
             return;
         }
+
         self.context.recorder().record(host, EventKind::Panic);
         let panic = NodePanic {
             host,
@@ -237,6 +245,7 @@ impl ProcessTable {
             message,
             origin,
         };
+
         self.pause_gate(host).pause();
         lock(&self.panics).push(panic);
         self.has_updates.store(true, Ordering::Relaxed);

@@ -22,21 +22,26 @@ impl RandomYield {
     /// Call this method before each poll. If it returns `true`, return `Pending`; the task has already been scheduled
     /// to run again. `sample` must return a random number, or `None` to keep tokio's order.
     pub(crate) fn should_yield(&mut self, sample: impl FnOnce() -> Option<u64>, context: &Context<'_>) -> bool {
-        if self.0.is_none() {
-            let Some(random) = sample() else { return false };
-            self.0 = Some(if random.is_multiple_of(YIELD_ONE_IN) {
-                1 << (random / YIELD_ONE_IN % YIELD_EXPONENT_BOUND)
-            } else {
-                0
-            });
+        let remaining = match self.0.take() {
+            Some(remaining) => remaining,
+            None => sample().map_or(0, yield_count),
+        };
+        if remaining == 0 {
+            return false;
         }
-        match self.0.take() {
-            None | Some(0) => false,
-            Some(remaining) => {
-                self.0 = Some(remaining - 1);
-                context.waker().wake_by_ref();
-                true
-            }
-        }
+
+        self.0 = Some(remaining - 1);
+        context.waker().wake_by_ref();
+        true
     }
+}
+
+/// Returns the number of times that a woken task yields.
+fn yield_count(random: u64) -> u32 {
+    if !random.is_multiple_of(YIELD_ONE_IN) {
+        return 0;
+    }
+
+    let exponent = (random / YIELD_ONE_IN) % YIELD_EXPONENT_BOUND;
+    1 << exponent
 }

@@ -48,13 +48,14 @@ impl Host {
     /// those syncs. Only that function makes anything durable, and only the changes from before each sync started.
     pub fn start_syncs<T>(&self, start: impl FnOnce() -> T) -> (T, impl FnOnce()) {
         let data_dir = &self.inner.disk.data_dir;
+
         data_dir.with_files(|files| files.defer_syncs(true));
-        let (result, until) = (
-            start(),
-            data_dir.with_files(|files| files.defer_syncs(false)).unwrap_or(0),
-        );
-        (result, move || {
-            data_dir.with_files(|files| files.finish_syncs(until)).unwrap_or(())
-        })
+        let result = start();
+        let until = data_dir.with_files(|files| files.defer_syncs(false)).unwrap_or(0);
+
+        let finish = move || {
+            data_dir.with_files(|files| files.finish_syncs(until));
+        };
+        (result, finish)
     }
 }

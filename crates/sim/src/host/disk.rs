@@ -38,11 +38,12 @@ impl Host {
         let disk = self.inner.disk.faults();
         if disk.fails || disk.full {
             self.inner.sim_state.context().report_disk_failure(self.id());
-            return Err(match disk.fails {
-                true => std::io::Error::other("simulated disk failure"),
-                false => std::io::ErrorKind::StorageFull.into(),
-            });
+            if disk.fails {
+                return Err(std::io::Error::other("simulated disk failure"));
+            }
+            return Err(std::io::ErrorKind::StorageFull.into());
         }
+
         self.record(EventKind::Sync { writes });
         Ok(())
     }
@@ -75,12 +76,15 @@ impl Host {
 
     /// Makes everything that this host has written durable, regardless of faults.
     pub fn make_disk_durable(&self) {
-        if let Some(Err(error)) = self.programs().map(|programs| programs.write_back()) {
+        if let Some(programs) = self.programs()
+            && let Err(error) = programs.write_back()
+        {
             self.sim_state().abort(
                 AbortCause::SimulatorLimit,
                 format!("cannot sync the data directory of {}: {error}", self.name()),
             );
         }
+
         self.inner.disk.make_durable();
     }
 

@@ -18,36 +18,75 @@ impl Host {
     }
 }
 
+/// The reason why an election fault has no effect.
+#[derive(Debug, thiserror::Error)]
+enum ElectionFaultError {
+    #[error("the system has not given the simulator access to its election timer")]
+    TimeoutUnsupported,
+    #[error("a leader has no election timer")]
+    LeaderHasNoTimer,
+    #[error("the node is down")]
+    NodeDown,
+    #[error("the system has not given the simulator a way to request one")]
+    TransferUnsupported,
+    #[error("it is already the leader")]
+    AlreadyLeader,
+    #[error("there is no leader")]
+    NoLeader,
+}
+
 impl SimState {
     /// Notifies the target of an `election_timeout` fault.
     pub(crate) fn expire_election_timer(&self, fault: FaultSubject, node: HostId) {
-        let problem = match lock(&self.processes().election_faults).get(&node) {
-            None => "the system has not given the simulator access to its election timer",
-            Some(_) if self.recorder().is_leader(node) => "a leader has no election timer",
-            Some(process) if process.send(ElectionFault::Timeout).is_err() => "the node is down",
-            Some(_) => return,
-        };
-        let reason = format!("election_timeout has no effect on {}: {problem}", self.host_name(node));
-        self.report_ineffective_fault(fault, reason);
+        if let Err(problem) = self.try_expire_election_timer(node) {
+            let reason = format!("election_timeout has no effect on {}: {problem}", self.host_name(node));
+            self.report_ineffective_fault(fault, reason);
+        }
+    }
+
+    fn try_expire_election_timer(&self, node: HostId) -> Result<(), ElectionFaultError> {
+        let channels = lock(&self.processes().election_faults);
+        let channel = channels.get(&node).ok_or(ElectionFaultError::TimeoutUnsupported)?;
+        if self.recorder().is_leader(node) {
+            return Err(ElectionFaultError::LeaderHasNoTimer);
+        }
+
+        channel
+            .send(ElectionFault::Timeout)
+            .map_err(|_| ElectionFaultError::NodeDown)
     }
 
     /// Asks the leader to transfer its leadership to `successor`.
     pub(crate) fn transfer_leadership(&self, fault: FaultSubject, successor: HostId) {
-        let (leader, channels) = (self.recorder().leader(), lock(&self.processes().election_faults));
+        if let Err(problem) = self.try_transfer_leadership(fault, successor) {
+            let reason = format!(
+                "leadership_transfer to {} has no effect: {problem}",
+                self.host_name(successor)
+            );
+            self.report_ineffective_fault(fault, reason);
+        }
+    }
+
+    fn try_transfer_leadership(&self, fault: FaultSubject, successor: HostId) -> Result<(), ElectionFaultError> {
+        let channels = lock(&self.processes().election_faults);
         let has_command = !self.nodes_with_command(TRANSFER_LEADERSHIP).is_empty();
-        let problem = match (leader, leader.and_then(|leader| channels.get(&leader))) {
-            _ if channels.is_empty() && !has_command => "the system has not given the simulator a way to request one",
-            _ if leader == Some(successor) => "it is already the leader",
-            (Some(leader), _) if has_command => {
-                return drop(self.start_command(fault, leader, TRANSFER_LEADERSHIP, successor));
-            }
-            (_, Some(process)) if process.send(ElectionFault::Transfer(successor)).is_ok() => return,
-            _ => "there is no leader",
-        };
-        let reason = format!(
-            "leadership_transfer to {} has no effect: {problem}",
-            self.host_name(successor)
-        );
-        self.report_ineffective_fault(fault, reason);
+        if channels.is_empty() && !has_command {
+            return Err(ElectionFaultError::TransferUnsupported);
+        }
+
+        let leader = self.recorder().leader().ok_or(ElectionFaultError::NoLeader)?;
+        if leader == successor {
+            return Err(ElectionFaultError::AlreadyLeader);
+        }
+
+        if has_command {
+            drop(self.start_command(fault, leader, TRANSFER_LEADERSHIP, successor));
+            return Ok(());
+        }
+
+        let channel = channels.get(&leader).ok_or(ElectionFaultError::NoLeader)?;
+        channel
+            .send(ElectionFault::Transfer(successor))
+            .map_err(|_| ElectionFaultError::NoLeader)
     }
 }

@@ -24,15 +24,18 @@ impl FaultPoints {
     }
 
     /// Decides whether the fault point `name` fires when `host` reaches it at `now_ns`.
-    pub(crate) fn decide(&self, seed: u64, (host, name): (HostId, &'static str), now_ns: u64, ppm: u32) -> bool {
+    pub(crate) fn decide(&self, seed: u64, host: HostId, name: &'static str, now_ns: u64, ppm: u32) -> bool {
         let seed = rng::hash_bytes(seed, name.as_bytes());
-        if now_ns >= self.until_ns.load(Ordering::Relaxed) || !rng::bernoulli(seed, ENABLED_PPM) {
+        let is_enabled = rng::bernoulli(seed, ENABLED_PPM);
+        if !is_enabled || now_ns >= self.until_ns.load(Ordering::Relaxed) {
             return false;
         }
-        let number = *lock(&self.calls)
-            .entry((host, name))
-            .and_modify(|number| *number += 1)
-            .or_default();
-        rng::bernoulli(rng::hash(seed, &[u64::from(host.0), number]), ppm)
+
+        let mut calls = lock(&self.calls);
+        let earlier_calls = calls.entry((host, name)).or_default();
+        let sample = rng::hash(seed, &[u64::from(host.0), *earlier_calls]);
+        *earlier_calls += 1;
+
+        rng::bernoulli(sample, ppm)
     }
 }

@@ -19,7 +19,8 @@ use std::collections::BTreeMap;
 ///
 /// ```
 /// # use schism_sim as schism;
-/// # let (next_index, first_index) = (3, 5);
+/// # let next_index = 3;
+/// # let first_index = 5;
 /// schism::sometimes!(next_index < first_index, "a follower needs a snapshot");
 /// ```
 #[macro_export]
@@ -117,8 +118,15 @@ impl Site {
         if try_current_host().is_some_and(|host| host.is_halted()) {
             return;
         }
+
         // A destructor may reach a site while its thread exits.
-        let _ = HITS.try_with(|hits| *hits.borrow_mut().entry(self).or_default() += u64::from(is_true));
+        let _ = HITS.try_with(|hits| {
+            let mut hits = hits.borrow_mut();
+            let count = hits.entry(self).or_default();
+            if is_true {
+                *count += 1;
+            }
+        });
     }
 
     /// Decides whether a fault point fires, and records the result.
@@ -135,10 +143,13 @@ impl Site {
         let Some(host) = try_current_host().filter(|host| !host.is_halted()) else {
             return false;
         };
-        let (sim_state, ppm) = (host.sim_state(), (probability * 1e6) as u32);
+
+        let sim_state = host.sim_state();
+        let ppm = (probability * 1e6) as u32;
         let fires = sim_state
             .fault_points()
-            .decide(sim_state.seed(), (host.id(), self.name), host.scenario_ns(), ppm);
+            .decide(sim_state.seed(), host.id(), self.name, host.scenario_ns(), ppm);
+
         self.record(fires);
         fires
     }

@@ -34,35 +34,35 @@ impl SimState {
     /// Records the start of a fault, and returns the nodes that hold its roles. If one role has no holder, none of the
     /// fault's roles matches a host. Faults that change no lasting state act here.
     fn record_fault_start(&self, fault: u32) -> RoleHolders {
-        let roles: Vec<TargetRole> =
-            self.with_active_faults(|active| active.schedule().faults[fault as usize].kind.roles().collect());
-        let holders: Option<Vec<HostId>> = roles.into_iter().map(|role| self.role_holder(role)).collect();
-        let mut holders = holders.into_iter().flatten();
-        let (resolved, follower) = (holders.next(), holders.next());
+        let kind = self.with_active_faults(|active| active.schedule().faults[fault as usize].kind.clone());
+        let holders: Option<Vec<HostId>> = kind.roles().map(|role| self.role_holder(role)).collect();
+        let holders = holders.unwrap_or_default();
+
+        let resolved = holders.first().copied();
+        let mut role_holders = RoleHolders::from(resolved);
         self.recorder()
             .record(HostId::WORLD, EventKind::FaultStart { fault, resolved });
-        let role_holders = follower.map_or(resolved.into(), |follower| {
+
+        // If a fault targets both roles, the leader comes first.
+        if let Some(&follower) = holders.get(1) {
+            role_holders.follower = Some(follower);
             self.recorder()
                 .record(HostId::WORLD, EventKind::FollowerResolved { fault, follower });
-            RoleHolders {
-                leader: resolved,
-                follower: Some(follower),
-            }
-        });
-        let (kind, nodes) = self.with_active_faults(|active| {
-            let kind = active.schedule().faults[fault as usize].kind.clone();
-            let nodes = kind
-                .effect(&TargetResolver {
-                    topology: active.topology(),
-                    role_holders,
-                })
-                .nodes();
-            (kind, nodes)
-        });
+        }
+
+        let nodes = self.with_resolver(role_holders, |resolver| kind.effect(resolver).nodes());
         for node in nodes.iter() {
             self.apply_once(FaultSubject::Scheduled(fault), &kind, node, role_holders);
         }
+
         role_holders
+    }
+
+    fn with_resolver<T>(&self, role_holders: RoleHolders, f: impl FnOnce(&TargetResolver) -> T) -> T {
+        self.with_active_faults(|active| {
+            let topology = active.topology();
+            f(&TargetResolver { topology, role_holders })
+        })
     }
 
     /// Applies the part of a fault that acts once.
@@ -70,26 +70,26 @@ impl SimState {
         match kind {
             FaultKind::ElectionTimeout(_) => self.expire_election_timer(fault, node),
             FaultKind::LeadershipTransfer(_) => self.transfer_leadership(fault, node),
-            FaultKind::Reset(_) if self.network().reset_connections(node) == 0 => {
-                let reason = format!("reset has no effect: {} has no TCP connections", self.host_name(node));
-                self.report_ineffective_fault(fault, reason);
+            FaultKind::Reset(_) => {
+                let reset_count = self.network().reset_connections(node);
+                if reset_count == 0 {
+                    let reason = format!("reset has no effect: {} has no TCP connections", self.host_name(node));
+                    self.report_ineffective_fault(fault, reason);
+                }
             }
             FaultKind::Command(Command { name, peer, .. }) => {
-                let resolve = |active: &mut ActiveFaults| {
-                    TargetResolver {
-                        topology: active.topology(),
-                        role_holders,
-                    }
-                    .resolve_all(peer.as_slice())
-                };
-                let peer = self.with_active_faults(resolve).iter().next().unwrap_or(node);
+                let peers = self.with_resolver(role_holders, |resolver| resolver.resolve_all(peer.as_slice()));
+                let peer = peers.iter().next().unwrap_or(node);
                 drop(self.start_command(fault, node, name, peer));
             }
             FaultKind::CrashProcess(CrashProcess { process, .. })
             | FaultKind::PauseProcess(PauseProcess { process, .. }) => {
                 self.check_process_name(fault, kind.id(), node, process)
             }
-            FaultKind::CorruptFile(damage) => lock(&self.pending_damage).push((node, (fault, damage.clone()))),
+            FaultKind::CorruptFile(damage) => {
+                let mut pending = lock(&self.pending_damage);
+                pending.entry(node).or_default().push((fault, damage.clone()));
+            }
             _ => {}
         }
     }
@@ -111,7 +111,8 @@ impl SimState {
 
     /// Ends a fault. Does nothing if the fault is not active.
     pub fn end_fault(&self, fault: u32) {
-        if self.with_active_faults(|active| active.active_indices().any(|active| active == fault)) {
+        let is_active = self.with_active_faults(|active| active.active_indices().any(|index| index == fault));
+        if is_active {
             self.recorder().record(HostId::WORLD, EventKind::FaultEnd { fault });
             let now_ms = self.now_ms();
             self.update_faults(|active| active.end_at(fault, now_ms));
@@ -153,20 +154,24 @@ impl SimState {
         self.recorder().now_ns() / 1_000_000
     }
 
+    /// Returns the state that the active faults require of each process, indexed by host.
+    pub(crate) fn process_states(&self) -> Vec<ProcessState> {
+        self.with_active_faults(|active| {
+            (0..active.topology().host_count() as u16)
+                .map(|host| active.process_state(HostId(host)))
+                .collect()
+        })
+    }
+
     fn update_faults(&self, change: impl FnOnce(&mut ActiveFaults)) {
-        let states = || -> Vec<ProcessState> {
-            self.with_active_faults(|active| {
-                (0..active.topology().host_count() as u16)
-                    .map(|host| active.process_state(HostId(host)))
-                    .collect()
-            })
-        };
-        let before = states();
+        let before = self.process_states();
         self.change_active_faults(change);
-        let after = states();
+        let after = self.process_states();
+
         if before != after {
             self.processes().push_change(ProcessStateChange {
-                states: [before, after],
+                before,
+                after,
                 torn: self.torn_disks(),
             });
         }

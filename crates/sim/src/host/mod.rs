@@ -4,7 +4,7 @@
 //!
 //! * `network`, `disk`, `data_dir` and `clock`: the methods of `Host` for each of these components.
 //! * [`process_signals`] and `election_faults`: what a process learns of the faults that affect it.
-//! * [`operator_commands`]: the commands that an operator runs on a node.
+//! * [`operator_commands`] and `command_table`: the commands that an operator runs on a node, and their results.
 //! * [`sim_state`]: the state shared by all hosts of a run.
 //! * [`event_recorder`]: the shared event log.
 //! * `run_local`: state that outlives a host's processes, such as the sandbox of its programs.
@@ -14,6 +14,7 @@
 //!   processes of programs.
 
 mod clock;
+mod command_table;
 #[cfg(all(feature = "files", target_os = "linux"))]
 mod data_dir;
 mod disk;
@@ -107,6 +108,7 @@ impl Host {
         let rng = Mutex::new(rng::stream(sim_state.seed(), &format!("host {}", id.0)));
         let transport = Mutex::new(sim_state.create_transport(id));
         let disk = Arc::new(sim_state.create_disk(id));
+
         Host {
             inner: Arc::new(HostInner {
                 id,
@@ -181,13 +183,16 @@ impl Host {
     /// # Panics
     /// Panics if called outside the process's tokio runtime.
     pub fn boot(&self) {
-        self.inner.sim_state.recorder().on_boot(self.inner.id);
-        self.inner
-            .disk
-            .power_on(self.inner.sim_state.take_pending_damage(self.inner.id));
-        *lock(&self.inner.transport) = self.inner.sim_state.create_transport(self.inner.id);
-        self.network().links.on_start(self.inner.id);
-        self.spawn(receive_loop(self.network().clone(), self.inner.id, self.transport()));
+        let id = self.id();
+        let sim_state = self.sim_state();
+        sim_state.recorder().on_boot(id);
+
+        let damage = sim_state.take_pending_damage(id);
+        self.inner.disk.power_on(damage);
+
+        *lock(&self.inner.transport) = sim_state.create_transport(id);
+        self.network().links.on_start(id);
+        self.spawn(receive_loop(self.network().clone(), id, self.transport()));
     }
 
     /// Returns the true simulated time, in nanoseconds since the start of the run.
@@ -263,10 +268,13 @@ impl Host {
             "only a node can exit, but {} is a client host",
             self.name()
         );
+
         self.record_process_end(reason, is_intended);
+
         // A detached disk does not report the activity of the current step.
         self.inner.disk.end_step();
         self.inner.disk.detach();
+
         self.sim_state().processes().request_restart(self.id());
         std::panic::resume_unwind(Box::new(()))
     }

@@ -36,6 +36,7 @@ impl Host {
     pub async fn connect(&self, to: &str, port: u16) -> io::Result<Stream> {
         let no_host = || io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{to}`"));
         let to = (self.sim_state().host_by_name(to).ok_or_else(no_host)?, port);
+
         let options = TcpOptions {
             is_nodelay: true,
             ..TcpOptions::default()
@@ -46,6 +47,7 @@ impl Host {
             local_port: None,
             options,
         };
+
         self.network().connect_stream(self.id(), attempt).await
     }
 

@@ -77,21 +77,23 @@ impl SimState {
 
     /// Reports a fault of `kind` as ineffective unless `node` has a process called `name`.
     pub(super) fn check_process_name(&self, fault: FaultSubject, kind: FaultKindId, node: HostId, name: &str) {
-        let names = Vec::from_iter(
-            self.process_names()
-                .into_iter()
-                .filter(|(host, _)| *host == node)
-                .map(|(_, name)| name),
-        );
-        if !names.iter().any(|known| known == name) {
-            let help = if names.is_empty() {
-                "give a program a `name`".to_owned()
-            } else {
-                format!("it has: {}", names.join(", "))
-            };
-            let reason = format!("{kind} has no effect: {node} has no process `{name}`; {help}");
-            self.report_ineffective_fault(fault, reason);
+        let names: Vec<String> = self
+            .process_names()
+            .into_iter()
+            .filter(|(host, _)| *host == node)
+            .map(|(_, name)| name)
+            .collect();
+        if names.iter().any(|known| known == name) {
+            return;
         }
+
+        let help = if names.is_empty() {
+            "give a program a `name`".to_owned()
+        } else {
+            format!("it has: {}", names.join(", "))
+        };
+        let reason = format!("{kind} has no effect: {node} has no process `{name}`; {help}");
+        self.report_ineffective_fault(fault, reason);
     }
 
     /// Tells each named process what the active faults require of it.
@@ -99,16 +101,24 @@ impl SimState {
         for ((node, name), sender) in lock(&self.named_processes).iter() {
             let state =
                 self.with_active_faults(|active| active.named_process_states(*node).get(name.as_str()).copied());
-            sender.send_if_modified(|known| std::mem::replace(known, state.unwrap_or_default()) != *known);
+            let state = state.unwrap_or_default();
+
+            sender.send_if_modified(|known| {
+                let is_changed = *known != state;
+                *known = state;
+                is_changed
+            });
         }
     }
 
     /// Asks the process of `host` to shut down, and ends it if no handler is left.
     pub(crate) fn request_stop(&self, host: HostId) {
-        if lock(&self.processes().stop_requests)
-            .get(&host)
-            .is_none_or(|request| request.send(true).is_err())
-        {
+        let has_handler = match lock(&self.processes().stop_requests).get(&host) {
+            Some(request) => request.send(true).is_ok(),
+            None => false,
+        };
+
+        if !has_handler {
             self.processes().request_restart(host);
         }
     }

@@ -70,8 +70,10 @@ impl ProgramOutput {
     pub fn push(&mut self, mut line: OutputLine) {
         let end = (0..=MAX_LINE_BYTES.min(line.text.len())).rfind(|end| line.text.is_char_boundary(*end));
         line.text.truncate(end.unwrap_or(0));
+
         self.bytes += size_of::<OutputLine>() + line.text.len();
         self.lines.push_back(line);
+
         while self.bytes > MAX_BYTES
             && let Some(oldest) = self.lines.pop_front()
         {
@@ -82,7 +84,13 @@ impl ProgramOutput {
 
     /// Records the shape of `line`, and returns it if it is new.
     pub fn add_shape(&mut self, line: &str) -> Option<u64> {
-        Some(line_shape(line)).filter(|shape| self.shapes.len() < MAX_SHAPES && self.shapes.insert(*shape))
+        if self.shapes.len() >= MAX_SHAPES {
+            return None;
+        }
+
+        let shape = line_shape(line);
+        let is_new = self.shapes.insert(shape);
+        is_new.then_some(shape)
     }
 }
 
@@ -117,18 +125,20 @@ mod tests {
     #[test]
     fn long_output_keeps_its_end() {
         let mut output = ProgramOutput::default();
-        (0..20_000).for_each(|t_ns| {
+        for t_ns in 0..20_000 {
             output.push(OutputLine {
                 t_ns,
                 host: HostId(1),
                 client: None,
                 text: "é".repeat(1500),
-            })
-        });
-        assert!(output.dropped_lines > 0 && output.lines[0].t_ns == output.dropped_lines);
-        assert_eq!(
-            output.lines.back().map(|line| (line.t_ns, line.text.len())),
-            Some((19_999, MAX_LINE_BYTES))
-        );
+            });
+        }
+
+        assert!(output.dropped_lines > 0);
+        assert_eq!(output.lines[0].t_ns, output.dropped_lines);
+
+        let last = output.lines.back().unwrap();
+        assert_eq!(last.t_ns, 19_999);
+        assert_eq!(last.text.len(), MAX_LINE_BYTES);
     }
 }

@@ -25,12 +25,13 @@ impl Host {
     pub fn run_local<T: Default + 'static>(&self) -> Rc<T> {
         VALUES.with_borrow_mut(|values| {
             let mut own = values.iter().filter(|(host, _)| *host == self.id());
-            own.find_map(|(_, value)| value.clone().downcast().ok())
-                .unwrap_or_else(|| {
-                    let value = Rc::<T>::default();
-                    values.push((self.id(), value.clone()));
-                    value
-                })
+            if let Some(value) = own.find_map(|(_, value)| value.clone().downcast().ok()) {
+                return value;
+            }
+
+            let value = Rc::<T>::default();
+            values.push((self.id(), value.clone()));
+            value
         })
     }
 }

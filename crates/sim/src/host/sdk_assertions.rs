@@ -20,65 +20,119 @@ pub struct SdkAssertions {
     pub coverage: BTreeMap<String, u64>,
 }
 
+/// The error for a line of an SDK that is not JSON, or is an assertion of an unknown type.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{host} wrote a line to $ANTITHESIS_SDK_LOCAL_OUTPUT that is not valid: {line:.200}")]
+pub struct InvalidSdkLine {
+    host: HostId,
+    line: String,
+}
+
+/// The meaning of one line for its assertion.
+#[derive(Clone, Copy)]
+enum Evaluation {
+    /// An assertion was only announced, or a `sometimes` was false.
+    NotCovered,
+    /// A `sometimes` was true, or a `reachable` was reached.
+    Covered,
+    /// An `always` was true.
+    Held,
+    /// An `always` was false, or an `unreachable` was reached.
+    Failed { problem: &'static str },
+}
+
+impl Evaluation {
+    /// Returns `None` if the type of the assertion is unknown.
+    fn from_json(assertion: &Value) -> Option<Evaluation> {
+        let is_true = is_truthy(&assertion["condition"]);
+        let evaluation = match assertion["assert_type"].as_str()? {
+            "always" if is_true => Evaluation::Held,
+            "always" => Evaluation::Failed { problem: "is false" },
+            "sometimes" if is_true => Evaluation::Covered,
+            "sometimes" => Evaluation::NotCovered,
+            "reachability" if is_truthy(&assertion["must_hit"]) => Evaluation::Covered,
+            "reachability" => Evaluation::Failed {
+                problem: "must be unreachable",
+            },
+            _ => return None,
+        };
+
+        // An entry without `hit` only announces the assertion.
+        if !is_truthy(&assertion["hit"]) {
+            return Some(Evaluation::NotCovered);
+        }
+        Some(evaluation)
+    }
+}
+
 impl SdkAssertions {
     /// Reads a line that a program on `host` wrote at `t_ns`. Lines other than assertions are ignored.
     ///
     /// # Errors
-    /// Returns a description of the line if it is not JSON, or is an assertion of an unknown type.
-    pub fn read_line(&mut self, host: HostId, t_ns: u64, line: &str) -> Result<(), String> {
-        let unreadable =
-            || format!("{host} wrote a line to $ANTITHESIS_SDK_LOCAL_OUTPUT that is not valid: {line:.200}");
-        // Python writes `NaN` and `Infinity`, which JSON lacks.
-        let lenient = || {
-            line.replace("-Infinity", "null")
-                .replace("Infinity", "null")
-                .replace("NaN", "null")
+    /// Returns an error if the line is not JSON, or is an assertion of an unknown type.
+    pub fn read_line(&mut self, host: HostId, t_ns: u64, line: &str) -> Result<(), InvalidSdkLine> {
+        let invalid = || InvalidSdkLine {
+            host,
+            line: line.to_owned(),
         };
-        let json: Value = serde_json::from_str(line)
-            .or_else(|_| serde_json::from_str(&lenient()))
-            .map_err(|_| unreadable())?;
+
+        let json = parse_leniently(line).map_err(|_| invalid())?;
         let Some(assertion) = json.get("antithesis_assert") else {
             return Ok(());
         };
-        let message = assertion["message"].as_str().ok_or_else(unreadable)?;
-        // An entry without `hit` only announces the assertion.
-        let [is_hit, must_hit, is_true] = ["hit", "must_hit", "condition"].map(|field| is_truthy(&assertion[field]));
-        let (is_met, problem) = match (assertion["assert_type"].as_str(), must_hit) {
-            (Some("always"), _) => {
-                self.held += usize::from(is_hit && is_true);
-                (is_hit, (!is_true).then_some("is false"))
+        let message = assertion["message"].as_str().ok_or_else(invalid)?;
+        let evaluation = Evaluation::from_json(assertion).ok_or_else(invalid)?;
+
+        if is_truthy(&assertion["must_hit"]) {
+            let count = self.coverage.entry(message.to_owned()).or_default();
+            if !matches!(evaluation, Evaluation::NotCovered) {
+                *count += 1;
             }
-            (Some("sometimes"), _) => (is_hit && is_true, None),
-            (Some("reachability"), true) => (is_hit, None),
-            (Some("reachability"), false) => (false, Some("must be unreachable")),
-            _ => return Err(unreadable()),
-        };
-        if must_hit {
-            *self.coverage.entry(message.to_owned()).or_default() += u64::from(is_met);
         }
-        if let Some(problem) = problem.filter(|_| is_hit && self.failure.is_none()) {
-            let (location, details) = (&assertion["location"], &assertion["details"]);
-            let file = location["file"]
-                .as_str()
-                .and_then(|path| path.rsplit('/').next())
-                .unwrap_or("?");
-            let details = if is_truthy(details) {
-                format!(": {:.500}", details.to_string())
-            } else {
-                String::new()
-            };
-            let message = format!(
-                "`{message}` {problem} on {host}, at {file}:{}{details}",
-                location["begin_line"]
-            );
-            self.failure = Some(NodePanic {
-                host,
-                t_ns,
-                message,
-                origin: PanicOrigin::Unknown,
-            });
+
+        match evaluation {
+            Evaluation::Held => self.held += 1,
+            Evaluation::Failed { problem } if self.failure.is_none() => {
+                let place = format_location_and_details(assertion);
+                self.failure = Some(NodePanic {
+                    host,
+                    t_ns,
+                    message: format!("`{message}` {problem} on {host}, at {place}"),
+                    origin: PanicOrigin::Unknown,
+                });
+            }
+            _ => {}
         }
+
         Ok(())
+    }
+}
+
+/// Parses JSON that may contain `NaN` and `Infinity`, as Python writes them.
+fn parse_leniently(line: &str) -> serde_json::Result<Value> {
+    serde_json::from_str(line).or_else(|_| {
+        let strict = line
+            .replace("-Infinity", "null")
+            .replace("Infinity", "null")
+            .replace("NaN", "null");
+        serde_json::from_str(&strict)
+    })
+}
+
+/// Formats an assertion as in `a.py:3: {"x":1}`.
+fn format_location_and_details(assertion: &Value) -> String {
+    let location = &assertion["location"];
+    let line = &location["begin_line"];
+    let file = location["file"]
+        .as_str()
+        .and_then(|path| path.rsplit('/').next())
+        .unwrap_or("?");
+
+    let details = &assertion["details"];
+    if is_truthy(details) {
+        format!("{file}:{line}: {:.500}", details.to_string())
+    } else {
+        format!("{file}:{line}")
     }
 }
 
@@ -98,10 +152,16 @@ fn is_truthy(value: &Value) -> bool {
 mod tests {
     use super::*;
 
-    fn read(assert_type: &str, must_hit: bool, hit: bool, condition: &str) -> Result<SdkAssertions, String> {
+    // The values of `must_hit` and `hit`.
+    const REQUIRED_AND_HIT: &str = r#""must_hit": true, "hit": true"#;
+    const REQUIRED_AND_ANNOUNCED: &str = r#""must_hit": true, "hit": false"#;
+    const HIT: &str = r#""must_hit": false, "hit": true"#;
+    const ANNOUNCED: &str = r#""must_hit": false, "hit": false"#;
+
+    fn read(assert_type: &str, flags: &str, condition: &str) -> Result<SdkAssertions, InvalidSdkLine> {
         let line = format!(
-            r#"{{"antithesis_assert": {{"message": "m", "assert_type": "{assert_type}", "must_hit": {must_hit},
-            "hit": {hit}, "condition": {condition}, "location": {{"file": "/src/a.py", "begin_line": 3}},
+            r#"{{"antithesis_assert": {{"message": "m", "assert_type": "{assert_type}", {flags},
+                "condition": {condition}, "location": {{"file": "/src/a.py", "begin_line": 3}},
             "details": {{"x": NaN}}}}}}"#
         );
         let mut assertions = SdkAssertions::default();
@@ -110,28 +170,37 @@ mod tests {
 
     #[test]
     fn only_a_false_always_or_a_reached_unreachable_fails() {
-        for (assert_type, must_hit, hit, condition, fails, coverage) in [
-            ("always", true, true, "false", true, Some(1)),
-            ("always", false, true, "[]", true, None),
-            ("always", true, true, "\"text\"", false, Some(1)),
-            ("always", true, false, "false", false, Some(0)),
-            ("reachability", false, true, "false", true, None),
-            ("reachability", false, false, "false", false, None),
-            ("reachability", true, true, "true", false, Some(1)),
-            ("sometimes", true, true, "0", false, Some(0)),
-            ("sometimes", true, true, "2", false, Some(1)),
+        for (assertions, coverage) in [
+            (read("always", REQUIRED_AND_HIT, "false"), Some(1)),
+            (read("always", HIT, "[]"), None),
+            (read("reachability", HIT, "false"), None),
         ] {
-            let assertions = read(assert_type, must_hit, hit, condition).unwrap();
-            let actual = (assertions.failure.is_some(), assertions.coverage.get("m").copied());
-            assert_eq!(actual, (fails, coverage), "{assert_type} {must_hit} {hit} {condition}");
+            let assertions = assertions.unwrap();
+            assert!(assertions.failure.is_some(), "{assertions:?}");
+            assert_eq!(assertions.coverage.get("m").copied(), coverage);
         }
-        let failure = read("always", true, true, "null").unwrap().failure.unwrap();
+
+        for (assertions, coverage) in [
+            (read("always", REQUIRED_AND_HIT, "\"text\""), Some(1)),
+            (read("always", REQUIRED_AND_ANNOUNCED, "false"), Some(0)),
+            (read("reachability", ANNOUNCED, "false"), None),
+            (read("reachability", REQUIRED_AND_HIT, "true"), Some(1)),
+            (read("sometimes", REQUIRED_AND_HIT, "0"), Some(0)),
+            (read("sometimes", REQUIRED_AND_HIT, "2"), Some(1)),
+        ] {
+            let assertions = assertions.unwrap();
+            assert_eq!(assertions.failure, None);
+            assert_eq!(assertions.coverage.get("m").copied(), coverage);
+        }
+
+        let failure = read("always", REQUIRED_AND_HIT, "null").unwrap().failure.unwrap();
         assert_eq!(failure.message, r#"`m` is false on n2, at a.py:3: {"x":null}"#);
     }
 
     #[test]
     fn what_is_not_understood_is_an_error() {
-        assert!(read("eventually", true, true, "false").is_err() && read("always", true, true, "").is_err());
+        assert!(read("eventually", REQUIRED_AND_HIT, "false").is_err());
+        assert!(read("always", REQUIRED_AND_HIT, "").is_err());
         assert_eq!(
             SdkAssertions::default().read_line(HostId(1), 0, r#"{"my_event": {}}"#),
             Ok(())

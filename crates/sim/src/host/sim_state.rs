@@ -3,8 +3,8 @@
 //! [`SimState`] connects these components, and is the interface to them for simulators and clients. No component refers
 //! back to it.
 
+use super::command_table::CommandTable;
 use super::fault_points::FaultPoints;
-use super::operator_commands::OperatorCommands;
 use super::program_inputs::ProgramInputs;
 use super::program_output::{OutputLine, ProgramOutput};
 use super::sdk_assertions::SdkAssertions;
@@ -61,8 +61,8 @@ pub struct SimState {
     output: Mutex<ProgramOutput>,
     assertions: Mutex<SdkAssertions>,
     /// The files to damage before their nodes restart.
-    pub(super) pending_damage: Mutex<Vec<(HostId, (FaultSubject, CorruptFile))>>,
-    pub(super) commands: Mutex<OperatorCommands>,
+    pub(super) pending_damage: Mutex<BTreeMap<HostId, Vec<(FaultSubject, CorruptFile)>>>,
+    pub(super) commands: Mutex<CommandTable>,
     /// The state that the active faults require of each process that has a name.
     pub(super) named_processes: Mutex<BTreeMap<(HostId, String), watch::Sender<ProcessState>>>,
     describes_messages: bool,
@@ -77,23 +77,16 @@ impl SimState {
     /// # Panics
     /// Panics if `config.latency_ns` does not have one entry per ordered pair of hosts.
     pub fn new(recorder: EventRecorder, config: SimStateConfig) -> SimState {
-        let SimStateConfig {
-            seed,
-            latency_ns,
-            active_faults,
-            message_faults,
-            has_external_network,
-            ..
-        } = config;
-        let context = Arc::new(RunContext::new(seed, recorder, active_faults));
+        let context = Arc::new(RunContext::new(config.seed, recorder, config.active_faults));
         let processes = Arc::new(ProcessTable::new(context.clone()));
         let network = Network::new(
             context.clone(),
             processes.clone(),
-            latency_ns,
-            message_faults,
-            has_external_network,
+            config.latency_ns,
+            config.message_faults,
+            config.has_external_network,
         );
+
         SimState {
             clocks: Arc::new(Clocks::new(context.clone())),
             context,
@@ -190,10 +183,7 @@ impl SimState {
 
     /// Takes the `corrupt_file` faults that wait for `host` to restart.
     pub(super) fn take_pending_damage(&self, host: HostId) -> Vec<(FaultSubject, CorruptFile)> {
-        lock(&self.pending_damage)
-            .extract_if(.., |(node, _)| *node == host)
-            .map(|(_, damage)| damage)
-            .collect()
+        lock(&self.pending_damage).remove(&host).unwrap_or_default()
     }
 
     /// Returns the state of the service's fault points.
@@ -219,12 +209,14 @@ impl SimState {
     }
 
     /// Like [`SimState::abort`], for programs that do not work. Adds the system calls that the simulator has refused them.
-    pub fn abort_start(&self, reason: String) {
-        let calls = self.with_limits(|limits| limits.refused_names());
-        let calls = Some(Vec::from_iter(calls).join(", ")).filter(|calls| !calls.is_empty());
-        let note = calls
-            .map(|calls| format!("\nthe simulator refused these system calls, which it does not implement: {calls}"));
-        self.abort(AbortCause::UnusableSystem, reason + &note.unwrap_or_default());
+    pub fn abort_start(&self, mut reason: String) {
+        let calls: Vec<String> = self.with_limits(|limits| limits.refused_names()).into_iter().collect();
+        if !calls.is_empty() {
+            reason += "\nthe simulator refused these system calls, which it does not implement: ";
+            reason += &calls.join(", ");
+        }
+
+        self.abort(AbortCause::UnusableSystem, reason);
     }
 
     /// Declares that faults may affect the disks in this run. Call this before the first external program starts.
@@ -249,7 +241,7 @@ impl SimState {
 
     /// Returns the faults that could not take effect.
     pub fn ineffective_faults(&self) -> Vec<IneffectiveFault> {
-        [self.context.ineffective_faults(), self.untested_commands()].concat()
+        [self.context.ineffective_faults(), lock(&self.commands).untested()].concat()
     }
 
     /// Calls `f` with the active faults. A change that `f` makes is not applied to links, clocks or connections.
@@ -285,19 +277,22 @@ impl SimState {
 
     /// Records a line that a program on `host` has printed, or the error of the current attempt of `client`.
     pub fn record_output(&self, host: HostId, client: Option<u32>, text: String) {
-        let shape = self
-            .is_node(host)
-            .then(|| lock(&self.output).add_shape(&text))
-            .flatten();
+        let new_shape = if self.is_node(host) {
+            lock(&self.output).add_shape(&text)
+        } else {
+            None
+        };
+
         lock(&self.output).push(OutputLine {
             t_ns: self.recorder().scenario_ns(),
             host,
             client,
             text,
         });
-        shape
-            .into_iter()
-            .for_each(|shape| self.recorder().record(host, EventKind::NewOutput { shape }));
+
+        if let Some(shape) = new_shape {
+            self.recorder().record(host, EventKind::NewOutput { shape });
+        }
     }
 
     /// Takes the output so far.
@@ -310,7 +305,9 @@ impl SimState {
     /// Records a line of an Antithesis SDK on `host`. One that cannot be read ends the run without a verdict.
     pub fn record_sdk_line(&self, host: HostId, line: &str) {
         let result = lock(&self.assertions).read_line(host, self.recorder().scenario_ns(), line);
-        result.unwrap_or_else(|reason| self.abort(AbortCause::UnusableSystem, reason));
+        if let Err(error) = result {
+            self.abort(AbortCause::UnusableSystem, error.to_string());
+        }
     }
 
     pub(crate) fn assertions(&self) -> SdkAssertions {
@@ -334,20 +331,33 @@ impl SimState {
                 self.reconfigurations.notify_one();
             }
         });
+
         self.update_named_processes();
-        let hosts = || (0..self.context.host_names().len() as u16).map(HostId);
-        for (from, to) in hosts().flat_map(|from| hosts().map(move |to| (from, to))) {
-            self.network
-                .links
-                .set_link_state(from, to, self.with_active_faults(|active| active.link_state(from, to)));
+        self.update_links();
+        self.update_clocks();
+        self.network.advance_all_tcp();
+    }
+
+    fn host_ids(&self) -> impl Iterator<Item = HostId> {
+        (0..self.context.host_names().len() as u16).map(HostId)
+    }
+
+    fn update_links(&self) {
+        for from in self.host_ids() {
+            for to in self.host_ids() {
+                let state = self.with_active_faults(|active| active.link_state(from, to));
+                self.network.links.set_link_state(from, to, state);
+            }
         }
+    }
+
+    fn update_clocks(&self) {
         let now_ns = self.recorder().now_ns();
-        for host in hosts() {
+        for host in self.host_ids() {
             let skew = self.with_active_faults(|active| active.clock_state(host));
             self.clocks.set_rate(host, now_ns, skew.drift_ppm);
             self.clocks.set_offset(host, skew.offset_ns);
         }
-        self.network.with_each_tcp(|_| ());
     }
 
     /// Handles a crash of `host`: drops its unsent messages and the messages in flight to it, and closes its

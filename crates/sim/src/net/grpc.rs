@@ -62,13 +62,16 @@ pub async fn serve(host: &Host, listener: StreamListener, routes: Routes) {
     let mut builder = http2::Builder::new(HostExecutor::new(host.clone()));
     builder.timer(TokioTimer::new()).auto_date_header(false);
     let routes = TowerToHyperService::new(routes.prepare());
+
     loop {
         let stream = listener.accept().await;
-        let (peer, routes) = (stream.connect_info(), routes.clone());
+        let peer = stream.connect_info();
+        let routes = routes.clone();
         let service = service_fn(move |mut request: hyper::Request<Body>| {
             request.extensions_mut().insert(peer.clone());
             routes.call(request)
         });
+
         let connection = builder.serve_connection(TokioIo::new(stream), service);
         host.spawn(async move {
             // A failed connection affects only its own client.
@@ -89,17 +92,20 @@ pub async fn connect(host: &Host, endpoint: Endpoint) -> io::Result<Channel> {
     make_deterministic(host, endpoint)
         .connect_with_connector(HttpConnector::new(host.clone()))
         .await
-        .map_err(|error| {
-            // tonic wraps the connector's error.
-            let mut cause: Option<&dyn Error> = Some(&error);
-            while let Some(inner) = cause {
-                if let Some(io_error) = inner.downcast_ref::<io::Error>() {
-                    return io::Error::new(io_error.kind(), error);
-                }
-                cause = inner.source();
-            }
-            io::Error::other(error)
-        })
+        .map_err(to_io_error)
+}
+
+/// Converts an error of tonic, and keeps the kind of the connector's error if it wraps one.
+fn to_io_error(error: tonic::transport::Error) -> io::Error {
+    let mut cause: Option<&dyn Error> = Some(&error);
+    while let Some(inner) = cause {
+        if let Some(io_error) = inner.downcast_ref::<io::Error>() {
+            return io::Error::new(io_error.kind(), error);
+        }
+        cause = inner.source();
+    }
+
+    io::Error::other(error)
 }
 
 /// Creates a channel that connects on its first request and reconnects after a failure. Use this for calls between
@@ -146,6 +152,7 @@ impl futures_core::Stream for IncomingConnections {
             let listener = listener.clone();
             Box::pin(async move { listener.accept().await })
         });
+
         let stream = ready!(accepting.as_mut().poll(context));
         *next = None;
         Poll::Ready(Some(Ok(stream)))

@@ -35,24 +35,27 @@ pub async fn send(host: &Host, mut request: Request<String>) -> io::Result<Respo
     let (Some(server), Some(path)) = (url.authority(), url.path_and_query()) else {
         panic!("expected a URL such as http://n1:8080/path, but found `{url}`")
     };
+
+    // HTTP/1.1 has the path in the request line, and the server in a header.
     *request.uri_mut() = path.clone().into();
-    request
-        .headers_mut()
-        .entry(HOST)
-        .or_insert(server.as_str().parse().map_err(io::Error::other)?);
+    let host_header = server.as_str().parse().map_err(io::Error::other)?;
+    request.headers_mut().entry(HOST).or_insert(host_header);
+
     let stream = host.connect(server.host(), server.port_u16().unwrap_or(80)).await?;
     let (mut sender, connection) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     // The connection closes when the sender and the response are dropped.
     host.spawn(connection);
-    let (head, mut body) = sender
-        .send_request(request)
-        .await
-        .map_err(io::Error::other)?
-        .into_parts();
+
+    let response = sender.send_request(request).await.map_err(io::Error::other)?;
+    let (head, mut body) = response.into_parts();
     let mut bytes = Vec::new();
     while let Some(frame) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await {
-        bytes.extend(frame.map_err(io::Error::other)?.into_data().unwrap_or_default());
+        let frame = frame.map_err(io::Error::other)?;
+        if let Ok(data) = frame.into_data() {
+            bytes.extend(data);
+        }
     }
+
     Ok(Response::from_parts(head, String::from_utf8_lossy(&bytes).into_owned()))
 }
 

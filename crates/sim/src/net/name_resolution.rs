@@ -54,6 +54,7 @@ impl ToSocketAddrs for (&str, u16) {
         if name == "localhost" {
             return Ok((Ipv4Addr::LOCALHOST, port).into());
         }
+
         let host = current_host().sim_state().host_by_name(name);
         let host = host.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("unknown host `{name}`")))?;
         Ok((host_address(host), port).into())
@@ -71,16 +72,14 @@ impl ToSocketAddrs for str {
         if let Ok(address) = self.parse() {
             return Ok(address);
         }
-        let parts = self
-            .rsplit_once(':')
-            .and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?)));
-        let no_port = || {
-            io::Error::new(
-                io::ErrorKind::InvalidInput,
-                format!("expected `HOST:PORT`, found `{self}`"),
-            )
-        };
-        parts.ok_or_else(no_port)?.to_socket_addr()
+        if let Some((name, port)) = self.rsplit_once(':')
+            && let Ok(port) = port.parse::<u16>()
+        {
+            return (name, port).to_socket_addr();
+        }
+
+        let message = format!("expected `HOST:PORT`, found `{self}`");
+        Err(io::Error::new(io::ErrorKind::InvalidInput, message))
     }
 }
 
@@ -118,12 +117,15 @@ pub(super) fn resolve_ip(from: &Host, ip: IpAddr) -> io::Result<HostId> {
     if uses_loopback(ip) {
         return Ok(from.id());
     }
-    let known = match ip {
-        IpAddr::V4(ip) => Some(host_at_address(ip)).filter(|host| host_address(*host) == ip),
-        IpAddr::V6(_) => None,
-    };
-    let exists = |host: &HostId| *host != HostId::WORLD && from.sim_state().has_host(*host);
-    known
-        .filter(exists)
-        .ok_or_else(|| io::Error::new(io::ErrorKind::HostUnreachable, format!("no host has the address {ip}")))
+
+    if let IpAddr::V4(ip) = ip {
+        let host = host_at_address(ip);
+        let exists = host != HostId::WORLD && from.sim_state().has_host(host);
+        if exists && host_address(host) == ip {
+            return Ok(host);
+        }
+    }
+
+    let message = format!("no host has the address {ip}");
+    Err(io::Error::new(io::ErrorKind::HostUnreachable, message))
 }

@@ -27,9 +27,9 @@ impl TcpSocket {
     /// Changes the socket options.
     pub fn configure(&mut self, change: impl FnOnce(&mut TcpOptions)) {
         change(&mut self.options);
-        self.bound
-            .iter()
-            .for_each(|bound| bound.configure(|options| *options = self.options));
+        if let Some(bound) = &self.bound {
+            bound.configure(|options| *options = self.options);
+        }
     }
 
     /// Binds the socket to an address of the current host. Port 0 selects a free port.
@@ -41,11 +41,13 @@ impl TcpSocket {
         if self.bound.is_some() {
             return Err(io::ErrorKind::InvalidInput.into());
         }
+
         let host = current_host();
         let addr = resolve_local(&host, addr)?;
         let listener = host
             .network()
             .bind_port(host.id(), addr.ip(), addr.port(), self.options)?;
+
         self.bound = Some(TcpListener {
             local_addr: (addr.ip(), listener.port()).into(),
             listener,
@@ -63,12 +65,13 @@ impl TcpSocket {
     /// # Errors
     /// Returns `AddrInUse` if another socket listens on the address.
     pub fn listen(mut self, backlog: u32) -> io::Result<TcpListener> {
-        match self.bound {
-            Some(bound) => bound.set_backlog(backlog).map(|()| bound),
-            None => self
-                .bind((Ipv4Addr::UNSPECIFIED, 0))
-                .and_then(|()| self.listen(backlog)),
-        }
+        let Some(bound) = self.bound else {
+            self.bind((Ipv4Addr::UNSPECIFIED, 0))?;
+            return self.listen(backlog);
+        };
+
+        bound.set_backlog(backlog)?;
+        Ok(bound)
     }
 
     /// Opens a connection to a host. See [`TcpStream::connect`].
@@ -76,14 +79,17 @@ impl TcpSocket {
     /// # Errors
     /// Returns the errors of [`connect`](crate::host::Host::connect) and [`ToSocketAddrs`].
     pub async fn connect(self, to: impl ToSocketAddrs) -> io::Result<TcpStream> {
-        let (host, to) = (current_host(), to.to_socket_addr()?);
+        let host = current_host();
+        let to = to.to_socket_addr()?;
         let attempt = ConnectionAttempt {
             to: (resolve_ip(&host, to.ip())?, to.port()),
             is_loopback: uses_loopback(to.ip()),
             local_port: self.local_addr().map(|addr| addr.port()),
             options: self.options,
         };
-        Ok(TcpStream::new(host.network().connect_stream(host.id(), attempt).await?))
+
+        let stream = host.network().connect_stream(host.id(), attempt).await?;
+        Ok(TcpStream::new(stream))
     }
 }
 
@@ -158,9 +164,10 @@ struct Connection {
 
 impl TcpStream {
     fn new(stream: Stream) -> TcpStream {
-        let [local_port, peer_port] = stream.ports();
-        let local = (interface_address(stream.local(), stream.is_loopback()), local_port).into();
-        let peer = (interface_address(stream.peer(), stream.is_loopback()), peer_port).into();
+        let is_loopback = stream.is_loopback();
+        let local = SocketAddr::new(interface_address(stream.local(), is_loopback), stream.local_port());
+        let peer = SocketAddr::new(interface_address(stream.peer(), is_loopback), stream.peer_port());
+
         TcpStream {
             ends: Arc::new(Connection {
                 stream: Mutex::new(stream),

@@ -40,6 +40,7 @@ impl UdpSocket {
         let port = Some(addr.port()).filter(|port| *port != 0);
         let socket = host.network().bind_datagram_socket(host.id(), addr.ip(), port)?;
         socket.set_capacity(RECEIVE_BUFFER_BYTES);
+
         Ok(UdpSocket {
             host,
             socket,
@@ -59,10 +60,10 @@ impl UdpSocket {
     /// Never fails. The `Result` matches tokio's signature.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         // Connecting selects the interface of a socket that is bound to all of them.
-        let peer = lock(&self.peer).filter(|_| self.ip.is_unspecified());
-        let ip = peer.map_or(self.ip, |peer| {
-            interface_address(self.host.id(), peer.ip().is_loopback())
-        });
+        let ip = match *lock(&self.peer) {
+            Some(peer) if self.ip.is_unspecified() => interface_address(self.host.id(), peer.ip().is_loopback()),
+            _ => self.ip,
+        };
         Ok((ip, self.socket.port()).into())
     }
 
@@ -102,10 +103,12 @@ impl UdpSocket {
                 format!("cannot reach {to} from {}", self.ip),
             ));
         }
+
         self.socket.send_to(bytes, (host, to.port()), uses_loopback(to.ip()));
         if *lock(&self.peer) == Some(to) {
             self.socket.expect_refusal((host, to.port()), uses_loopback(to.ip()));
         }
+
         Ok(bytes.len())
     }
 
@@ -129,11 +132,9 @@ impl UdpSocket {
                 () = self.socket.refusal() => return Err(io::ErrorKind::ConnectionRefused.into()),
                 datagram = self.socket.receive() => datagram,
             };
-            let from: SocketAddr = (
-                interface_address(datagram.from.0, datagram.is_loopback),
-                datagram.from.1,
-            )
-                .into();
+            let (host, port) = datagram.from;
+            let from = SocketAddr::new(interface_address(host, datagram.is_loopback), port);
+
             if lock(&self.peer).is_none_or(|peer| peer == from) {
                 let length = datagram.bytes.len().min(buffer.len());
                 buffer[..length].copy_from_slice(&datagram.bytes[..length]);
@@ -147,6 +148,7 @@ impl UdpSocket {
     /// # Errors
     /// Returns `ConnectionRefused` if the socket is connected and has sent a datagram to a closed port.
     pub async fn recv(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        Ok(self.recv_from(buffer).await?.0)
+        let (length, _) = self.recv_from(buffer).await?;
+        Ok(length)
     }
 }

@@ -24,7 +24,8 @@ impl Network {
     /// listening.
     pub(crate) async fn connect(
         &self,
-        (caller, server): (HostId, HostId),
+        caller: HostId,
+        server: HostId,
         connection_id: ConnectionId,
         timeout: Duration,
     ) -> io::Result<()> {
@@ -32,26 +33,30 @@ impl Network {
             tokio::time::sleep(timeout.saturating_sub(elapsed)).await;
             Err(io::ErrorKind::TimedOut.into())
         };
-        let (outbound, inbound) = (
-            self.one_way_latency(caller, server),
-            self.one_way_latency(server, caller),
-        );
+        let outbound = self.one_way_latency(caller, server);
+        let inbound = self.one_way_latency(server, caller);
+
         if self.is_partitioned(caller, server) || self.is_partitioned(server, caller) {
             return time_out(Duration::ZERO).await;
         }
+
         tokio::time::sleep(outbound).await;
         if self.is_partitioned(caller, server) {
             return time_out(outbound).await;
         }
+
         let serving_process = || lock(&self.connections).serving.get(&server).copied();
         let process = serving_process();
         tokio::time::sleep(inbound).await;
         if self.is_partitioned(server, caller) {
             return time_out(outbound + inbound).await;
         }
+
+        // The process that received the handshake must still be serving.
         if process.is_none() || serving_process() != process {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
+
         lock(&self.connections)
             .open
             .insert(connection_id, Endpoints { caller, server });

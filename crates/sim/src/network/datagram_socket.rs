@@ -10,7 +10,6 @@ use super::link_model::DeliveryPolicy;
 use super::message::{MessageMeta, OutgoingMessage};
 use super::protocol_message::ProtocolMessage;
 use super::sim_network::Network;
-use crate::fault::active_faults::ProcessState;
 use crate::mutex::lock;
 use schism_trace::{DropReason, HostId, MessageId, MessageKind};
 use std::io;
@@ -19,14 +18,23 @@ use std::sync::Arc;
 
 /// The default message kind of datagrams in traces and fault filters.
 const MESSAGE_KIND: MessageKind = MessageKind::Other;
-/// The first ephemeral port.
-const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
-/// Returns whether another datagram fits. Linux counts the buffer that it allocates for each, and not the payload.
+/// Returns whether another datagram fits.
 fn has_room(mailbox: &Mailbox) -> bool {
-    let memory = |(_, datagram): &(_, Datagram)| (datagram.bytes.len() + 400).next_power_of_two() + 256;
-    lock(&mailbox.capacity_bytes)
-        .is_none_or(|capacity| lock(&mailbox.arrived).iter().map(memory).sum::<usize>() < capacity)
+    let Some(capacity_bytes) = *lock(&mailbox.capacity_bytes) else {
+        return true;
+    };
+
+    let used_bytes: usize = lock(&mailbox.arrived)
+        .iter()
+        .map(|(_, datagram)| allocated_bytes(datagram))
+        .sum();
+    used_bytes < capacity_bytes
+}
+
+/// Estimates the buffer that Linux allocates for a datagram. That, and not the payload, counts against the capacity.
+fn allocated_bytes(datagram: &Datagram) -> usize {
+    (datagram.bytes.len() + 400).next_power_of_two() + 256
 }
 
 /// A datagram socket bound to a port of a host.
@@ -62,32 +70,17 @@ impl Network {
         port: Option<u16>,
     ) -> io::Result<DatagramSocket> {
         let mut table = lock(&self.datagrams);
-        let in_use = || io::Error::from(io::ErrorKind::AddrInUse);
         let port = match port {
             Some(port) => port,
-            None => {
-                let first = table.next_ephemeral.get(&host).copied().unwrap_or(FIRST_EPHEMERAL_PORT);
-                let ports = (first..=u16::MAX).chain(FIRST_EPHEMERAL_PORT..first);
-                let free = ports.into_iter().find(|port| !table.bound.contains_key(&(host, *port)));
-                let port = free.ok_or_else(in_use)?;
-                table
-                    .next_ephemeral
-                    .insert(host, port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT));
-                port
-            }
+            None => table.allocate_ephemeral_port(host).ok_or(io::ErrorKind::AddrInUse)?,
         };
         if table.bound.contains_key(&(host, port)) {
-            return Err(in_use());
+            return Err(io::ErrorKind::AddrInUse.into());
         }
-        let (arrived, changed, capacity_bytes, refused) = Default::default();
-        let mailbox = Arc::new(Mailbox {
-            ip,
-            arrived,
-            changed,
-            capacity_bytes,
-            refused,
-        });
+
+        let mailbox = Arc::new(Mailbox::new(ip));
         table.bound.insert((host, port), mailbox.clone());
+
         Ok(DatagramSocket {
             network: self.clone(),
             host,
@@ -130,7 +123,9 @@ impl DatagramSocket {
         if self.network.processes.is_halted(self.host) {
             return;
         }
-        let (network, from) = (&self.network, self.host);
+
+        let network = &self.network;
+        let from = self.host;
         let sent = network.record_send(OutgoingMessage {
             from,
             to,
@@ -139,6 +134,7 @@ impl DatagramSocket {
             payload: bytes,
             attempt_number: None,
         });
+
         let datagram = Datagram {
             message: sent.meta.message,
             from: (from, self.port),
@@ -155,19 +151,17 @@ impl DatagramSocket {
     }
 
     /// Has the host of a datagram's destination report if the port is closed. See [`DatagramSocket::refusal`].
-    pub(crate) fn expect_refusal(&self, to: (HostId, u16), is_loopback: bool) {
-        let (network, from) = (&self.network, self.host);
-        let bound = lock(&network.datagrams).bound.get(&to).cloned();
-        let has_power =
-            network.context.with_active_faults(|active| active.process_state(to.0)) != ProcessState::PoweredOff;
-        if bound.is_none_or(|mailbox| !listens_on_interface(mailbox.ip, is_loopback))
-            && has_power
-            && network.is_link_open(from, to.0)
-        {
+    pub(crate) fn expect_refusal(&self, (to, port): (HostId, u16), is_loopback: bool) {
+        let network = &self.network;
+        let mailbox = lock(&network.datagrams).bound.get(&(to, port)).cloned();
+        let is_port_open = mailbox.is_some_and(|mailbox| listens_on_interface(mailbox.ip, is_loopback));
+        let is_reachable = network.has_power(to) && network.is_link_open(self.host, to);
+
+        if is_reachable && !is_port_open {
             let report = ProtocolMessage::PortUnreachable(self.mailbox.clone());
             network
                 .links
-                .send_untraced(to.0, from, DeliveryPolicy::Datagram, report);
+                .send_untraced(to, self.host, DeliveryPolicy::Datagram, report);
         }
     }
 

@@ -7,12 +7,27 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use tokio::sync::Notify;
 
+const FIRST_EPHEMERAL_PORT: u16 = 32_768;
+
 /// The datagram sockets of a run, by host and port.
 #[derive(Default)]
 pub(crate) struct DatagramTable {
     pub bound: BTreeMap<(HostId, u16), Arc<Mailbox>>,
     /// The next ephemeral port to try on each host.
-    pub next_ephemeral: BTreeMap<HostId, u16>,
+    next_ephemeral: BTreeMap<HostId, u16>,
+}
+
+impl DatagramTable {
+    /// Returns the next free ephemeral port of `host`. Ports are used in a cycle.
+    pub(super) fn allocate_ephemeral_port(&mut self, host: HostId) -> Option<u16> {
+        let first = self.next_ephemeral.get(&host).copied().unwrap_or(FIRST_EPHEMERAL_PORT);
+        let mut candidates = (first..=u16::MAX).chain(FIRST_EPHEMERAL_PORT..first);
+        let port = candidates.find(|port| !self.bound.contains_key(&(host, *port)))?;
+
+        let next = port.checked_add(1).unwrap_or(FIRST_EPHEMERAL_PORT);
+        self.next_ephemeral.insert(host, next);
+        Some(port)
+    }
 }
 
 /// The receive queue of a port.
@@ -26,6 +41,18 @@ pub(crate) struct Mailbox {
     pub capacity_bytes: Mutex<Option<usize>>,
     /// Notified when the peer's port turns out to be closed.
     pub refused: Notify,
+}
+
+impl Mailbox {
+    pub(super) fn new(ip: IpAddr) -> Mailbox {
+        Mailbox {
+            ip,
+            arrived: Mutex::default(),
+            changed: Notify::new(),
+            capacity_bytes: Mutex::default(),
+            refused: Notify::new(),
+        }
+    }
 }
 
 /// A datagram in flight and its destination port.

@@ -29,24 +29,26 @@ impl DeliveryDecider {
             }
             decisions
         });
-        let (counts, first_decisions, message_faults) = Default::default();
+
         DeliveryDecider {
             seed,
             explicit,
-            counts,
-            first_decisions,
-            message_faults,
+            counts: BTreeMap::new(),
+            first_decisions: BTreeMap::new(),
+            message_faults: Vec::new(),
         }
     }
 
     /// Returns the key of the next message of `kind` on a link. On client links, the caller supplies the message number
     /// as `n`. If `n` is `None`, the number comes from a counter that is kept per link and kind.
     pub(crate) fn next_key(&mut self, from: HostId, to: HostId, kind: MessageKind, n: Option<u64>) -> MessageKey {
-        let n = n.unwrap_or_else(|| {
-            let count = self.counts.entry((from, to, kind)).or_insert(0);
-            *count += 1;
-            *count - 1
-        });
+        if let Some(n) = n {
+            return MessageKey { from, to, kind, n };
+        }
+
+        let count = self.counts.entry((from, to, kind)).or_insert(0);
+        let n = *count;
+        *count += 1;
         MessageKey { from, to, kind, n }
     }
 
@@ -61,6 +63,7 @@ impl DeliveryDecider {
                 .or_insert_with(|| chaos.decide(self.seed, &key)),
             None => chaos.decide(self.seed, &key),
         };
+
         self.message_faults.extend(decision.message_faults(key));
         (decision, chaos.jitter_ns(self.seed, &key))
     }

@@ -6,6 +6,7 @@
 //!
 //! A datagram is the encoded frame, followed by the frame's number on its link (8 bytes, little-endian).
 
+use super::links::Handoff;
 use super::protocol_message::ProtocolMessage;
 use super::sim_network::Network;
 use schism_trace::{HostId, postcard_encoding};
@@ -16,7 +17,7 @@ impl Network {
     /// Waits for the next datagram that `from` sends, and returns it with its destination. The network advances in
     /// ticks, so a datagram is returned at the start of the tick in which it is due.
     pub(crate) async fn next_datagram(&self, from: HostId, tick: Duration) -> (HostId, Vec<u8>) {
-        let (to, number, body) = poll_fn(|context| {
+        let Handoff { to, number, body } = poll_fn(|context| {
             let tick_end_ns = (self.context.recorder().now_ns() + 1).next_multiple_of(tick.as_nanos() as u64) - 1;
             self.links.poll_handoff(from, tick_end_ns, context)
         })
@@ -24,6 +25,7 @@ impl Network {
         let ProtocolMessage::Rpc(frame) = body else {
             unreachable!("only frames travel on an external network")
         };
+
         let mut datagram = postcard_encoding::encode(&frame);
         datagram.extend(number.to_le_bytes());
         (to, datagram)

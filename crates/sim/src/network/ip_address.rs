@@ -17,11 +17,10 @@ pub fn host_at_address(address: Ipv4Addr) -> HostId {
 /// Returns the address of `host` on the loopback interface or on the network.
 pub(crate) fn interface_address(host: HostId, is_loopback: bool) -> IpAddr {
     if is_loopback {
-        Ipv4Addr::LOCALHOST
+        Ipv4Addr::LOCALHOST.into()
     } else {
-        host_address(host)
+        host_address(host).into()
     }
-    .into()
 }
 
 /// Returns whether a socket that is bound to `bound` receives traffic from the loopback interface, or from the network.

@@ -165,11 +165,12 @@ impl<M> TimedQueue<M> {
         if !self.0.iter().any(|(at_ns, copy)| predicate(copy, *at_ns)) {
             return Vec::new();
         }
-        let (matching, others) = std::mem::take(&mut self.0)
+
+        let (matching, others): (VecDeque<_>, _) = std::mem::take(&mut self.0)
             .into_iter()
             .partition(|(at_ns, copy)| predicate(copy, *at_ns));
         self.0 = others;
-        VecDeque::into_iter(matching).map(|(_, copy)| copy).collect()
+        matching.into_iter().map(|(_, copy)| copy).collect()
     }
 }
 
@@ -242,21 +243,26 @@ impl<M: Clone> DirectedLink<M> {
         decision: &DeliveryDecision,
         jitter_ns: u64,
     ) -> Vec<LinkEffect<M>> {
-        let mut effects = Vec::new();
         let mut delay_ns = decision.delay_ns;
         let mut second_ns = decision.duplicate_ns;
+
+        // The sender's kernel retransmits a lost segment, and the receiver's kernel discards a duplicate.
         if policy.is_segment() {
-            delay_ns += if decision.lost { RETRANSMISSION_TIMEOUT_NS } else { 0 };
+            if decision.lost {
+                delay_ns += RETRANSMISSION_TIMEOUT_NS;
+            }
             second_ns = None;
         } else if decision.lost {
             return vec![LinkEffect::Lost(message, DropReason::Loss)];
         }
-        if policy
-            .frame_connection()
-            .is_some_and(|connection_id| !self.accepts_frames(connection_id))
+
+        if let Some(connection_id) = policy.frame_connection()
+            && !self.accepts_frames(connection_id)
         {
             return vec![LinkEffect::Lost(message, DropReason::Connection)];
         }
+
+        let mut effects = Vec::new();
         if delay_ns > 0 {
             effects.push(LinkEffect::Delayed(message.clone(), delay_ns));
         }
@@ -265,8 +271,10 @@ impl<M: Clone> DirectedLink<M> {
             let copy = self.new_copy(now_ns, message.clone(), policy, jitter_ns);
             self.departing.insert(now_ns + second_ns, copy);
         }
+
         let copy = self.new_copy(now_ns, message, policy, jitter_ns);
         self.departing.insert(now_ns + delay_ns, copy);
+
         effects.extend(self.depart(now_ns));
         effects
     }
@@ -307,53 +315,53 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Performs steps 3 to 6 for one copy.
     fn depart_copy(&mut self, at_ns: u64, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
-        let connection = copy
-            .policy
-            .frame_connection()
-            .map(|connection_id| self.connections.get(&connection_id).copied());
-        let is_external = copy.policy.is_external();
-        match (connection, self.state.status()) {
-            (
-                Some(Some(Connection {
-                    stage: ConnectionStage::Opening,
-                    ..
-                })),
-                _,
-            ) => self.unconnected.push(copy),
-            (_, LinkStatus::Partitioned) if !copy.policy.is_segment() && !is_external => {
-                self.drop_copy(copy, DropReason::Partition, effects)
-            }
-            (Some(None | Some(Connection { broken: true, .. })), _) => {
-                self.drop_copy(copy, DropReason::Connection, effects)
-            }
-            (_, LinkStatus::Partitioned) if is_external => self.outbound.insert(at_ns, copy),
-            (_, LinkStatus::Open { extra_ns }) if is_external => {
-                self.outbound.insert(at_ns + extra_ns + copy.jitter_ns, copy)
-            }
-            (_, LinkStatus::Partitioned | LinkStatus::Held) => {
-                effects.push(LinkEffect::Held(copy.message.clone()));
-                self.blocked.push(copy);
-            }
-            (_, LinkStatus::Open { extra_ns }) => {
-                let arrives_ns = at_ns + self.latency_ns + extra_ns + copy.jitter_ns;
-                let arriving = if copy.policy == DeliveryPolicy::AwaitedDatagram {
-                    &mut self.awaited
-                } else {
-                    &mut self.in_flight
-                };
-                arriving.insert(arrives_ns, copy);
+        let connection_id = copy.policy.frame_connection();
+        let connection = connection_id.and_then(|id| self.connections.get(&id).copied());
+        if connection.is_some_and(|connection| connection.stage == ConnectionStage::Opening) {
+            self.unconnected.push(copy);
+            return;
+        }
+
+        // A segment waits for the end of a partition, and the external network drops its frames itself.
+        let survives_partition = copy.policy.is_segment() || copy.policy.is_external();
+        if self.state.partitioned && !survives_partition {
+            self.drop_copy(copy, DropReason::Partition, effects);
+            return;
+        }
+
+        let has_lost_connection = connection_id.is_some() && connection.is_none_or(|connection| connection.broken);
+        if has_lost_connection {
+            self.drop_copy(copy, DropReason::Connection, effects);
+            return;
+        }
+
+        match self.state.status() {
+            LinkStatus::Partitioned if copy.policy.is_external() => self.outbound.insert(at_ns, copy),
+            LinkStatus::Partitioned | LinkStatus::Held => self.block_copy(copy, effects),
+            LinkStatus::Open { extra_ns } => {
+                let leaves_ns = at_ns + extra_ns + copy.jitter_ns;
+                match copy.policy {
+                    DeliveryPolicy::External(_) => self.outbound.insert(leaves_ns, copy),
+                    DeliveryPolicy::AwaitedDatagram => self.awaited.insert(leaves_ns + self.latency_ns, copy),
+                    _ => self.in_flight.insert(leaves_ns + self.latency_ns, copy),
+                }
             }
         }
     }
 
+    fn block_copy(&mut self, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
+        effects.push(LinkEffect::Held(copy.message.clone()));
+        self.blocked.push(copy);
+    }
+
     fn drop_copy(&mut self, copy: MessageCopy<M>, reason: DropReason, effects: &mut Vec<LinkEffect<M>>) {
-        if let Some(connection) = copy
-            .policy
-            .frame_connection()
-            .and_then(|connection_id| self.connections.get_mut(&connection_id))
+        if reason == DropReason::Partition
+            && let Some(connection_id) = copy.policy.frame_connection()
+            && let Some(connection) = self.connections.get_mut(&connection_id)
         {
-            connection.broken |= reason == DropReason::Partition;
+            connection.broken = true;
         }
+
         effects.push(LinkEffect::Lost(copy.message, reason));
     }
 
@@ -393,8 +401,11 @@ impl<M: Clone> DirectedLink<M> {
     ///
     /// Does nothing if the frame has since been lost with its connection or receiver.
     pub fn record_external_delivery(&mut self, number: u64, store: impl FnOnce(&mut M)) {
-        let index = self.handed_off.copies().position(|copy| copy.number == number);
-        if let Some((due_ns, mut copy)) = index.and_then(|index| self.handed_off.0.remove(index)) {
+        let Some(index) = self.handed_off.copies().position(|copy| copy.number == number) else {
+            return;
+        };
+
+        if let Some((due_ns, mut copy)) = self.handed_off.0.remove(index) {
             store(&mut copy.message);
             self.in_flight.insert(due_ns, copy);
         }
@@ -408,42 +419,48 @@ impl<M: Clone> DirectedLink<M> {
     /// Reports overdue frames as lost. A frame is overdue if it was due before `now_ns` and the external network has
     /// not delivered it.
     pub(crate) fn expire(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
+        let Some(before_ns) = now_ns.checked_sub(1) else {
+            return Vec::new();
+        };
+
         let mut effects = Vec::new();
-        while let Some((due_ns, copy)) = now_ns
-            .checked_sub(1)
-            .and_then(|before_ns| self.handed_off.pop_due(before_ns))
-        {
-            let hit_partition = self.state.partitioned || due_ns - self.latency_ns < self.repaired_ns;
+        while let Some((due_ns, copy)) = self.handed_off.pop_due(before_ns) {
+            let handed_off_ns = due_ns - self.latency_ns;
+            let hit_partition = self.state.partitioned || handed_off_ns < self.repaired_ns;
+
             // If no partition explains the loss, then no process was listening.
-            self.drop_copy(
-                copy,
-                if hit_partition {
-                    DropReason::Partition
-                } else {
-                    DropReason::Connection
-                },
-                &mut effects,
-            );
+            let reason = if hit_partition {
+                DropReason::Partition
+            } else {
+                DropReason::Connection
+            };
+            self.drop_copy(copy, reason, &mut effects);
         }
+
         effects
     }
 
     /// Applies a new fault state. Copies that depart at `now_ns` are subject to the new state.
     pub fn set_state(&mut self, now_ns: u64, state: LinkState) -> Vec<LinkEffect<M>> {
-        let mut effects = now_ns
-            .checked_sub(1)
-            .map(|before_ns| self.depart(before_ns))
-            .unwrap_or_default();
+        let mut effects = match now_ns.checked_sub(1) {
+            Some(before_ns) => self.depart(before_ns),
+            None => Vec::new(),
+        };
+
         let previous = std::mem::replace(&mut self.state, state);
+
         if state.partitioned && !previous.partitioned {
             self.start_partition(now_ns, &mut effects);
         }
         if previous.partitioned && !state.partitioned {
             self.repaired_ns = now_ns;
         }
-        if (previous.partitioned || previous.hold) && matches!(state.status(), LinkStatus::Open { .. }) {
-            self.release(now_ns, previous.partitioned);
+
+        let was_blocked = previous.partitioned || previous.hold;
+        if was_blocked && matches!(state.status(), LinkStatus::Open { .. }) {
+            self.release(now_ns, previous);
         }
+
         effects.extend(self.depart(now_ns));
         effects
     }
@@ -458,22 +475,23 @@ impl<M: Clone> DirectedLink<M> {
                 _ => self.drop_copy(copy, DropReason::Partition, effects),
             }
         }
+
         for end in [LinkEnd::Receiver, LinkEnd::Sender] {
             for copy in self.arrival_queue(end).extract(|_, at_ns| at_ns > now_ns) {
-                match copy.policy.is_segment() {
-                    true => {
-                        effects.push(LinkEffect::Held(copy.message.clone()));
-                        self.blocked.push(copy);
-                    }
-                    false => self.drop_copy(copy, DropReason::Partition, effects),
+                if copy.policy.is_segment() {
+                    self.block_copy(copy, effects);
+                } else {
+                    self.drop_copy(copy, DropReason::Partition, effects);
                 }
             }
         }
     }
 
     /// Releases the blocked copies. After a partition, segments depart at their next retransmission.
-    fn release(&mut self, now_ns: u64, after_partition: bool) {
+    fn release(&mut self, now_ns: u64, previous: LinkState) {
         let released = std::mem::take(&mut self.blocked);
+
+        // The oldest segment of a stream determines when all of them are retransmitted.
         let mut oldest_ns: BTreeMap<ConnectionId, u64> = BTreeMap::new();
         for copy in &released {
             if let DeliveryPolicy::Segment(stream) = copy.policy {
@@ -481,9 +499,10 @@ impl<M: Clone> DirectedLink<M> {
                 *oldest_ns = copy.sent_ns.min(*oldest_ns);
             }
         }
+
         for copy in released {
             let at_ns = match copy.policy {
-                DeliveryPolicy::Segment(stream) if after_partition => {
+                DeliveryPolicy::Segment(stream) if previous.partitioned => {
                     next_retransmission_ns(oldest_ns[&stream], now_ns)
                 }
                 _ => now_ns,
@@ -512,12 +531,12 @@ impl<M: Clone> DirectedLink<M> {
                 broken: false,
             },
         );
-        for copy in self
-            .unconnected
-            .extract_if(.., |copy| copy.policy.frame_connection() == Some(connection_id))
-        {
+
+        let is_waiting = |copy: &mut MessageCopy<M>| copy.policy.frame_connection() == Some(connection_id);
+        for copy in self.unconnected.extract_if(.., is_waiting) {
             self.departing.insert(now_ns, copy);
         }
+
         self.depart(now_ns)
     }
 
@@ -526,6 +545,8 @@ impl<M: Clone> DirectedLink<M> {
         if let Some(connection) = self.connections.get_mut(&connection_id) {
             connection.stage = ConnectionStage::Closed;
         }
+
+        // A closed connection is forgotten once none of its frames waits to depart.
         let waiting = self.departing.copies().chain(&self.blocked);
         let used: BTreeSet<ConnectionId> = waiting.filter_map(|copy| copy.policy.frame_connection()).collect();
         self.connections.retain(|connection_id, connection| {
@@ -599,6 +620,7 @@ impl<M: Clone> DirectedLink<M> {
         for arriving in [&mut self.in_flight, &mut self.awaited, &mut self.handed_off] {
             lost.extend(arriving.extract(|copy, at_ns| is_lost(copy, Some(at_ns))));
         }
+
         lost.sort_by_key(|copy| copy.number);
         lost.into_iter()
             .map(|copy| LinkEffect::Lost(copy.message, reason))
@@ -609,7 +631,8 @@ impl<M: Clone> DirectedLink<M> {
 /// Returns the next retransmission time of a segment that was first sent at `sent_ns`. The result is at or after
 /// `now_ns`.
 pub(crate) fn next_retransmission_ns(sent_ns: u64, now_ns: u64) -> u64 {
-    let (mut at_ns, mut wait_ns) = (sent_ns, RETRANSMISSION_TIMEOUT_NS);
+    let mut at_ns = sent_ns;
+    let mut wait_ns = RETRANSMISSION_TIMEOUT_NS;
     while at_ns < now_ns {
         at_ns += wait_ns;
         wait_ns = MAX_RETRANSMISSION_TIMEOUT_NS.min(2 * wait_ns);

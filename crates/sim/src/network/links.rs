@@ -14,7 +14,7 @@ use schism_trace::{HostId, MessageId, MessageKind};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 use tokio::time::Sleep;
 
@@ -27,12 +27,32 @@ struct Packet {
     body: ProtocolMessage,
 }
 
+/// A frame that must be passed to the external network.
+pub(crate) struct Handoff {
+    pub to: HostId,
+    /// The number that identifies the frame on its link.
+    pub number: u64,
+    pub body: ProtocolMessage,
+}
+
 /// The state of a host's receiving task.
 #[derive(Default)]
 struct ReceiverState {
     waker: Option<Waker>,
     /// The deadline of the task's timer.
     deadline_ns: Option<u64>,
+}
+
+impl ReceiverState {
+    /// Takes the waker if a message arrives before the task's timer expires.
+    fn take_waker_if_earlier(&mut self, arrival_ns: Option<u64>) -> Option<Waker> {
+        let arrival_ns = arrival_ns?;
+        if self.deadline_ns.is_some_and(|deadline_ns| deadline_ns <= arrival_ns) {
+            return None;
+        }
+
+        self.waker.take()
+    }
 }
 
 struct LinksState {
@@ -42,6 +62,22 @@ struct LinksState {
     /// For each host, the task that waits to hand frames to the external network.
     senders: Vec<Option<Waker>>,
     due: DueTimes,
+}
+
+impl LinksState {
+    /// Takes the next packet that `host` handles, which must be due.
+    fn take_arrived(&mut self, host: usize, now_ns: u64) -> Packet {
+        let (peer, end) = self.due.next_arrival(host);
+        let (from, to) = match end {
+            LinkEnd::Receiver => (peer, host),
+            LinkEnd::Sender => (host, peer),
+        };
+
+        let link = &mut self.links[from * self.due.hosts + to];
+        let packet = link.take_arrived(now_ns, end).expect("a due packet has arrived");
+        self.due.update(from, to, link);
+        packet
+    }
 }
 
 /// A cache of the next departure and arrival times on all links. Every simulator step and every receiving task reads
@@ -110,14 +146,13 @@ impl DueTimes {
             .iter()
             .position(|at_ns| at_ns == first_ns)
             .expect("the minimum is in the list");
-        (
-            index / 2,
-            if index % 2 == 0 {
-                LinkEnd::Receiver
-            } else {
-                LinkEnd::Sender
-            },
-        )
+
+        let end = if index % 2 == 0 {
+            LinkEnd::Receiver
+        } else {
+            LinkEnd::Sender
+        };
+        (index / 2, end)
     }
 }
 
@@ -141,6 +176,7 @@ impl Links {
             links.len(),
             "expected one latency for each ordered pair of hosts"
         );
+
         let receivers = (0..hosts).map(|_| ReceiverState::default()).collect();
         let state = LinksState {
             links,
@@ -167,6 +203,7 @@ impl Links {
             is_recorded: true,
             body,
         };
+
         self.with_link(meta.from, meta.to, |link, now_ns| {
             link.send(now_ns, packet, policy, &decision, jitter_ns)
         });
@@ -186,6 +223,7 @@ impl Links {
             is_recorded: false,
             body,
         };
+
         self.with_link(from, to, |link, now_ns| {
             link.send(now_ns, packet, policy, &DeliveryDecision::default(), 0)
         });
@@ -247,6 +285,7 @@ impl Links {
             }
             (0..all_ns.len()).filter(|index| all_ns[*index] <= now_ns).collect()
         };
+
         for index in due {
             let (from, to) = self.link_endpoints(index);
             self.with_link(from, to, |link, now_ns| link.depart(now_ns));
@@ -258,24 +297,24 @@ impl Links {
         lock(&self.state).due.departures.first_ns()
     }
 
-    /// Polls for the next frame that host `from` must pass to the external network no later than `until_ns`. Returns
-    /// the frame's receiver, number and body.
-    pub(crate) fn poll_handoff(
-        &self,
-        from: HostId,
-        until_ns: u64,
-        context: &Context<'_>,
-    ) -> Poll<(HostId, u64, ProtocolMessage)> {
+    /// Polls for the next frame that host `from` must pass to the external network no later than `until_ns`.
+    pub(crate) fn poll_handoff(&self, from: HostId, until_ns: u64, context: &Context<'_>) -> Poll<Handoff> {
         let now_ns = self.context.recorder().now_ns();
         let mut state = lock(&self.state);
-        let links = &mut state.links[from.index() * self.hosts..][..self.hosts];
-        match links.iter_mut().find_map(|link| link.hand_off(now_ns, until_ns)) {
-            Some((number, Packet { meta, body, .. })) => Poll::Ready((meta.to, number, body)),
-            None => {
-                state.senders[from.index()] = Some(context.waker().clone());
-                Poll::Pending
+
+        let outgoing_links = &mut state.links[from.index() * self.hosts..][..self.hosts];
+        for link in outgoing_links {
+            if let Some((number, Packet { meta, body, .. })) = link.hand_off(now_ns, until_ns) {
+                return Poll::Ready(Handoff {
+                    to: meta.to,
+                    number,
+                    body,
+                });
             }
         }
+
+        state.senders[from.index()] = Some(context.waker().clone());
+        Poll::Pending
     }
 
     /// Records that the external network delivered frame `number`. The receiver gets `body` instead of the original
@@ -295,6 +334,7 @@ impl Links {
             let links = &lock(&self.state).links;
             (0..links.len()).filter(|index| is_active(&links[*index])).collect()
         };
+
         for index in active {
             let (from, to) = self.link_endpoints(index);
             self.with_link(from, to, DirectedLink::expire);
@@ -309,10 +349,12 @@ impl Links {
     /// At the end of a run, records undelivered messages older than `grace` as lost.
     pub(crate) fn drop_undelivered(&self, grace: Duration) {
         let grace_ns = grace.as_nanos() as u64;
-        for (from, to) in self.hosts().flat_map(|from| self.hosts().map(move |to| (from, to))) {
-            self.with_link(from, to, |link, now_ns| {
-                link.drop_undelivered(now_ns.saturating_sub(grace_ns))
-            });
+        for from in self.hosts() {
+            for to in self.hosts() {
+                self.with_link(from, to, |link, now_ns| {
+                    link.drop_undelivered(now_ns.saturating_sub(grace_ns))
+                });
+            }
         }
     }
 
@@ -340,35 +382,27 @@ impl Links {
         change: impl FnOnce(&mut DirectedLink<Packet>, u64) -> Vec<LinkEffect<Packet>>,
     ) {
         let now_ns = self.context.recorder().now_ns();
-        let (effects, wakers, sender) = {
-            let mut guard = lock(&self.state);
-            let LinksState {
-                links,
-                receivers,
-                senders,
-                due,
-            } = &mut *guard;
-            let link = &mut links[from.index() * self.hosts + to.index()];
-            let effects = change(link, now_ns);
-            due.update(from.index(), to.index(), link);
-            let wakers = [(to, LinkEnd::Receiver), (from, LinkEnd::Sender)].map(|(host, end)| {
-                let receiver = &mut receivers[host.index()];
-                let is_earlier = |at_ns: u64| receiver.deadline_ns.is_none_or(|deadline_ns| at_ns < deadline_ns);
-                if link.next_arrival_ns(end).is_some_and(is_earlier) {
-                    receiver.waker.take()
-                } else {
-                    None
-                }
-            });
-            (
-                effects,
-                wakers,
-                link.next_handoff_ns().and_then(|_| senders[from.index()].take()),
-            )
+        let mut guard = lock(&self.state);
+        let state = &mut *guard;
+
+        let link = &mut state.links[from.index() * self.hosts + to.index()];
+        let effects = change(link, now_ns);
+        state.due.update(from.index(), to.index(), link);
+
+        let receiver = state.receivers[to.index()].take_waker_if_earlier(link.next_arrival_ns(LinkEnd::Receiver));
+        let sender = state.receivers[from.index()].take_waker_if_earlier(link.next_arrival_ns(LinkEnd::Sender));
+        let handoff_task = match link.next_handoff_ns() {
+            Some(_) => state.senders[from.index()].take(),
+            None => None,
         };
-        wakers.into_iter().flatten().for_each(Waker::wake);
-        sender.into_iter().for_each(Waker::wake);
-        effects.iter().for_each(|effect| self.record(effect));
+        drop(guard);
+
+        for waker in [receiver, sender, handoff_task].into_iter().flatten() {
+            waker.wake();
+        }
+        for effect in &effects {
+            self.record(effect);
+        }
     }
 
     fn record(&self, effect: &LinkEffect<Packet>) {
@@ -389,56 +423,45 @@ impl Links {
     ) -> Poll<(MessageMeta, ProtocolMessage)> {
         loop {
             let now_ns = self.context.recorder().now_ns();
-            let next_ns = {
-                let mut guard = lock(&self.state);
-                let LinksState {
-                    links, receivers, due, ..
-                } = &mut *guard;
-                let next_ns = due.arrivals[host.index()].first_ns();
-                if next_ns.is_some_and(|next_ns| next_ns <= now_ns) {
-                    let (other, end) = due.next_arrival(host.index());
-                    let (from, to) = match end {
-                        LinkEnd::Receiver => (other, host.index()),
-                        LinkEnd::Sender => (host.index(), other),
-                    };
-                    let link = &mut links[from * self.hosts + to];
-                    let packet = link.take_arrived(now_ns, end).expect("a due packet has arrived");
-                    due.update(from, to, link);
-                    return Poll::Ready((packet.meta, packet.body));
-                }
-                receivers[host.index()] = ReceiverState {
-                    waker: Some(context.waker().clone()),
-                    deadline_ns: next_ns,
-                };
-                next_ns
-            };
-            let Some(next_ns) = next_ns else { return Poll::Pending };
-            if timer.poll(next_ns, now_ns, context).is_pending() {
-                return Poll::Pending;
+            let mut state = lock(&self.state);
+
+            let next_ns = state.due.arrivals[host.index()].first_ns();
+            if next_ns.is_some_and(|next_ns| next_ns <= now_ns) {
+                let packet = state.take_arrived(host.index(), now_ns);
+                return Poll::Ready((packet.meta, packet.body));
             }
+
+            state.receivers[host.index()] = ReceiverState {
+                waker: Some(context.waker().clone()),
+                deadline_ns: next_ns,
+            };
+            drop(state);
+
+            let Some(next_ns) = next_ns else { return Poll::Pending };
+            ready!(timer.poll(next_ns, now_ns, context));
         }
     }
 }
 
 /// A timer that is reset only when its deadline changes.
 #[derive(Default)]
-pub(super) struct ArrivalTimer(Option<(u64, Pin<Box<Sleep>>)>);
+pub(super) struct ArrivalTimer {
+    deadline_ns: u64,
+    sleep: Option<Pin<Box<Sleep>>>,
+}
 
 impl ArrivalTimer {
     fn poll(&mut self, at_ns: u64, now_ns: u64, context: &mut Context<'_>) -> Poll<()> {
-        if self.0.as_ref().is_none_or(|(set_ns, _)| *set_ns != at_ns) {
-            self.0 = Some((
-                at_ns,
-                Box::pin(tokio::time::sleep(Duration::from_nanos(at_ns - now_ns))),
-            ));
-        }
-        let Some((_, sleep)) = &mut self.0 else {
-            return Poll::Pending;
+        let sleep = match &mut self.sleep {
+            Some(sleep) if self.deadline_ns == at_ns => sleep,
+            outdated => {
+                self.deadline_ns = at_ns;
+                outdated.insert(Box::pin(tokio::time::sleep(Duration::from_nanos(at_ns - now_ns))))
+            }
         };
-        let poll = sleep.as_mut().poll(context);
-        if poll.is_ready() {
-            self.0 = None;
-        }
-        poll
+
+        ready!(sleep.as_mut().poll(context));
+        self.sleep = None;
+        Poll::Ready(())
     }
 }

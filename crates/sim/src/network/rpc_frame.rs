@@ -14,7 +14,7 @@ pub(crate) enum RpcFrame {
 }
 
 /// A request frame.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Request {
     pub connection: ConnectionId,
     /// The call number, which is unique within the calling process. The reply carries the same number.
@@ -25,7 +25,7 @@ pub(crate) struct Request {
 }
 
 /// A reply frame.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Reply {
     pub call: u64,
     #[serde(with = "serde_bytes")]

@@ -34,6 +34,9 @@ const MAX_CONSECUTIVE_TIMEOUTS: u32 = 2;
 /// The sender for a process's queue of incoming requests.
 type RequestSender = mpsc::UnboundedSender<QueuedRequest>;
 
+/// The channel through which a waiting call gets its result.
+type ResultSender = oneshot::Sender<Result<Vec<u8>, RpcError>>;
+
 /// A request that is waiting to be handled.
 enum QueuedRequest {
     /// A request from another host.
@@ -88,12 +91,14 @@ impl RpcTransport {
         if self.network.processes.is_halted(self.id) {
             return std::future::pending().await;
         }
+
         let peer = self.peer(to);
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (reply, response) = oneshot::channel();
         lock(&peer.state).waiting.insert(call, reply);
         // The future may be dropped early, for example by openraft's own timeout.
         let _guard = PendingCallGuard { peer: &peer, call };
+
         let sent_ns = self.network.context.recorder().now_ns();
         let cause = host_task::current_cause();
         let sent = self.network.record_send(OutgoingMessage {
@@ -110,6 +115,7 @@ impl RpcTransport {
             attempt_number,
             payload,
         });
+
         match self.clocks.timeout(self.id, deadline, response).await {
             Some(Ok(result)) => result,
             Some(Err(_)) => Err(RpcError::Broken),
@@ -139,47 +145,66 @@ impl RpcTransport {
     /// Returns `AddrInUse` if the process is already serving.
     pub(crate) async fn serve(self: &Arc<Self>, handler: RpcHandler) -> io::Result<()> {
         let (requests, mut queue) = mpsc::unbounded_channel();
-        if lock(&self.requests).replace(requests).is_some() {
+        let previous = lock(&self.requests).replace(requests);
+        if previous.is_some() {
             return Err(io::ErrorKind::AddrInUse.into());
         }
         lock(&self.network.connections).register_process(self.id);
+
         while let Some(arrived) = queue.recv().await {
-            let (meta, request) = match arrived {
-                QueuedRequest::Frame(meta, request) => (meta, request),
-                QueuedRequest::Local(kind, payload, caller) => {
-                    let response = handler(RpcRequest {
-                        from: self.id,
-                        kind,
-                        payload,
-                    });
-                    // The caller may have stopped waiting.
-                    let respond = async move { response.await.map(|payload| drop(caller.send(payload))) };
-                    host_task::spawn_in_current_process(respond);
-                    continue;
+            match arrived {
+                QueuedRequest::Frame(meta, request) => {
+                    self.handle_remote(&handler, meta, Arc::unwrap_or_clone(request))
                 }
-            };
-            let Request {
-                connection,
-                call,
-                attempt_number,
-                payload,
-            } = Arc::try_unwrap(request).unwrap_or_else(|shared| Request {
-                payload: shared.payload.clone(),
-                ..*shared
-            });
-            let response = handler(RpcRequest {
-                from: meta.from,
-                kind: meta.class,
-                payload,
-            });
-            let transport = self.clone();
-            host_task::spawn_in_current_process(async move {
-                if let Some(payload) = host_task::with_cause(meta.message, response).await {
-                    transport.reply(&meta, connection, attempt_number, Reply { call, payload });
-                }
-            });
+                QueuedRequest::Local(kind, payload, caller) => self.handle_local(&handler, kind, payload, caller),
+            }
         }
+
         Ok(())
+    }
+
+    /// Starts a task that handles a request from another host and sends the reply.
+    fn handle_remote(self: &Arc<Self>, handler: &RpcHandler, meta: MessageMeta, request: Request) {
+        let Request {
+            connection,
+            call,
+            attempt_number,
+            payload,
+        } = request;
+        let response = handler(RpcRequest {
+            from: meta.from,
+            kind: meta.class,
+            payload,
+        });
+
+        let transport = self.clone();
+        host_task::spawn_in_current_process(async move {
+            if let Some(payload) = host_task::with_cause(meta.message, response).await {
+                transport.reply(&meta, connection, attempt_number, Reply { call, payload });
+            }
+        });
+    }
+
+    /// Starts a task that handles a request from this host and passes the reply to `caller`.
+    fn handle_local(
+        &self,
+        handler: &RpcHandler,
+        kind: MessageKind,
+        payload: Vec<u8>,
+        caller: oneshot::Sender<Vec<u8>>,
+    ) {
+        let response = handler(RpcRequest {
+            from: self.id,
+            kind,
+            payload,
+        });
+
+        host_task::spawn_in_current_process(async move {
+            if let Some(payload) = response.await {
+                // The caller may have stopped waiting.
+                let _ = caller.send(payload);
+            }
+        });
     }
 
     /// Calls the handler on this host directly, without using a link. Returns `None` if no handler is serving or the
@@ -197,16 +222,17 @@ impl RpcTransport {
         if self.network.processes.is_halted(self.id) {
             return;
         }
-        let (from, to, class) = (self.id, request.from, request.class.reply());
+
         let outgoing = OutgoingMessage {
-            from,
-            to,
-            class,
+            from: self.id,
+            to: request.from,
+            class: request.class.reply(),
             cause: Some(request.message),
             payload: &reply.payload,
             attempt_number,
         };
         let sent = self.network.record_send(outgoing);
+
         let body = ProtocolMessage::Rpc(RpcFrame::Reply(Arc::new(reply)));
         self.network.transmit(sent, self.network.frame_policy(connection), body);
     }
@@ -240,12 +266,11 @@ impl RpcTransport {
             class,
         } = meta;
         let recorder = self.network.context.recorder();
+
         match self.peer(from).on_reply(reply.call, recorder.now_ns()) {
             Some(caller) => {
                 recorder.record(to, meta.deliver_event());
-                let payload =
-                    Arc::try_unwrap(reply).map_or_else(|shared| shared.payload.clone(), |reply| reply.payload);
-                drop(caller.send(Ok(payload)));
+                let _ = caller.send(Ok(Arc::unwrap_or_clone(reply).payload));
             }
             None => recorder.record(to, EventKind::Discard { from, message, class }),
         }
@@ -275,13 +300,20 @@ struct Peer {
 #[derive(Default)]
 struct PeerState {
     /// The calls that are waiting for a reply.
-    waiting: BTreeMap<u64, oneshot::Sender<Result<Vec<u8>, RpcError>>>,
+    waiting: BTreeMap<u64, ResultSender>,
     connection: Connection,
     /// The length and end time of the backoff that follows the last failed connection attempt.
     backoff: Duration,
     backoff_until_ns: u64,
     last_received_ns: u64,
     consecutive_timeouts: u32,
+}
+
+impl PeerState {
+    fn record_received(&mut self, now_ns: u64) {
+        self.last_received_ns = now_ns;
+        self.consecutive_timeouts = 0;
+    }
 }
 
 #[derive(Default, Clone, PartialEq, Eq)]
@@ -302,97 +334,126 @@ impl Peer {
             Connection::None => lock(&self.network.connections).next_id(),
         };
         let request = request(connection);
-        let (call, is_lost) = (request.call, sent.decision.lost);
+
         // Do not open a connection for a frame that is randomly lost. The sender sees only a timeout for such a frame.
-        let may_connect = !is_lost && self.network.context.recorder().now_ns() >= state.backoff_until_ns;
-        if state.connection == Connection::None && may_connect {
-            state.connection = Connection::Opening(connection, Vec::new());
-            self.network.links.start_opening(self.id, self.to, connection);
-            host_task::spawn_in_current_process(self.clone().connect(connection));
-        }
-        let refused = match &mut state.connection {
-            Connection::Opening(_, calls) if !is_lost => {
-                calls.push(call);
-                None
-            }
-            Connection::None if !is_lost => state.waiting.remove(&call),
-            _ => None,
+        let refused = if sent.decision.lost {
+            None
+        } else {
+            self.admit_call(&mut state, connection, request.call)
         };
         drop(state);
+
         let body = ProtocolMessage::Rpc(RpcFrame::Request(Arc::new(request)));
         self.network.transmit(sent, self.network.frame_policy(connection), body);
-        refused.map(|reply| reply.send(Err(RpcError::NotSent)));
+
+        if let Some(caller) = refused {
+            let _ = caller.send(Err(RpcError::NotSent));
+        }
+    }
+
+    /// Makes `call` wait for its connection unless that is open, and starts to connect if necessary. During a backoff,
+    /// removes the call instead, and returns its caller.
+    fn admit_call(
+        self: &Arc<Peer>,
+        state: &mut PeerState,
+        connection: ConnectionId,
+        call: u64,
+    ) -> Option<ResultSender> {
+        match &mut state.connection {
+            Connection::Open(_) => {}
+            Connection::Opening(_, calls) => calls.push(call),
+            Connection::None => {
+                if self.network.context.recorder().now_ns() < state.backoff_until_ns {
+                    return state.waiting.remove(&call);
+                }
+
+                state.connection = Connection::Opening(connection, vec![call]);
+                self.network.links.start_opening(self.id, self.to, connection);
+                host_task::spawn_in_current_process(self.clone().connect(connection));
+            }
+        }
+
+        None
     }
 
     async fn connect(self: Arc<Peer>, connection_id: ConnectionId) {
         let timeout = CONNECT_TIMEOUT + self.network.round_trip_latency(self.id, self.to);
-        let connected = self.network.connect((self.id, self.to), connection_id, timeout).await;
+        let connected = self.network.connect(self.id, self.to, connection_id, timeout).await;
+
         let now_ns = self.network.context.recorder().now_ns();
-        let refused = {
-            let mut state = lock(&self.state);
-            match connected {
-                Ok(()) => {
-                    (state.connection, state.backoff) = (Connection::Open(connection_id), Duration::ZERO);
-                    (state.last_received_ns, state.consecutive_timeouts) = (now_ns, 0);
-                    return;
-                }
-                Err(_) => {
-                    state.backoff = (state.backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
-                    state.backoff_until_ns = now_ns + state.backoff.as_nanos() as u64;
-                    match std::mem::take(&mut state.connection) {
-                        Connection::Opening(_, calls) => {
-                            calls.iter().filter_map(|call| state.waiting.remove(call)).collect()
-                        }
-                        _ => Vec::new(),
-                    }
-                }
-            }
-        };
+        match connected {
+            Ok(()) => self.on_connected(connection_id, now_ns),
+            Err(_) => self.on_connect_failure(connection_id, now_ns),
+        }
+    }
+
+    fn on_connected(&self, connection_id: ConnectionId, now_ns: u64) {
+        let mut state = lock(&self.state);
+        state.connection = Connection::Open(connection_id);
+        state.backoff = Duration::ZERO;
+        state.record_received(now_ns);
+    }
+
+    /// Starts a backoff, and fails the calls that were waiting for the connection.
+    fn on_connect_failure(&self, connection_id: ConnectionId, now_ns: u64) {
+        let mut state = lock(&self.state);
+        state.backoff = (state.backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
+        state.backoff_until_ns = now_ns + state.backoff.as_nanos() as u64;
+        let connection = std::mem::take(&mut state.connection);
+        drop(state);
+
         self.network.links.abandon(self.id, self.to, connection_id);
-        refused
-            .into_iter()
-            .for_each(|reply| drop(reply.send(Err(RpcError::NotSent))));
+
+        let Connection::Opening(_, calls) = connection else {
+            return;
+        };
+        for call in calls {
+            let caller = lock(&self.state).waiting.remove(&call);
+            if let Some(caller) = caller {
+                let _ = caller.send(Err(RpcError::NotSent));
+            }
+        }
     }
 
     /// Handles a call timeout. A partition does not close a connection, so this method closes it after several
     /// consecutive timeouts during which nothing was received.
     fn on_timeout(&self, sent_ns: u64) {
-        let dead_connection = {
-            let mut state = lock(&self.state);
-            if state.last_received_ns >= sent_ns {
-                return;
-            }
-            state.consecutive_timeouts += 1;
-            match state.connection {
-                Connection::Open(connection_id) if state.consecutive_timeouts >= MAX_CONSECUTIVE_TIMEOUTS => {
-                    connection_id
-                }
-                _ => return,
-            }
-        };
-        self.close(dead_connection);
+        let mut state = lock(&self.state);
+        if state.last_received_ns >= sent_ns {
+            return;
+        }
+
+        state.consecutive_timeouts += 1;
+        if let Connection::Open(connection_id) = state.connection
+            && state.consecutive_timeouts >= MAX_CONSECUTIVE_TIMEOUTS
+        {
+            drop(state);
+            self.close(connection_id);
+        }
     }
 
     /// Records the arrival of a reply, and returns the channel of the waiting caller, if any.
-    fn on_reply(&self, call: u64, now_ns: u64) -> Option<oneshot::Sender<Result<Vec<u8>, RpcError>>> {
+    fn on_reply(&self, call: u64, now_ns: u64) -> Option<ResultSender> {
         let mut state = lock(&self.state);
-        (state.last_received_ns, state.consecutive_timeouts) = (now_ns, 0);
+        state.record_received(now_ns);
         state.waiting.remove(&call)
     }
 
     /// Closes the connection and fails all calls that are waiting on it.
     fn close(&self, connection_id: ConnectionId) {
-        let broken = {
-            let mut state = lock(&self.state);
-            if state.connection != Connection::Open(connection_id) {
-                return;
-            }
-            (state.connection, state.consecutive_timeouts) = (Connection::None, 0);
-            std::mem::take(&mut state.waiting)
-        };
+        let mut state = lock(&self.state);
+        if state.connection != Connection::Open(connection_id) {
+            return;
+        }
+
+        state.connection = Connection::None;
+        state.consecutive_timeouts = 0;
+        let broken = std::mem::take(&mut state.waiting);
+        drop(state);
+
         self.network.disconnect(self.id, self.to, connection_id);
-        broken
-            .into_values()
-            .for_each(|reply| drop(reply.send(Err(RpcError::Broken))));
+        for caller in broken.into_values() {
+            let _ = caller.send(Err(RpcError::Broken));
+        }
     }
 }

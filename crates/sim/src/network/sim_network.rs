@@ -13,7 +13,7 @@ use super::protocol_message::ProtocolMessage;
 use super::stream_table::StreamTable;
 use crate::context::RunContext;
 use crate::executor::process_table::ProcessTable;
-use crate::fault::active_faults::LinkStatus;
+use crate::fault::active_faults::{LinkStatus, ProcessState};
 use crate::fault::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
 use crate::mutex::lock;
 use schism_trace::{AttemptId, EventKind, HostId, MessageKind, rng};
@@ -63,6 +63,7 @@ impl Network {
             hosts * hosts,
             "expected one latency for each ordered pair of hosts"
         );
+
         Network {
             links: Links::new(context.clone(), &latency_ns),
             connections: Mutex::default(),
@@ -103,6 +104,12 @@ impl Network {
             .with_active_faults(|active| active.link_state(from, to).partitioned)
     }
 
+    /// Returns whether `host` has power, so that its kernel responds even if its process is down.
+    pub(super) fn has_power(&self, host: HostId) -> bool {
+        self.context
+            .with_active_faults(|active| active.process_state(host) != ProcessState::PoweredOff)
+    }
+
     /// Returns whether the link from `from` to `to` is neither partitioned nor held.
     pub fn is_link_open(&self, from: HostId, to: HostId) -> bool {
         self.context
@@ -137,8 +144,10 @@ impl Network {
         let chaos = self
             .context
             .with_active_faults(|active| active.message_chaos(from, to, kind));
+
         let mut decider = lock(&self.decider);
-        let (may_recur, key) = (key.is_some(), decider.next_key(from, to, kind, key));
+        let may_recur = key.is_some();
+        let key = decider.next_key(from, to, kind, key);
         decider.decide(key, may_recur, &chaos)
     }
 
@@ -153,14 +162,8 @@ impl Network {
             payload,
             attempt_number,
         } = outgoing;
-        if self.context.is_node(from) && self.context.is_node(to) {
-            self.bytes_between_nodes
-                .fetch_add(payload.len() as u64, Ordering::Relaxed);
-        } else if self.context.is_node(to) {
-            self.count_contact(from, to);
-        } else if to != HostId::WORLD && !payload.is_empty() {
-            lock(&self.client_traffic)[from.index()].responses += 1;
-        }
+        self.count_traffic(from, to, payload);
+
         let message = self.context.recorder().next_message_id(from);
         self.context.recorder().record(
             from,
@@ -172,6 +175,7 @@ impl Network {
                 payload: rng::hash_bytes(0, payload),
             },
         );
+
         let (decision, jitter_ns) = self.decide(from, to, class, attempt_number);
         SentMessage {
             meta: MessageMeta {
@@ -185,9 +189,22 @@ impl Network {
         }
     }
 
+    fn count_traffic(&self, from: HostId, to: HostId, payload: &[u8]) {
+        if self.context.is_node(from) && self.context.is_node(to) {
+            self.bytes_between_nodes
+                .fetch_add(payload.len() as u64, Ordering::Relaxed);
+        } else if self.context.is_node(to) {
+            self.count_contact(from, to);
+        } else if to != HostId::WORLD && !payload.is_empty() {
+            lock(&self.client_traffic)[from.index()].responses += 1;
+        }
+    }
+
     /// Counts a message or a connection attempt, if it comes from a client.
     pub(crate) fn count_contact(&self, from: HostId, to: HostId) {
-        lock(&self.client_traffic)[to.index()].contacts += u64::from(!self.context.is_node(from));
+        if !self.context.is_node(from) {
+            lock(&self.client_traffic)[to.index()].contacts += 1;
+        }
     }
 
     /// Returns what `node` has exchanged with clients so far.
@@ -223,11 +240,7 @@ impl Network {
 
     /// Returns the time at which the next delayed message or timer of a kernel is due.
     pub(crate) fn next_departure(&self) -> Option<Duration> {
-        self.links
-            .next_departure_ns()
-            .into_iter()
-            .chain(self.streams.next_timer_ns())
-            .min()
-            .map(Duration::from_nanos)
+        let due_ns = [self.links.next_departure_ns(), self.streams.next_timer_ns()];
+        due_ns.into_iter().flatten().min().map(Duration::from_nanos)
     }
 }

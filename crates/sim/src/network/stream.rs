@@ -19,7 +19,7 @@
 use super::link_model::ConnectionId;
 use super::sim_network::Network;
 use super::stream_table::SharedConnection;
-use super::tcp_endpoint::{Endpoint, EndpointState, Side};
+use super::tcp_endpoint::{Endpoint, ReadMode, Side};
 pub use super::tcp_options::TcpOptions;
 use crate::executor::task_reordering::RandomYield;
 use crate::mutex::lock;
@@ -70,7 +70,9 @@ impl std::fmt::Debug for Stream {
 
 impl Stream {
     pub(crate) fn new(network: &Arc<Network>, connection: SharedConnection, side: Side) -> Stream {
-        let [local, peer] = [side, side.other()].map(|side| lock(&connection).ends(side).0.host);
+        let local = lock(&connection).end(side).host;
+        let peer = lock(&connection).end(side.other()).host;
+
         Stream {
             network: network.clone(),
             connection,
@@ -83,7 +85,7 @@ impl Stream {
 
     /// Calls `f` with the local end. It must change nothing to which the kernel reacts.
     fn with_end<T>(&self, f: impl FnOnce(&mut Endpoint) -> T) -> T {
-        f(lock(&self.connection).ends(self.side).0)
+        f(lock(&self.connection).end(self.side))
     }
 
     /// Returns the remote host.
@@ -111,9 +113,12 @@ impl Stream {
         lock(&self.connection).is_loopback
     }
 
-    /// Returns the local and the remote port.
-    pub(crate) fn ports(&self) -> [u16; 2] {
-        [self.side, self.side.other()].map(|side| lock(&self.connection).ends(side).0.port)
+    pub(crate) fn local_port(&self) -> u16 {
+        self.with_end(|end| end.port)
+    }
+
+    pub(crate) fn peer_port(&self) -> u16 {
+        lock(&self.connection).end(self.side.other()).port
     }
 
     /// Changes the socket options.
@@ -140,7 +145,10 @@ impl Stream {
 
     /// Acknowledges the next data without a delay (`TCP_QUICKACK`).
     pub fn acknowledge_promptly(&self) {
-        self.with_end(|end| (end.delays_acknowledgements, end.last_data_ns) = (false, None));
+        self.with_end(|end| {
+            end.delays_acknowledgements = false;
+            end.last_data_ns = None;
+        });
     }
 
     /// Takes the error that has ended the connection (`SO_ERROR`).
@@ -151,7 +159,11 @@ impl Stream {
     /// Returns the number of bytes that the next read can return (`SIOCINQ`).
     pub fn unread_bytes(&self) -> usize {
         self.with_end(|end| {
-            end.readable().for_each(|segment| segment.split_at = None);
+            // The next read must not stop at a packet boundary before the reported length.
+            for segment in end.readable() {
+                segment.split_at = None;
+            }
+
             end.readable().map(|segment| segment.bytes.len() - segment.read).sum()
         })
     }
@@ -164,17 +176,16 @@ impl Stream {
     /// Returns the current conditions, and wakes `waker` instead of any earlier one when they may have changed.
     pub fn poll_readiness(&self, waker: &Waker) -> Readiness {
         self.with_end(|end| {
-            (end.reader, end.writer) = (Some(waker.clone()), Some(waker.clone()));
+            end.reader = Some(waker.clone());
+            end.writer = Some(waker.clone());
             end.needs_room |= !end.has_room();
-            let is_write_closed = end.is_write_shut_down || end.state == EndpointState::Closed;
-            let (has_data, has_room, has_error) =
-                (end.has_data(), end.has_room() || is_write_closed, end.error.is_some());
+
             Readiness {
-                has_data,
-                has_room,
+                has_data: end.has_data(),
+                has_room: end.has_room() || end.is_write_closed(),
                 is_read_closed: end.is_at_end(),
-                is_write_closed,
-                has_error,
+                is_write_closed: end.is_write_closed(),
+                has_error: end.error.is_some(),
             }
         })
     }
@@ -186,21 +197,19 @@ impl Stream {
     /// Returns `WouldBlock` if nothing has arrived. After the last bytes, returns `ConnectionReset` or `TimedOut` once if
     /// the connection has failed.
     pub fn try_read(&self, max_bytes: usize, peeks: bool, consume: impl FnMut(&[u8])) -> Result<(), ErrorKind> {
-        self.with_end(|end| match end.has_data() || end.has_received_end || max_bytes == 0 {
-            true => Ok(()),
-            false => end
-                .error
-                .take()
-                .or((!end.is_at_end()).then_some(ErrorKind::WouldBlock))
-                .map_or(Ok(()), Err),
-        })?;
+        if max_bytes > 0 {
+            self.with_end(Endpoint::check_readable)?;
+        }
+
+        let mode = if peeks { ReadMode::Peek } else { ReadMode::Consume };
         let recorder = self.network.context.recorder();
         self.network.with_tcp(&self.connection, self.side, |tcp| {
-            let limits = (max_bytes, peeks, tcp.now_ns);
-            tcp.end().read(limits, consume, |meta| {
+            let now_ns = tcp.now_ns;
+            tcp.end().read(max_bytes, mode, now_ns, consume, |meta| {
                 recorder.record(self.local, meta.deliver_event())
             });
         });
+
         Ok(())
     }
 
@@ -211,18 +220,21 @@ impl Stream {
     /// `BrokenPipe`.
     pub fn try_write(&self, bytes: &[u8]) -> Result<usize, ErrorKind> {
         self.network.with_tcp(&self.connection, self.side, |tcp| {
-            let (now_ns, end) = (tcp.now_ns, tcp.end());
-            if end.is_write_shut_down || end.state == EndpointState::Closed {
+            let now_ns = tcp.now_ns;
+            let end = tcp.end();
+            if end.is_write_closed() {
                 return Err(end.error.take().unwrap_or(ErrorKind::BrokenPipe));
             }
-            let length = bytes
-                .len()
-                .min(end.options.send_buffer_bytes.saturating_sub(end.queued_bytes()));
+
+            let room = end.options.send_buffer_bytes.saturating_sub(end.queued_bytes());
+            let length = bytes.len().min(room);
             end.needs_room |= length < bytes.len();
+
             if end.unsent.is_empty() {
                 end.waiting_since_ns = now_ns;
             }
             end.unsent.extend(&bytes[..length]);
+
             if length == 0 && !bytes.is_empty() {
                 Err(ErrorKind::WouldBlock)
             } else {
@@ -236,13 +248,14 @@ impl AsyncRead for Stream {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let is_new = this.with_end(|end| end.readable().next().is_some_and(|segment| segment.read == 0));
-        if is_new
-            && this
-                .yielder
-                .should_yield(|| this.network.processes.sample_task_order(this.local), context)
-        {
-            return Poll::Pending;
+        if is_new {
+            let sample = || this.network.processes.sample_task_order(this.local);
+            let must_yield = this.yielder.should_yield(sample, context);
+            if must_yield {
+                return Poll::Pending;
+            }
         }
+
         match this.try_read(buffer.remaining(), false, |bytes| buffer.put_slice(bytes)) {
             Err(ErrorKind::WouldBlock) => {
                 this.with_end(|end| end.reader = Some(context.waker().clone()));
@@ -258,6 +271,7 @@ impl AsyncWrite for Stream {
         if self.network.processes.is_halted(self.local) {
             return Poll::Pending;
         }
+
         match self.try_write(bytes) {
             Err(ErrorKind::WouldBlock) => {
                 self.with_end(|end| end.writer = Some(context.waker().clone()));

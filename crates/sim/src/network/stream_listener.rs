@@ -4,19 +4,20 @@
 //! host without power or to a full backlog hangs.
 
 use super::ip_address::listens_on_interface;
+use super::link_model::ConnectionId;
 use super::sim_network::Network;
 use super::stream::Stream;
-use super::stream_table::{BoundSocket, Port};
+use super::stream_table::{BoundSocket, PendingConnection, Port, Ports, SharedConnection};
 use super::tcp_endpoint::{Connection, Endpoint, EndpointState, Side};
 use super::tcp_options::TcpOptions;
-use crate::fault::active_faults::ProcessState;
+use crate::fault::message_chaos::DeliveryDecision;
 use crate::mutex::lock;
 use schism_trace::{HostId, MessageKind};
 use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// The initial retransmission timeout of a connection attempt (RFC 6298, section 2.1). It doubles with each attempt.
@@ -53,6 +54,7 @@ impl StreamListener {
         if others.any(|other| conflicts(&lock(other), ip, options)) {
             return Err(io::ErrorKind::AddrInUse.into());
         }
+
         lock(&self.socket).capacity = Some(capacity);
         Ok(())
     }
@@ -61,16 +63,18 @@ impl StreamListener {
     pub async fn accept(&self) -> Stream {
         loop {
             let ready_ns = poll_fn(|context| self.poll_first_pending(context)).await;
+
             // The connection stays in the backlog during its handshake, so that cancelling the wait does not lose it.
             let wait_ns = ready_ns.saturating_sub(self.network.context.recorder().now_ns());
             if wait_ns > 0 {
                 tokio::time::sleep(Duration::from_nanos(wait_ns)).await;
             }
+
+            // Another task may have accepted the connection in the meantime.
             let backlog = &mut lock(&self.socket).backlog;
-            if backlog.front().is_some_and(|(first_ns, _)| *first_ns <= ready_ns)
-                && let Some((_, connection)) = backlog.pop_front()
-            {
-                return Stream::new(&self.network, connection, Side::Server);
+            let is_ready = backlog.front().is_some_and(|first| first.ready_ns <= ready_ns);
+            if is_ready && let Some(pending) = backlog.pop_front() {
+                return Stream::new(&self.network, pending.connection, Side::Server);
             }
         }
     }
@@ -78,14 +82,15 @@ impl StreamListener {
     /// Polls for the time at which the handshake of the first pending connection completes.
     fn poll_first_pending(&self, context: &Context<'_>) -> Poll<u64> {
         let mut socket = lock(&self.socket);
-        if let Some((ready_ns, _)) = socket.backlog.front() {
-            return Poll::Ready(*ready_ns);
+        if let Some(first) = socket.backlog.front() {
+            return Poll::Ready(first.ready_ns);
         }
-        if !socket
+
+        let is_registered = socket
             .acceptors
             .iter()
-            .any(|acceptor| acceptor.will_wake(context.waker()))
-        {
+            .any(|acceptor| acceptor.will_wake(context.waker()));
+        if !is_registered {
             socket.acceptors.push(context.waker().clone());
         }
         Poll::Pending
@@ -97,8 +102,11 @@ impl Drop for StreamListener {
         if let Some(sockets) = lock(&self.network.streams.ports).bound.get_mut(&self.port) {
             sockets.retain(|socket| !Arc::ptr_eq(socket, &self.socket));
         }
-        for (_, connection) in std::mem::take(&mut lock(&self.socket).backlog) {
-            Stream::new(&self.network, connection, Side::Server).configure(|options| options.resets_on_close = true);
+
+        // Dropping these streams resets the connections that were never accepted.
+        for pending in std::mem::take(&mut lock(&self.socket).backlog) {
+            let stream = Stream::new(&self.network, pending.connection, Side::Server);
+            stream.configure(|options| options.resets_on_close = true);
         }
     }
 }
@@ -107,7 +115,8 @@ impl Drop for StreamListener {
 fn conflicts(other: &BoundSocket, ip: IpAddr, options: TcpOptions) -> bool {
     let shares_port = other.options.reuses_port && options.reuses_port;
     let shares_address = other.options.reuses_address && options.reuses_address && other.capacity.is_none();
-    (other.ip.is_unspecified() || ip.is_unspecified() || other.ip == ip) && !shares_port && !shares_address
+    let overlaps = other.ip.is_unspecified() || ip.is_unspecified() || other.ip == ip;
+    overlaps && !shares_port && !shares_address
 }
 
 impl Network {
@@ -119,8 +128,10 @@ impl Network {
             ..TcpOptions::default()
         };
         let listener = self.bind_port(host, Ipv4Addr::UNSPECIFIED.into(), port, options)?;
+
         lock(&listener.socket).refuses_when_full = true;
-        listener.listen(DEFAULT_BACKLOG).map(|()| listener)
+        listener.listen(DEFAULT_BACKLOG)?;
+        Ok(listener)
     }
 
     /// Binds a socket of `host` to `ip`, which may be unspecified, and to `port`. Port 0 selects a free port.
@@ -132,57 +143,57 @@ impl Network {
         options: TcpOptions,
     ) -> io::Result<StreamListener> {
         let mut ports = lock(&self.streams.ports);
-        let has_connections = |port: u16| {
-            let uses_port = |connection: &Arc<Mutex<Connection>>| {
-                let Endpoint {
-                    host: own_host,
-                    port: own_port,
-                    state,
-                    ..
-                } = *lock(connection).ends(Side::Server).0;
-                (own_host, own_port) == (host, port) && state != EndpointState::Closed
-            };
-            ports
-                .time_waits
-                .get(&(host, port))
-                .is_some_and(|until_ns| self.context.recorder().now_ns() < *until_ns)
-                || lock(&self.streams.connections).values().any(uses_port)
+        let free_port = match port {
+            0 => self.find_unused_port(&ports, host),
+            _ if self.can_bind(&ports, (host, port), ip, options) => Some((host, port)),
+            _ => None,
         };
-        let may_reuse = port != 0 && (options.reuses_address || options.reuses_port);
-        let is_free = |candidate: &u16| {
-            let mut others = ports.bound.get(&(host, *candidate)).into_iter().flatten();
-            !others.any(|other| port == 0 || conflicts(&lock(other), ip, options))
-                && (may_reuse || !has_connections(*candidate))
+        let Some(port) = free_port else {
+            let name = self.context.host_name(host);
+            let message = format!("{name} is already listening on port {port}");
+            return Err(io::Error::new(io::ErrorKind::AddrInUse, message));
         };
-        let mut candidates = if port == 0 {
-            FIRST_EPHEMERAL_PORT..=u16::MAX
-        } else {
-            port..=port
-        };
-        let name = self.context.host_name(host);
-        let in_use = || {
-            io::Error::new(
-                io::ErrorKind::AddrInUse,
-                format!("{name} is already listening on port {port}"),
-            )
-        };
-        let port = (host, candidates.find(is_free).ok_or_else(in_use)?);
-        let (backlog, acceptors) = Default::default();
-        let socket = BoundSocket {
-            ip,
-            options,
-            capacity: None,
-            refuses_when_full: false,
-            backlog,
-            acceptors,
-        };
-        let socket = Arc::new(Mutex::new(socket));
+
+        let socket = Arc::new(Mutex::new(BoundSocket::new(ip, options)));
         ports.bound.entry(port).or_default().push(socket.clone());
-        drop(ports);
+
         Ok(StreamListener {
             network: self.clone(),
             port,
             socket,
+        })
+    }
+
+    /// Returns the lowest ephemeral port of `host` that has neither sockets nor connections.
+    fn find_unused_port(&self, ports: &Ports, host: HostId) -> Option<Port> {
+        (FIRST_EPHEMERAL_PORT..=u16::MAX)
+            .map(|number| (host, number))
+            .find(|port| ports.sockets(*port).is_empty() && !self.has_connections(ports, *port))
+    }
+
+    /// Returns whether a socket with this address and these options may bind to `port`.
+    fn can_bind(&self, ports: &Ports, port: Port, ip: IpAddr, options: TcpOptions) -> bool {
+        let has_conflict = ports
+            .sockets(port)
+            .iter()
+            .any(|other| conflicts(&lock(other), ip, options));
+        let may_reuse = options.reuses_address || options.reuses_port;
+
+        !has_conflict && (may_reuse || !self.has_connections(ports, port))
+    }
+
+    /// Returns whether connections that were accepted on `port` are still open or in `TIME_WAIT`.
+    fn has_connections(&self, ports: &Ports, port: Port) -> bool {
+        if let Some(until_ns) = ports.time_waits.get(&port)
+            && self.context.recorder().now_ns() < *until_ns
+        {
+            return true;
+        }
+
+        lock(&self.streams.connections).values().any(|connection| {
+            let mut connection = lock(connection);
+            let server = connection.end(Side::Server);
+            (server.host, server.port) == port && server.state != EndpointState::Closed
         })
     }
 
@@ -192,46 +203,51 @@ impl Network {
         from: HostId,
         attempt: ConnectionAttempt,
     ) -> io::Result<Stream> {
-        let to = attempt.to.0;
+        let (to, _) = attempt.to;
         self.count_contact(from, to);
-        let (mut wait, mut left) = (
-            INITIAL_CONNECT_TIMEOUT,
-            attempt.options.user_timeout.unwrap_or(CONNECT_LIMIT),
-        );
+
+        let mut wait = INITIAL_CONNECT_TIMEOUT;
+        let mut left = attempt.options.user_timeout.unwrap_or(CONNECT_LIMIT);
         while !left.is_zero() {
-            if self.is_link_open(from, to) {
-                let (decision, jitter_ns) = if from == to {
-                    Default::default()
-                } else {
-                    self.decide(from, to, MessageKind::Segment, None)
-                };
-                let extra_ns = self
-                    .context
-                    .with_active_faults(|active| active.link_state(from, to).extra_ns)
-                    + jitter_ns
-                    + decision.delay_ns;
-                tokio::time::sleep(self.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
-                if !decision.lost && self.is_link_open(to, from) && !self.is_ignored(&attempt) {
-                    return self.complete_handshake(from, &attempt).await;
-                }
+            let has_arrived = self.send_syn(from, to).await;
+            if has_arrived && self.is_link_open(to, from) && !self.is_ignored(&attempt) {
+                return self.complete_handshake(from, &attempt).await;
             }
+
             tokio::time::sleep(wait.min(left)).await;
-            (wait, left) = (wait * 2, left.saturating_sub(wait));
+            left = left.saturating_sub(wait);
+            wait *= 2;
         }
+
         Err(io::ErrorKind::TimedOut.into())
+    }
+
+    /// Waits while the first packet of a handshake is in flight, and returns whether it has arrived.
+    async fn send_syn(&self, from: HostId, to: HostId) -> bool {
+        if !self.is_link_open(from, to) {
+            return false;
+        }
+
+        let (decision, jitter_ns) = if from == to {
+            (DeliveryDecision::default(), 0)
+        } else {
+            self.decide(from, to, MessageKind::Segment, None)
+        };
+        let link = self.context.with_active_faults(|active| active.link_state(from, to));
+        let extra_ns = link.extra_ns + jitter_ns + decision.delay_ns;
+        tokio::time::sleep(self.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
+
+        !decision.lost
     }
 
     /// Returns the listeners that `attempt` can reach. One for a specific address takes precedence.
     fn find_listeners(&self, attempt: &ConnectionAttempt) -> Vec<Arc<Mutex<BoundSocket>>> {
-        let mut sockets = lock(&self.streams.ports)
-            .bound
-            .get(&attempt.to)
-            .cloned()
-            .unwrap_or_default();
+        let mut sockets = lock(&self.streams.ports).sockets(attempt.to).to_vec();
         sockets.retain(|socket| {
             let BoundSocket { ip, capacity, .. } = *lock(socket);
             capacity.is_some() && listens_on_interface(ip, attempt.is_loopback)
         });
+
         let is_specific = |socket: &Arc<Mutex<BoundSocket>>| !lock(socket).ip.is_unspecified();
         if sockets.iter().any(is_specific) {
             sockets.retain(is_specific);
@@ -241,48 +257,64 @@ impl Network {
 
     /// Returns whether `attempt` gets no response, because the host has no power or the backlog is full.
     fn is_ignored(&self, attempt: &ConnectionAttempt) -> bool {
-        let is_full = |socket: &Arc<Mutex<BoundSocket>>| {
-            let BoundSocket {
-                backlog,
-                capacity,
-                refuses_when_full,
-                ..
-            } = &*lock(socket);
-            let established = backlog
-                .iter()
-                .filter(|(ready_ns, _)| *ready_ns <= self.context.recorder().now_ns());
-            !refuses_when_full && Some(established.count()) >= *capacity
-        };
+        let (to, _) = attempt.to;
+        if !self.has_power(to) {
+            return true;
+        }
+
+        let now_ns = self.context.recorder().now_ns();
         let listeners = self.find_listeners(attempt);
-        self.context
-            .with_active_faults(|active| active.process_state(attempt.to.0))
-            == ProcessState::PoweredOff
-            || !listeners.is_empty() && listeners.iter().all(is_full)
+        !listeners.is_empty() && listeners.iter().all(|listener| lock(listener).ignores_attempts(now_ns))
     }
 
     /// Completes a connection attempt that has reached its host.
     async fn complete_handshake(self: &Arc<Self>, from: HostId, attempt: &ConnectionAttempt) -> io::Result<Stream> {
-        let ConnectionAttempt {
-            to: (to, port),
-            is_loopback,
-            local_port,
-            options,
-        } = *attempt;
+        let (to, _) = attempt.to;
         let earlier = self.find_listeners(attempt);
         tokio::time::sleep(self.one_way_latency(to, from)).await;
+
         // If a listener has closed in the meantime, nothing would ever accept or close the connection.
         let mut listeners = self.find_listeners(attempt);
         listeners.retain(|listener| earlier.iter().any(|known| Arc::ptr_eq(known, listener)));
         if listeners.is_empty() {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        let (id, heard_ns) = (lock(&self.connections).next_id(), self.context.recorder().now_ns());
+
+        // Listeners that share a port get its connections by their IDs.
+        let id = lock(&self.connections).next_id();
         let mut listener = lock(&listeners[id.0 as usize % listeners.len()]);
-        if listener.refuses_when_full && Some(listener.backlog.len()) >= listener.capacity {
+        if listener.refuses_attempts() {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
+
+        let connection = self.add_connection(id, from, attempt, listener.options);
+        let ready_ns = self.context.recorder().now_ns() + self.one_way_latency(from, to).as_nanos() as u64;
+        listener.enqueue(PendingConnection {
+            ready_ns,
+            connection: connection.clone(),
+        });
+
+        // This starts the keep-alive timers.
+        for side in Side::BOTH {
+            self.advance_tcp(&connection, side);
+        }
+
+        Ok(Stream::new(self, connection, Side::Client))
+    }
+
+    /// Creates both ends of a connection, and adds it to the table of the run.
+    fn add_connection(
+        &self,
+        id: ConnectionId,
+        from: HostId,
+        attempt: &ConnectionAttempt,
+        server_options: TcpOptions,
+    ) -> SharedConnection {
         // No port is reused until the run has exhausted the ephemeral range.
         let ephemeral_port = FIRST_EPHEMERAL_PORT + (id.0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16;
+        let (to, server_port) = attempt.to;
+
+        let heard_ns = self.context.recorder().now_ns();
         let end = |host: HostId, port, options| Endpoint {
             host,
             port,
@@ -290,20 +322,16 @@ impl Network {
             heard_ns,
             ..Endpoint::default()
         };
-        let ends = [
-            end(from, local_port.unwrap_or(ephemeral_port), options),
-            end(to, port, listener.options),
-        ];
-        let connection = Arc::new(Mutex::new(Connection { id, is_loopback, ends }));
+        let client = end(from, attempt.local_port.unwrap_or(ephemeral_port), attempt.options);
+        let server = end(to, server_port, server_options);
+
+        let connection = Arc::new(Mutex::new(Connection {
+            id,
+            is_loopback: attempt.is_loopback,
+            ends: [client, server],
+        }));
         lock(&self.streams.connections).insert(id, connection.clone());
-        let ready_ns = heard_ns + self.one_way_latency(from, to).as_nanos() as u64;
-        listener.backlog.push_back((ready_ns, connection.clone()));
-        listener.acceptors.drain(..).for_each(Waker::wake);
-        // This starts the keep-alive timers.
-        Side::BOTH
-            .into_iter()
-            .for_each(|side| self.with_tcp(&connection, side, |_| ()));
-        Ok(Stream::new(self, connection, Side::Client))
+        connection
     }
 }
 

@@ -20,8 +20,16 @@ pub(crate) struct StreamTable {
     pub ports: Mutex<Ports>,
     /// The connections for which a kernel may still have to act.
     pub connections: Mutex<BTreeMap<ConnectionId, SharedConnection>>,
-    /// The timers, by time in nanoseconds. Those that are no longer needed expire without an effect.
-    pub timers: Mutex<BTreeSet<(u64, ConnectionId, Side)>>,
+    /// The timers, earliest first. Those that are no longer needed expire without an effect.
+    pub timers: Mutex<BTreeSet<Timer>>,
+}
+
+/// A time at which a kernel must act on its end of a connection.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Timer {
+    pub due_ns: u64,
+    pub connection: ConnectionId,
+    pub side: Side,
 }
 
 #[derive(Default)]
@@ -30,6 +38,19 @@ pub(crate) struct Ports {
     pub bound: BTreeMap<Port, Vec<Arc<Mutex<BoundSocket>>>>,
     /// The time until which a port has connections in `TIME_WAIT`, in nanoseconds.
     pub time_waits: BTreeMap<Port, u64>,
+}
+
+impl Ports {
+    pub(super) fn sockets(&self, port: Port) -> &[Arc<Mutex<BoundSocket>>] {
+        self.bound.get(&port).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// A connection that waits to be accepted.
+pub(crate) struct PendingConnection {
+    /// The time at which the handshake completes.
+    pub ready_ns: u64,
+    pub connection: SharedConnection,
 }
 
 /// A socket that is bound to a port.
@@ -41,10 +62,42 @@ pub(crate) struct BoundSocket {
     pub capacity: Option<usize>,
     /// Whether a full backlog refuses a connection. Otherwise it ignores the attempt, as Linux does by default.
     pub refuses_when_full: bool,
-    /// The connections that wait to be accepted, each with the time at which its handshake completes.
-    pub backlog: VecDeque<(u64, SharedConnection)>,
+    pub backlog: VecDeque<PendingConnection>,
     /// The tasks that are waiting for a connection.
     pub acceptors: Vec<Waker>,
+}
+
+impl BoundSocket {
+    /// Creates a socket that does not listen yet.
+    pub(super) fn new(ip: IpAddr, options: TcpOptions) -> BoundSocket {
+        BoundSocket {
+            ip,
+            options,
+            capacity: None,
+            refuses_when_full: false,
+            backlog: VecDeque::new(),
+            acceptors: Vec::new(),
+        }
+    }
+
+    /// Returns whether the backlog is full, and a new attempt is therefore refused.
+    pub(super) fn refuses_attempts(&self) -> bool {
+        self.refuses_when_full && self.backlog.len() >= self.capacity.unwrap_or(0)
+    }
+
+    /// Returns whether the backlog is full of established connections, and a new attempt therefore gets no response.
+    pub(super) fn ignores_attempts(&self, now_ns: u64) -> bool {
+        let established = self.backlog.iter().filter(|pending| pending.ready_ns <= now_ns);
+        !self.refuses_when_full && established.count() >= self.capacity.unwrap_or(0)
+    }
+
+    /// Adds a connection to the backlog, and wakes the tasks that wait for one.
+    pub(super) fn enqueue(&mut self, pending: PendingConnection) {
+        self.backlog.push_back(pending);
+        for acceptor in self.acceptors.drain(..) {
+            acceptor.wake();
+        }
+    }
 }
 
 /// A message in flight to one end of a connection.
@@ -65,13 +118,15 @@ pub(crate) enum Payload {
 
 impl StreamTable {
     pub(crate) fn next_timer_ns(&self) -> Option<u64> {
-        lock(&self.timers).first().map(|(due_ns, ..)| *due_ns)
+        lock(&self.timers).first().map(|timer| timer.due_ns)
     }
 
-    /// Removes a timer that is due, and returns its connection unless that has ended.
-    pub(crate) fn take_due_timer(&self, now_ns: u64) -> Option<(Option<SharedConnection>, Side)> {
-        self.next_timer_ns().filter(|due_ns| *due_ns <= now_ns)?;
-        let (_, id, side) = lock(&self.timers).pop_first()?;
-        Some((lock(&self.connections).get(&id).cloned(), side))
+    /// Removes the earliest timer if it is due.
+    pub(crate) fn take_due_timer(&self, now_ns: u64) -> Option<Timer> {
+        if self.next_timer_ns()? > now_ns {
+            return None;
+        }
+
+        lock(&self.timers).pop_first()
     }
 }

@@ -32,22 +32,25 @@ impl Side {
     pub(crate) const BOTH: [Side; 2] = [Side::Client, Side::Server];
 
     pub(crate) fn other(self) -> Side {
-        if self == Side::Client {
-            Side::Server
-        } else {
-            Side::Client
+        match self {
+            Side::Client => Side::Server,
+            Side::Server => Side::Client,
         }
     }
 }
 
 impl Connection {
+    /// Returns the end at `side`.
+    pub(crate) fn end(&mut self, side: Side) -> &mut Endpoint {
+        &mut self.ends[side as usize]
+    }
+
     /// Returns the end at `side`, and its peer.
     pub(crate) fn ends(&mut self, side: Side) -> (&mut Endpoint, &mut Endpoint) {
         let [client, server] = &mut self.ends;
-        if side == Side::Client {
-            (client, server)
-        } else {
-            (server, client)
+        match side {
+            Side::Client => (client, server),
+            Side::Server => (server, client),
         }
     }
 }
@@ -66,8 +69,9 @@ pub(crate) enum EndpointState {
 pub(crate) struct Stall {
     /// The time at which the oldest unacknowledged segment was sent.
     pub since_ns: u64,
-    /// The times of the last retransmission and of the next.
-    pub retries_ns: [u64; 2],
+    /// The time of the last retransmission, if there has been one.
+    pub last_retry_ns: Option<u64>,
+    pub next_retry_ns: u64,
     /// Whether packets were lost, as opposed to held.
     pub has_losses: bool,
     pub segments: usize,
@@ -94,6 +98,20 @@ pub(crate) struct ReceivedSegment {
     pub split_at: Option<usize>,
     /// The metadata, until the delivery has been recorded.
     pub meta: Option<MessageMeta>,
+}
+
+impl ReceivedSegment {
+    /// Returns `false` for the end of the stream, which stays so that later reads find it too.
+    fn is_consumed(&self) -> bool {
+        !self.bytes.is_empty() && self.read == self.bytes.len()
+    }
+}
+
+/// Whether a read removes the bytes that it returns.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReadMode {
+    Consume,
+    Peek,
 }
 
 /// One end of a connection. Times are in nanoseconds.
@@ -138,8 +156,9 @@ pub(crate) struct Endpoint {
     pub delays_acknowledgements: bool,
     /// The time at which anything last arrived from the peer.
     pub heard_ns: u64,
-    /// The number of unanswered keep-alive probes, and the time of the last.
-    pub probes: (u32, u64),
+    /// The number of unanswered keep-alive probes.
+    pub unanswered_probes: u32,
+    pub last_probe_ns: u64,
 }
 
 impl Endpoint {
@@ -169,6 +188,33 @@ impl Endpoint {
         self.has_received_end || self.is_read_shut_down || self.state == EndpointState::Closed
     }
 
+    /// Returns whether no more data can be written.
+    pub(crate) fn is_write_closed(&self) -> bool {
+        self.is_write_shut_down || self.state == EndpointState::Closed
+    }
+
+    /// Checks that a read would return data or the end of the stream. An error of the connection is returned only once.
+    pub(crate) fn check_readable(&mut self) -> Result<(), ErrorKind> {
+        if self.has_data() || self.has_received_end {
+            return Ok(());
+        }
+
+        match self.error.take() {
+            Some(error) => Err(error),
+            None if self.is_at_end() => Ok(()),
+            None => Err(ErrorKind::WouldBlock),
+        }
+    }
+
+    /// Returns the time at which the next keep-alive probe is due.
+    pub(crate) fn next_probe_ns(&self) -> u64 {
+        if self.unanswered_probes == 0 {
+            self.heard_ns + self.options.keep_alive_idle.as_nanos() as u64
+        } else {
+            self.last_probe_ns + self.options.keep_alive_interval.as_nanos() as u64
+        }
+    }
+
     /// Returns whether the kernel has nothing more to do for this end.
     pub(crate) fn is_finished(&self) -> bool {
         match self.state {
@@ -179,7 +225,8 @@ impl Endpoint {
     }
 
     pub(crate) fn hear_peer(&mut self, now_ns: u64) {
-        (self.heard_ns, self.probes) = (now_ns, (0, 0));
+        self.heard_ns = now_ns;
+        self.unanswered_probes = 0;
     }
 
     /// Stores a segment that has arrived.
@@ -187,49 +234,67 @@ impl Endpoint {
         self.hear_peer(segment.arrived_ns);
         self.last_data_ns = Some(segment.arrived_ns);
         self.received.insert(number, segment);
+
         while let Some(segment) = self.received.get(&self.first_missing) {
             self.has_received_end |= segment.bytes.is_empty();
             self.first_missing += 1;
         }
+
         if number < self.first_missing {
             self.wake_reader();
         }
     }
 
-    /// Passes up to `max_bytes` to `consume`, and removes them unless `peeks` is set. Calls `on_delivery` for each segment
-    /// that is seen for the first time.
+    /// Passes up to `max_bytes` to `consume`. Calls `on_delivery` for each segment that is seen for the first time.
     pub(crate) fn read(
         &mut self,
-        (max_bytes, peeks, now_ns): (usize, bool, u64),
+        max_bytes: usize,
+        mode: ReadMode,
+        now_ns: u64,
         mut consume: impl FnMut(&[u8]),
         on_delivery: impl Fn(MessageMeta),
     ) {
-        let (mut total, mut is_split) = (0, false);
+        let mut total = 0;
+        let mut is_split = false;
+
         for segment in self.readable() {
-            if is_split || total == max_bytes || total > 0 && segment.bytes.is_empty() {
+            let is_end_after_data = total > 0 && segment.bytes.is_empty();
+            if total == max_bytes || is_end_after_data {
                 break;
             }
-            segment.meta.take().into_iter().for_each(&on_delivery);
-            let split_at = segment
-                .split_at
-                .filter(|_| now_ns <= segment.arrived_ns + SEGMENT_SPREAD_NS);
-            let end = split_at
-                .unwrap_or(segment.bytes.len())
-                .min(segment.read.saturating_add(max_bytes - total));
+            if let Some(meta) = segment.meta.take() {
+                on_delivery(meta);
+            }
+
+            // Just after a segment arrives, only its packets up to `split_at` are there.
+            if now_ns > segment.arrived_ns + SEGMENT_SPREAD_NS {
+                segment.split_at = None;
+            }
+            let available_end = segment.split_at.unwrap_or(segment.bytes.len());
+            let end = available_end.min(segment.read.saturating_add(max_bytes - total));
+
             consume(&segment.bytes[segment.read..end]);
             total += end - segment.read;
-            is_split = split_at == Some(end);
-            segment.split_at = split_at.filter(|_| !is_split);
-            segment.read = if peeks { segment.read } else { end };
+            if mode == ReadMode::Consume {
+                segment.read = end;
+            }
+
+            if segment.split_at == Some(end) {
+                segment.split_at = None;
+                is_split = true;
+                break;
+            }
         }
-        self.window_used -= if peeks { 0 } else { total };
-        // The end of the stream stays, so that later reads find it too.
+
+        if mode == ReadMode::Consume {
+            self.window_used -= total;
+        }
         while let Some(first) = self.received.first_entry()
-            && first.get().read > 0
-            && first.get().read == first.get().bytes.len()
+            && first.get().is_consumed()
         {
             first.remove();
         }
+
         // An edge-triggered reader takes a short read to mean that nothing is left.
         if is_split {
             self.wake_reader();
@@ -237,10 +302,14 @@ impl Endpoint {
     }
 
     pub(crate) fn wake_reader(&mut self) {
-        self.reader.take().into_iter().for_each(Waker::wake);
+        if let Some(reader) = self.reader.take() {
+            reader.wake();
+        }
     }
 
     pub(crate) fn wake_writer(&mut self) {
-        self.writer.take().into_iter().for_each(Waker::wake);
+        if let Some(writer) = self.writer.take() {
+            writer.wake();
+        }
     }
 }

@@ -8,13 +8,14 @@ use super::link_model::{DeliveryPolicy, RETRANSMISSION_TIMEOUT_NS, next_retransm
 use super::message::{MessageMeta, OutgoingMessage};
 use super::protocol_message::ProtocolMessage;
 use super::sim_network::Network;
-use super::stream_table::{Payload, SharedConnection, TcpPacket};
+use super::stream_table::{Payload, SharedConnection, TcpPacket, Timer};
 use super::tcp_endpoint::{
     Connection, Endpoint, EndpointState, LastSegment, PACKET_BYTES, ReceivedSegment, Side, Stall,
 };
 use crate::fault::active_faults::ProcessState;
 use crate::mutex::lock;
 use schism_trace::{HostId, MessageKind, rng};
+use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
@@ -31,6 +32,43 @@ const ACKNOWLEDGEMENT_DELAY_NS: u64 = 40_000_000;
 const CORK_LIMIT_NS: u64 = 200_000_000;
 /// The duration of `TIME_WAIT`, and of `FIN_WAIT2` for an orphaned socket, in nanoseconds.
 const TIME_WAIT_NS: u64 = 60_000_000_000;
+/// Separates the hash that splits a segment from others with the same seed. The bytes spell `spli`.
+const SPLIT_SALT: u64 = 0x7370_6c69;
+
+/// Whether a message appears in the trace and is subject to message faults.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tracing {
+    Traced,
+    Untraced,
+}
+
+/// The content of a packet that reaches the peer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PacketContent {
+    Data,
+    /// A keep-alive probe or the end of the stream.
+    Empty,
+}
+
+impl PacketContent {
+    fn from_length(bytes: usize) -> PacketContent {
+        if bytes > 0 {
+            PacketContent::Data
+        } else {
+            PacketContent::Empty
+        }
+    }
+}
+
+/// The next step of a sender.
+enum SendAction {
+    /// Send a segment of this length. An empty segment ends the stream.
+    Send(usize),
+    /// Wait until this time, in nanoseconds.
+    WaitUntil(u64),
+    /// Wait for an event, such as a write or an acknowledgement.
+    Wait,
+}
 
 /// The current condition of the network from an endpoint to its peer and back.
 #[derive(Clone, Copy)]
@@ -55,22 +93,16 @@ pub(crate) struct Tcp<'a> {
 
 impl Tcp<'_> {
     pub(crate) fn end(&mut self) -> &mut Endpoint {
-        self.connection.ends(self.side).0
+        self.connection.end(self.side)
     }
 
     fn peer(&mut self) -> Tcp<'_> {
-        let Tcp {
-            network,
-            shared,
-            now_ns,
-            ..
-        } = *self;
         Tcp {
-            network,
-            shared,
+            network: self.network,
+            shared: self.shared,
             connection: self.connection,
             side: self.side.other(),
-            now_ns,
+            now_ns: self.now_ns,
         }
     }
 
@@ -80,56 +112,79 @@ impl Tcp<'_> {
     }
 
     fn path(&mut self) -> Path {
-        let ((from, to), network) = (self.hosts(), self.network);
-        let (out, back, is_off) = network.context.with_active_faults(|active| {
+        let (from, to) = self.hosts();
+        let network = self.network;
+
+        network.context.with_active_faults(|active| {
+            let out = active.link_state(from, to);
+            let back = active.link_state(to, from);
             let is_off = active.process_state(to) == ProcessState::PoweredOff;
-            (active.link_state(from, to), active.link_state(to, from), is_off)
-        });
-        let loses_packets = out.partitioned || back.partitioned || is_off;
-        let one_way_ns = network.one_way_latency(from, to).as_nanos() as u64 + out.extra_ns;
-        Path {
-            is_link_open: !out.partitioned && !out.hold,
-            is_open: !loses_packets && !out.hold && !back.hold,
-            loses_packets,
-            one_way_ns,
-            round_trip_ns: one_way_ns + network.one_way_latency(to, from).as_nanos() as u64 + back.extra_ns,
-        }
+
+            let loses_packets = out.partitioned || back.partitioned || is_off;
+            let one_way_ns = network.one_way_latency(from, to).as_nanos() as u64 + out.extra_ns;
+            let return_ns = network.one_way_latency(to, from).as_nanos() as u64 + back.extra_ns;
+
+            Path {
+                is_link_open: !out.partitioned && !out.hold,
+                is_open: !loses_packets && !out.hold && !back.hold,
+                loses_packets,
+                one_way_ns,
+                round_trip_ns: one_way_ns + return_ns,
+            }
+        })
     }
 
     /// Selects the packet boundary at which an immediate read of a segment ends. One segment in eight has none.
     fn choose_split(&self, number: u64, length: usize) -> Option<usize> {
         let boundaries = length.saturating_sub(1) / PACKET_BYTES;
+        if boundaries == 0 {
+            return None;
+        }
+
         let random = rng::hash(
             self.network.context.seed(),
-            &[0x7370_6c69, self.connection.id.0, self.side as u64, number],
+            &[SPLIT_SALT, self.connection.id.0, self.side as u64, number],
         );
-        (boundaries > 0 && !random.is_multiple_of(8)).then(|| (1 + (random >> 3) as usize % boundaries) * PACKET_BYTES)
+        if random.is_multiple_of(8) {
+            return None;
+        }
+
+        let packets = 1 + (random / 8) as usize % boundaries;
+        Some(packets * PACKET_BYTES)
     }
 
     /// Handles a message from the peer. `meta` is set if the message is in the trace.
     fn deliver(&mut self, payload: Payload, meta: Option<MessageMeta>) {
+        if self.end().state == EndpointState::Closed {
+            return;
+        }
+
         match payload {
-            _ if self.end().state == EndpointState::Closed => return,
             Payload::Segment(number, bytes) => {
-                let (arrived_ns, split_at) = (self.now_ns, meta.and_then(|_| self.choose_split(number, bytes.len())));
-                self.end().receive(
-                    number,
-                    ReceivedSegment {
-                        bytes,
-                        read: 0,
-                        arrived_ns,
-                        split_at,
-                        meta,
-                    },
-                );
+                // A segment from the same host is not traced, and is not divided into packets.
+                let split_at = match meta {
+                    Some(_) => self.choose_split(number, bytes.len()),
+                    None => None,
+                };
+                let segment = ReceivedSegment {
+                    bytes,
+                    read: 0,
+                    arrived_ns: self.now_ns,
+                    split_at,
+                    meta,
+                };
+                self.end().receive(number, segment);
             }
             Payload::Reset(after) => {
-                meta.into_iter()
-                    .for_each(|meta| self.network.context.recorder().record(meta.to, meta.deliver_event()));
+                if let Some(meta) = meta {
+                    self.network.context.recorder().record(meta.to, meta.deliver_event());
+                }
                 let reset_after = &mut self.end().reset_after;
                 *reset_after = Some(reset_after.map_or(after, |known| known.min(after)));
             }
         }
+
+        // A reset takes effect once all segments that precede it have arrived.
         let end = self.end();
         if end.reset_after.is_some_and(|after| after <= end.first_missing) {
             self.accept_reset();
@@ -137,27 +192,29 @@ impl Tcp<'_> {
     }
 
     /// Sends a message to the peer. Returns the delay that message faults add to it, in nanoseconds.
-    fn transmit(&mut self, payload: Payload, is_traced: bool) -> u64 {
-        let ((from, to), policy) = (self.hosts(), DeliveryPolicy::Segment(self.connection.id));
+    fn transmit(&mut self, payload: Payload, tracing: Tracing) -> u64 {
+        let (from, to) = self.hosts();
         if from == to {
             self.peer().deliver(payload, None);
             return 0;
         }
+
+        let policy = DeliveryPolicy::Segment(self.connection.id);
         let packet = Arc::new(TcpPacket {
             connection: self.shared.clone(),
             to: self.side.other(),
             payload,
         });
-        if !is_traced {
+        if tracing == Tracing::Untraced {
             self.network
                 .links
                 .send_untraced(from, to, policy, ProtocolMessage::Tcp(packet));
             return 0;
         }
-        let payload = if let Payload::Segment(_, bytes) = &packet.payload {
-            &bytes[..]
-        } else {
-            &[]
+
+        let payload = match &packet.payload {
+            Payload::Segment(_, bytes) => bytes.as_slice(),
+            Payload::Reset(_) => &[],
         };
         let message = OutgoingMessage {
             from,
@@ -168,38 +225,50 @@ impl Tcp<'_> {
             attempt_number: None,
         };
         let sent = self.network.record_send(message);
-        let delay_ns =
-            sent.decision.delay_ns + sent.jitter_ns + u64::from(sent.decision.lost) * RETRANSMISSION_TIMEOUT_NS;
+
+        let mut delay_ns = sent.decision.delay_ns + sent.jitter_ns;
+        if sent.decision.lost {
+            delay_ns += RETRANSMISSION_TIMEOUT_NS;
+        }
+
         self.network.transmit(sent, policy, ProtocolMessage::Tcp(packet));
         delay_ns
     }
 
     /// Forgets the connection without telling the peer. What has not reached the network is never sent.
     pub(crate) fn fail(&mut self, error: Option<ErrorKind>) {
-        let ((from, to), id) = (self.hosts(), self.connection.id);
-        if self.end().stall.take().is_some() {
-            self.network.links.discard_segments(from, to, id);
+        if self.end().stall.is_some() {
+            let (from, to) = self.hosts();
+            self.network.links.discard_segments(from, to, self.connection.id);
         }
+
         let end = self.end();
-        (end.state, end.error, end.unsent) = (EndpointState::Closed, error, Default::default());
+        end.state = EndpointState::Closed;
+        end.error = error;
+        end.stall = None;
+        end.unsent = VecDeque::new();
+
         end.wake_reader();
         end.wake_writer();
     }
 
     /// Forgets the connection and sends a reset, which is not retransmitted.
-    fn abort(&mut self, error: Option<ErrorKind>, is_traced: bool) {
+    fn abort(&mut self, error: Option<ErrorKind>, tracing: Tracing) {
+        // The reset follows the segments that were sent, unless some of them may never arrive.
         let end = self.end();
         let after = if end.stall.is_none() && end.state != EndpointState::Closed {
             end.sent_segments
         } else {
             0
         };
+
         if end.state != EndpointState::Closed {
             self.fail(error);
         }
+
         let (from, to) = self.hosts();
         if !self.network.is_partitioned(from, to) {
-            self.transmit(Payload::Reset(after), is_traced);
+            self.transmit(Payload::Reset(after), tracing);
         }
     }
 
@@ -221,14 +290,20 @@ impl Tcp<'_> {
             return;
         }
         if end.has_data() || end.options.resets_on_close {
-            return self.abort(None, true);
+            return self.abort(None, Tracing::Traced);
         }
-        (end.state, end.is_write_shut_down) = (EndpointState::Orphaned(now_ns), true);
-        let (port, has_data_in_flight, is_first) = ((end.host, end.port), end.window_used > 0, !end.has_received_end);
+
+        let port = (end.host, end.port);
+        let has_incoming_data = end.window_used > 0;
+        let closes_first = !end.has_received_end;
+
+        end.state = EndpointState::Orphaned(now_ns);
+        end.is_write_shut_down = true;
         self.advance();
-        if has_data_in_flight && self.path().is_open {
-            self.abort(None, false);
-        } else if is_first && self.side == Side::Server {
+
+        if has_incoming_data && self.path().is_open {
+            self.abort(None, Tracing::Untraced);
+        } else if closes_first && self.side == Side::Server {
             lock(&self.network.streams.ports)
                 .time_waits
                 .insert(port, now_ns + TIME_WAIT_NS);
@@ -236,193 +311,220 @@ impl Tcp<'_> {
     }
 
     /// Completes a round trip to the peer, which responds with a reset if it cannot accept the packet.
-    fn reach_peer(&mut self, has_data: bool) {
+    fn reach_peer(&mut self, content: PacketContent) {
         let now_ns = self.now_ns;
         let (end, peer) = self.connection.ends(self.side);
         end.hear_peer(now_ns);
+
         let is_refused = match peer.state {
             EndpointState::Open => false,
-            EndpointState::Orphaned(since_ns) => has_data || peer.is_finished() && now_ns > since_ns + TIME_WAIT_NS,
+            EndpointState::Orphaned(since_ns) => {
+                let has_expired = peer.is_finished() && now_ns > since_ns + TIME_WAIT_NS;
+                content == PacketContent::Data || has_expired
+            }
             EndpointState::Closed => true,
         };
         if is_refused {
-            self.peer().abort(None, false);
+            self.peer().abort(None, Tracing::Untraced);
         }
     }
 
     /// Records that the last segment is unacknowledged.
     fn stall(&mut self, path: Path) {
-        let (now_ns, end) = (self.now_ns, self.end());
-        let LastSegment {
-            bytes,
-            sent_ns: since_ns,
-            ..
-        } = end.last_segment;
-        let retries_ns = [u64::MAX, next_retransmission_ns(since_ns, now_ns + 1)];
+        let now_ns = self.now_ns;
+        let end = self.end();
+        let LastSegment { bytes, sent_ns, .. } = end.last_segment;
+
         let stall = end.stall.get_or_insert(Stall {
-            since_ns,
-            retries_ns,
+            since_ns: sent_ns,
+            last_retry_ns: None,
+            next_retry_ns: next_retransmission_ns(sent_ns, now_ns + 1),
             has_losses: false,
             segments: 0,
             bytes: 0,
         });
         stall.has_losses |= path.loses_packets;
-        (stall.segments, stall.bytes) = (stall.segments + 1, stall.bytes + bytes);
+        stall.segments += 1;
+        stall.bytes += bytes;
     }
 
     /// Ends a stall, or gives up. Returns the time at which to try again.
     fn retransmit(&mut self, path: Path) -> Option<u64> {
-        let (now_ns, end) = (self.now_ns, self.end());
-        let default_limit_ns = if end.state == EndpointState::Open {
-            RETRY_LIMIT_NS
-        } else {
-            ORPHAN_RETRY_LIMIT_NS
-        };
+        let now_ns = self.now_ns;
+        let end = self.end();
         let stall = end.stall.as_mut()?;
-        let limit_ns = stall.since_ns
-            + end
-                .options
-                .user_timeout
-                .map_or(default_limit_ns, |time| time.as_nanos() as u64);
+
         stall.has_losses |= path.loses_packets;
-        if now_ns >= stall.retries_ns[1] {
-            stall.retries_ns = [now_ns, next_retransmission_ns(stall.since_ns, now_ns + 1)];
+        if now_ns >= stall.next_retry_ns {
+            stall.last_retry_ns = Some(now_ns);
+            stall.next_retry_ns = next_retransmission_ns(stall.since_ns, now_ns + 1);
         }
+
         // Timers run before the faults of the same instant change, so a retransmission can be tried twice.
-        if path.is_open && (stall.retries_ns[0] == now_ns || !stall.has_losses) {
-            let has_data = stall.bytes > 0;
+        let retries_now = stall.last_retry_ns == Some(now_ns);
+        if path.is_open && (retries_now || !stall.has_losses) {
+            let content = PacketContent::from_length(stall.bytes);
             end.stall = None;
-            (end.waiting_since_ns, end.last_segment.acknowledged_ns) = (now_ns, now_ns);
-            self.reach_peer(has_data);
+            end.waiting_since_ns = now_ns;
+            end.last_segment.acknowledged_ns = now_ns;
+            self.reach_peer(content);
             return None;
         }
+
+        let timeout_ns = match end.options.user_timeout {
+            Some(timeout) => timeout.as_nanos() as u64,
+            None if end.state == EndpointState::Open => RETRY_LIMIT_NS,
+            None => ORPHAN_RETRY_LIMIT_NS,
+        };
+        let limit_ns = stall.since_ns + timeout_ns;
         if now_ns >= limit_ns {
             self.fail(Some(ErrorKind::TimedOut));
             return None;
         }
-        Some(stall.retries_ns[1].min(limit_ns))
+
+        Some(stall.next_retry_ns.min(limit_ns))
     }
 
     /// Probes an idle connection, as `tcp_keepalive_timer` does in Linux. Returns the time of the next probe.
     fn keep_alive(&mut self, path: Path) -> Option<u64> {
-        let (now_ns, end) = (self.now_ns, self.end());
-        let options = end.options;
-        if !options.keeps_alive || end.state != EndpointState::Open || end.stall.is_some() {
+        let now_ns = self.now_ns;
+        let end = self.end();
+        if !end.options.keeps_alive || end.state != EndpointState::Open || end.stall.is_some() {
             return None;
         }
-        let due_ns = |end: &Endpoint| match end.probes {
-            (0, _) => end.heard_ns + options.keep_alive_idle.as_nanos() as u64,
-            (_, last_ns) => last_ns + options.keep_alive_interval.as_nanos() as u64,
-        };
-        if now_ns >= due_ns(end) {
-            let has_timed_out = match options.user_timeout {
-                Some(timeout) => end.probes.0 > 0 && now_ns >= end.heard_ns + timeout.as_nanos() as u64,
-                None => end.probes.0 >= options.keep_alive_probes,
-            };
-            if has_timed_out {
-                self.abort(Some(ErrorKind::TimedOut), false);
-                return None;
-            }
-            end.probes = (end.probes.0 + 1, now_ns);
-            if path.is_open {
-                self.reach_peer(false);
-            }
+        if now_ns < end.next_probe_ns() {
+            return Some(end.next_probe_ns());
         }
-        Some(due_ns(self.end()))
+
+        let has_timed_out = match end.options.user_timeout {
+            Some(timeout) => end.unanswered_probes > 0 && now_ns >= end.heard_ns + timeout.as_nanos() as u64,
+            None => end.unanswered_probes >= end.options.keep_alive_probes,
+        };
+        if has_timed_out {
+            self.abort(Some(ErrorKind::TimedOut), Tracing::Untraced);
+            return None;
+        }
+
+        end.unanswered_probes += 1;
+        end.last_probe_ns = now_ns;
+        if path.is_open {
+            self.reach_peer(PacketContent::Empty);
+        }
+
+        Some(self.end().next_probe_ns())
     }
 
-    /// Returns the length of the next segment, or else the time until which it must wait, if that is known.
-    fn next_segment_bytes(&mut self, path: Path) -> Result<usize, Option<u64>> {
+    /// Decides whether to send a segment now, within the congestion window and the peer's receive window.
+    fn next_send_action(&mut self, path: Path) -> SendAction {
         let now_ns = self.now_ns;
         let (end, peer) = self.connection.ends(self.side);
-        if end.state == EndpointState::Closed || end.unsent.is_empty() && end.is_write_shut_down == end.has_sent_end {
-            return Err(None);
+
+        let must_send_end = end.is_write_shut_down && !end.has_sent_end;
+        let has_work = !end.unsent.is_empty() || must_send_end;
+        if end.state == EndpointState::Closed || !has_work {
+            return SendAction::Wait;
         }
         let mut length = end.unsent.len().min(MAX_SEGMENT_BYTES);
+
         // A link that is not open keeps the segments until their retransmission.
-        if let Some(stall) = end.stall.as_ref().filter(|_| path.is_link_open) {
-            let room = (INITIAL_WINDOW_PACKETS * PACKET_BYTES).saturating_sub(stall.bytes);
-            if room == 0
-                || stall.segments >= INITIAL_WINDOW_PACKETS
-                || now_ns >= stall.since_ns + RETRANSMISSION_TIMEOUT_NS
-            {
-                return Err(None);
+        if path.is_link_open
+            && let Some(stall) = &end.stall
+        {
+            let room = congestion_window_room(stall, now_ns);
+            if room == 0 {
+                return SendAction::Wait;
             }
             length = length.min(room);
         }
+
         // A peer that will never read responds to anything with a reset.
         if peer.state == EndpointState::Open && length > 0 {
             let window = peer.options.receive_buffer_bytes.saturating_sub(peer.window_used);
-            if window < length.min(PACKET_BYTES) && peer.window_used > 0 {
-                return Err(end
-                    .options
-                    .user_timeout
-                    .map(|timeout| end.waiting_since_ns + timeout.as_nanos() as u64));
+            let is_window_closed = window < length.min(PACKET_BYTES) && peer.window_used > 0;
+            if is_window_closed {
+                return match end.options.user_timeout {
+                    Some(timeout) => SendAction::WaitUntil(end.waiting_since_ns + timeout.as_nanos() as u64),
+                    None => SendAction::Wait,
+                };
             }
             length = length.min(window);
         }
+
         if end.unsent.len() >= PACKET_BYTES || end.is_write_shut_down {
-            return Ok(length);
+            return SendAction::Send(length);
         }
-        if end.options.is_corked && now_ns < end.waiting_since_ns + CORK_LIMIT_NS {
-            return Err(Some(end.waiting_since_ns + CORK_LIMIT_NS));
-        }
-        // Nagle's algorithm (RFC 896) allows one small unacknowledged segment.
-        let LastSegment {
-            bytes, acknowledged_ns, ..
-        } = end.last_segment;
-        match end.stall {
-            _ if end.options.is_nodelay || bytes.is_multiple_of(PACKET_BYTES) => Ok(length),
-            Some(_) => Err(None),
-            None if now_ns < acknowledged_ns => Err(Some(acknowledged_ns)),
-            None => Ok(length),
-        }
+        small_segment_action(end, length, now_ns)
     }
 
+    /// Sends the first `length` unsent bytes, or the end of the stream if `length` is 0.
     fn send_segment(&mut self, length: usize, path: Path) {
-        let (now_ns, end) = (self.now_ns, self.end());
-        let payload = Payload::Segment(end.sent_segments, end.unsent.drain(..length).collect());
-        (end.sent_segments, end.has_sent_end, end.waiting_since_ns) = (end.sent_segments + 1, length == 0, now_ns);
-        let delay_ns = self.transmit(payload, true);
+        let now_ns = self.now_ns;
+        let end = self.end();
+        let bytes = end.unsent.drain(..length).collect();
+        let payload = Payload::Segment(end.sent_segments, bytes);
+        end.sent_segments += 1;
+        end.has_sent_end = length == 0;
+        end.waiting_since_ns = now_ns;
+
+        let delay_ns = self.transmit(payload, Tracing::Traced);
+        self.update_acknowledgement_delays();
+
         let (end, peer) = self.connection.ends(self.side);
         peer.window_used += length;
-        // Linux delays acknowledgements once it has responded promptly, and until one has waited in vain.
-        end.delays_acknowledgements |= end
-            .last_data_ns
-            .is_some_and(|ns| now_ns < ns + ACKNOWLEDGEMENT_DELAY_NS);
-        let LastSegment {
-            arrives_ns: earlier_ns,
-            acknowledged_ns,
-            ..
-        } = end.last_segment;
-        peer.delays_acknowledgements &=
-            now_ns < acknowledged_ns || acknowledged_ns < earlier_ns + ACKNOWLEDGEMENT_DELAY_NS;
-        let is_delayed = peer.delays_acknowledgements && (1..=PACKET_BYTES).contains(&length);
+
         let arrives_ns = now_ns + delay_ns + path.one_way_ns;
-        let acknowledged_ns = now_ns + delay_ns + path.round_trip_ns + u64::from(is_delayed) * ACKNOWLEDGEMENT_DELAY_NS;
+        let mut acknowledged_ns = now_ns + delay_ns + path.round_trip_ns;
+        if peer.delays_acknowledgements && (1..=PACKET_BYTES).contains(&length) {
+            acknowledged_ns += ACKNOWLEDGEMENT_DELAY_NS;
+        }
         end.last_segment = LastSegment {
             bytes: length,
             sent_ns: now_ns,
             arrives_ns,
             acknowledged_ns,
         };
+
         if !path.is_open || end.stall.is_some() {
             return self.stall(path);
         }
+
+        // The segment carries the acknowledgement of what has arrived from the peer.
         if peer.last_segment.arrives_ns <= now_ns {
             peer.last_segment.acknowledged_ns = peer.last_segment.acknowledged_ns.min(arrives_ns);
         }
-        self.reach_peer(length > 0);
+        self.reach_peer(PacketContent::from_length(length));
+    }
+
+    /// Updates which ends delay their acknowledgements, as this end sends a segment. Linux delays them once it has
+    /// responded promptly, and until one has waited in vain.
+    fn update_acknowledgement_delays(&mut self) {
+        let now_ns = self.now_ns;
+        let (end, peer) = self.connection.ends(self.side);
+
+        let responds_promptly = end
+            .last_data_ns
+            .is_some_and(|data_ns| now_ns < data_ns + ACKNOWLEDGEMENT_DELAY_NS);
+        if responds_promptly {
+            end.delays_acknowledgements = true;
+        }
+
+        let previous = end.last_segment;
+        let is_acknowledged = now_ns >= previous.acknowledged_ns;
+        let has_waited_in_vain = previous.acknowledged_ns >= previous.arrives_ns + ACKNOWLEDGEMENT_DELAY_NS;
+        if is_acknowledged && has_waited_in_vain {
+            peer.delays_acknowledgements = false;
+        }
     }
 
     /// Sends what may be sent. Returns the time at which to try again.
     fn send_unsent(&mut self, path: Path) -> Option<u64> {
         loop {
-            match self.next_segment_bytes(path) {
-                Ok(length) => self.send_segment(length, path),
+            match self.next_send_action(path) {
+                SendAction::Send(length) => self.send_segment(length, path),
                 // Only the user timeout can be overdue.
-                Err(Some(until_ns)) if until_ns <= self.now_ns => self.fail(Some(ErrorKind::TimedOut)),
-                Err(until_ns) => return until_ns,
+                SendAction::WaitUntil(until_ns) if until_ns <= self.now_ns => self.fail(Some(ErrorKind::TimedOut)),
+                SendAction::WaitUntil(until_ns) => return Some(until_ns),
+                SendAction::Wait => return None,
             }
         }
     }
@@ -432,77 +534,139 @@ impl Tcp<'_> {
         if self.end().state == EndpointState::Closed {
             return;
         }
-        let (path, now_ns) = (self.path(), self.now_ns);
-        if !path.is_open && self.end().stall.is_none() && now_ns < self.end().last_segment.acknowledged_ns {
+
+        let path = self.path();
+        let awaits_acknowledgement = self.now_ns < self.end().last_segment.acknowledged_ns;
+        if awaits_acknowledgement && !path.is_open && self.end().stall.is_none() {
             self.stall(path);
         }
+
+        // The end of a stall may allow sending, and sending may start a new stall.
         self.retransmit(path);
-        let timers = [self.send_unsent(path), self.retransmit(path), self.keep_alive(path)];
-        let (id, side, streams, end) = (self.connection.id, self.side, &self.network.streams, self.end());
+        let send_ns = self.send_unsent(path);
+        let retry_ns = self.retransmit(path);
+        let probe_ns = self.keep_alive(path);
+
+        let end = self.end();
         if end.needs_room && end.has_room() {
             end.needs_room = false;
             end.wake_writer();
         }
+
+        let due_ns = [send_ns, retry_ns, probe_ns].into_iter().flatten().min();
+        self.update_timer(due_ns);
+    }
+
+    /// Forgets an expired timer, and adds one for `due_ns` unless an earlier one is set.
+    fn update_timer(&mut self, due_ns: Option<u64>) {
+        let now_ns = self.now_ns;
+        let end = self.end();
         end.timer_ns.take_if(|timer_ns| *timer_ns <= now_ns);
-        if let Some(due_ns) = timers
-            .into_iter()
-            .flatten()
-            .min()
-            .filter(|ns| end.timer_ns.is_none_or(|set| *ns < set))
-        {
-            end.timer_ns = Some(due_ns);
-            lock(&streams.timers).insert((due_ns, id, side));
+
+        let Some(due_ns) = due_ns else { return };
+        if end.timer_ns.is_some_and(|timer_ns| timer_ns <= due_ns) {
+            return;
         }
+
+        end.timer_ns = Some(due_ns);
+        lock(&self.network.streams.timers).insert(Timer {
+            due_ns,
+            connection: self.connection.id,
+            side: self.side,
+        });
+    }
+}
+
+/// Returns the number of bytes that a stalled sender may still send.
+fn congestion_window_room(stall: &Stall, now_ns: u64) -> usize {
+    let has_timed_out = now_ns >= stall.since_ns + RETRANSMISSION_TIMEOUT_NS;
+    if has_timed_out || stall.segments >= INITIAL_WINDOW_PACKETS {
+        return 0;
+    }
+
+    (INITIAL_WINDOW_PACKETS * PACKET_BYTES).saturating_sub(stall.bytes)
+}
+
+/// Decides whether less than a packet of data is sent now, or waits for more.
+fn small_segment_action(end: &Endpoint, length: usize, now_ns: u64) -> SendAction {
+    let uncork_ns = end.waiting_since_ns + CORK_LIMIT_NS;
+    if end.options.is_corked && now_ns < uncork_ns {
+        return SendAction::WaitUntil(uncork_ns);
+    }
+
+    // Nagle's algorithm (RFC 896) allows one small unacknowledged segment.
+    let previous = end.last_segment;
+    if end.options.is_nodelay || previous.bytes.is_multiple_of(PACKET_BYTES) {
+        return SendAction::Send(length);
+    }
+
+    match end.stall {
+        Some(_) => SendAction::Wait,
+        None if now_ns < previous.acknowledged_ns => SendAction::WaitUntil(previous.acknowledged_ns),
+        None => SendAction::Send(length),
     }
 }
 
 impl Network {
     /// Calls `change` with one end of a connection, and then lets the kernels react.
     pub(crate) fn with_tcp<T>(&self, shared: &SharedConnection, side: Side, change: impl FnOnce(&mut Tcp) -> T) -> T {
-        let (mut connection, now_ns) = (lock(shared), self.context.recorder().now_ns());
+        let mut connection = lock(shared);
         let mut tcp = Tcp {
             network: self,
             shared,
             connection: &mut connection,
             side,
-            now_ns,
+            now_ns: self.context.recorder().now_ns(),
         };
+
         let result = change(&mut tcp);
         tcp.advance();
         // A read may have opened the peer's window.
         if !tcp.peer().end().unsent.is_empty() {
             tcp.peer().advance();
         }
+
         if connection.ends.iter().all(Endpoint::is_finished) {
             lock(&self.streams.connections).remove(&connection.id);
         }
         result
     }
 
+    /// Lets the kernel do what is due at one end of a connection.
+    pub(super) fn advance_tcp(&self, connection: &SharedConnection, side: Side) {
+        self.with_tcp(connection, side, |_| ());
+    }
+
+    /// Lets all kernels react to a change of the network.
+    pub(crate) fn advance_all_tcp(&self) {
+        self.with_each_tcp(|_| ());
+    }
+
     /// Passes a packet that has arrived to its end of the connection.
     pub(super) fn deliver_tcp(&self, packet: &TcpPacket, meta: &MessageMeta) {
-        let traced = Some(*meta).filter(|meta| meta.class == MessageKind::Segment);
+        let traced = (meta.class == MessageKind::Segment).then_some(*meta);
         self.with_tcp(&packet.connection, packet.to, |tcp| {
             tcp.deliver(packet.payload.clone(), traced)
         });
     }
 
     /// Calls `change` with each end of each connection.
-    pub(crate) fn with_each_tcp(&self, mut change: impl FnMut(&mut Tcp)) {
+    fn with_each_tcp(&self, mut change: impl FnMut(&mut Tcp)) {
         let connections: Vec<SharedConnection> = lock(&self.streams.connections).values().cloned().collect();
         for connection in connections {
-            Side::BOTH
-                .into_iter()
-                .for_each(|side| self.with_tcp(&connection, side, &mut change));
+            for side in Side::BOTH {
+                self.with_tcp(&connection, side, &mut change);
+            }
         }
     }
 
     /// Runs the timers that are due at `now_ns`.
     pub(crate) fn run_tcp_timers(&self, now_ns: u64) {
-        while let Some((connection, side)) = self.streams.take_due_timer(now_ns) {
-            connection
-                .into_iter()
-                .for_each(|connection| self.with_tcp(&connection, side, |_| ()));
+        while let Some(timer) = self.streams.take_due_timer(now_ns) {
+            let connection = lock(&self.streams.connections).get(&timer.connection).cloned();
+            if let Some(connection) = connection {
+                self.advance_tcp(&connection, timer.side);
+            }
         }
     }
 
@@ -523,11 +687,17 @@ impl Network {
         let mut count = 0;
         self.with_each_tcp(|tcp| {
             let (own, peer) = tcp.hosts();
-            if own != peer && (own == host || peer == host) && tcp.end().state != EndpointState::Closed {
-                count += usize::from(own == host);
-                tcp.accept_reset();
+            let is_affected = own != peer && (own == host || peer == host);
+            if !is_affected || tcp.end().state == EndpointState::Closed {
+                return;
+            }
+
+            tcp.accept_reset();
+            if own == host {
+                count += 1;
             }
         });
+
         count
     }
 }

@@ -49,50 +49,80 @@ struct HostWaker {
     executor_waker: Arc<Mutex<Option<Waker>>>,
 }
 
+impl HostWaker {
+    /// Returns whether the host is ready, and clears the flag.
+    fn take_is_ready(&self) -> bool {
+        // Most hosts are idle, so load the flag before paying for an atomic swap.
+        self.is_ready.load(Ordering::Relaxed) && self.is_ready.swap(false, Ordering::Relaxed)
+    }
+}
+
 impl Wake for HostWaker {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        if !self.is_ready.swap(true, Ordering::Relaxed)
-            && let Some(waker) = lock(&self.executor_waker).take()
-        {
+        let was_ready = self.is_ready.swap(true, Ordering::Relaxed);
+        if was_ready {
+            return;
+        }
+
+        if let Some(waker) = lock(&self.executor_waker).take() {
             waker.wake();
         }
     }
 }
 
 impl<W: SimWorkload> SharedRuntimeExecutor<W> {
+    /// Starts the process of each host. A host that becomes ready wakes `executor_waker`.
+    fn start_all(hosts: Vec<Host>, workload: Rc<W>, executor_waker: &Arc<Mutex<Option<Waker>>>) -> Self {
+        let slot = |host| HostSlot {
+            host,
+            tasks: None,
+            waker: Arc::new(HostWaker {
+                is_ready: AtomicBool::new(false),
+                executor_waker: executor_waker.clone(),
+            }),
+        };
+        let mut executor = SharedRuntimeExecutor {
+            slots: hosts.into_iter().map(slot).collect(),
+            workload,
+        };
+
+        for id in 1..=executor.slots.len() as u16 {
+            executor.start(HostId(id));
+        }
+
+        executor
+    }
+
     fn slot(&mut self, id: HostId) -> &mut HostSlot {
         &mut self.slots[id.index() - 1]
     }
 
     /// Polls each ready host once. Returns `true` if any was ready.
     fn poll_ready_hosts(&mut self, order: &mut RngStream) -> bool {
-        // Most hosts are idle, so load the flag before paying for an atomic swap.
-        let take_ready = |HostSlot { waker: host_waker, .. }: &HostSlot| {
-            host_waker.is_ready.load(Ordering::Relaxed) && host_waker.is_ready.swap(false, Ordering::Relaxed)
-        };
-        let mut ready: Vec<usize> = (0..self.slots.len())
-            .filter(|index| take_ready(&self.slots[*index]))
-            .collect();
+        let mut ready = Vec::new();
+        for (index, slot) in self.slots.iter().enumerate() {
+            let is_ready = slot.waker.take_is_ready();
+            if is_ready {
+                ready.push(index);
+            }
+        }
         if ready.len() > 1 {
             ready.shuffle(order);
         }
+
         for index in &ready {
-            let HostSlot {
-                tasks: Some(tasks),
-                waker: host_waker,
-                ..
-            } = &mut self.slots[*index]
-            else {
-                continue;
-            };
-            let waker = Waker::from(host_waker.clone());
+            let slot = &mut self.slots[*index];
+            let Some(tasks) = &mut slot.tasks else { continue };
+
+            let waker = Waker::from(slot.waker.clone());
             // The host stays up even if all of its tasks have finished.
             let _ = Pin::new(tasks).poll(&mut Context::from_waker(&waker));
         }
+
         !ready.is_empty()
     }
 }
@@ -106,11 +136,13 @@ impl<W: SimWorkload> ProcessControl for SharedRuntimeExecutor<W> {
     fn start(&mut self, id: HostId) {
         let workload = self.workload.clone();
         let slot = self.slot(id);
-        let (tasks, host) = (new_local_set(), slot.host.clone());
+
+        let tasks = new_local_set();
         {
             let _tasks = tasks.enter();
-            start_process(&host, &*workload);
+            start_process(&slot.host, &*workload);
         }
+
         slot.tasks = Some(tasks);
         slot.waker.is_ready.store(true, Ordering::Relaxed);
     }
@@ -129,13 +161,16 @@ pub(crate) fn run<W: SimWorkload + 'static>(
 ) -> Result<RunController<W>, SimulationError> {
     let runtime = OwnedRuntime::new(&runtime_seed(spec.seed));
     let controller = Rc::new(RefCell::new(controller));
+
     // Skip `HostId::WORLD`, which has no process.
     let run = event_loop(hosts[1..].to_vec(), workload.clone(), controller.clone(), spec.seed);
     runtime.enter(|| drop(spawn_local(run)));
+
     while controller.borrow().ended_at == Duration::MAX {
         check_continue()?;
         runtime.run_for(CANCEL_CHECK_INTERVAL);
     }
+
     drop(runtime);
     Ok(Rc::into_inner(controller)
         .expect("the simulation should have dropped its references")
@@ -157,44 +192,45 @@ async fn event_loop<W: SimWorkload>(
     seed: u64,
 ) {
     let executor_waker: Arc<Mutex<Option<Waker>>> = Arc::default();
-    let slot = |host| HostSlot {
-        host,
-        tasks: None,
-        waker: Arc::new(HostWaker {
-            is_ready: AtomicBool::new(false),
-            executor_waker: executor_waker.clone(),
-        }),
-    };
-    let mut executor = SharedRuntimeExecutor {
-        slots: hosts.into_iter().map(slot).collect(),
-        workload,
-    };
-    (1..=executor.slots.len() as u16).for_each(|id| executor.start(HostId(id)));
-    let (start, mut order) = (Instant::now(), rng::stream(seed, "hosts"));
+    let mut executor = SharedRuntimeExecutor::start_all(hosts, workload, &executor_waker);
+    let mut order = rng::stream(seed, "hosts");
+
+    let start = Instant::now();
     controller.borrow().sim_state.recorder().set_shared_runtime_start(start);
     let mut next = Duration::ZERO;
     let mut timer = pin!(sleep_until(start));
+
     poll_fn(|context| {
         let now = start.elapsed();
         let mut controller = controller.borrow_mut();
-        if now >= next && controller.begin_instant(&mut executor, now) {
-            return Poll::Ready(());
-        }
-        loop {
-            while executor.poll_ready_hosts(&mut order) {}
-            // A process that panicked or lost power crashes within the same instant.
-            if !controller.sim_state.processes().take_has_updates() {
-                break;
-            }
-            if controller.continue_instant(&mut executor, now) {
+        if now >= next {
+            let has_ended = controller.begin_instant(&mut executor, now);
+            if has_ended {
                 return Poll::Ready(());
             }
         }
+
+        loop {
+            while executor.poll_ready_hosts(&mut order) {}
+
+            // A process that panicked or lost power crashes within the same instant.
+            let has_updates = controller.sim_state.processes().take_has_updates();
+            if !has_updates {
+                break;
+            }
+
+            let has_ended = controller.continue_instant(&mut executor, now);
+            if has_ended {
+                return Poll::Ready(());
+            }
+        }
+
         next = controller.next_wakeup(now);
         *lock(&executor_waker) = Some(context.waker().clone());
         if timer.deadline() != start + next {
             timer.as_mut().reset(start + next);
         }
+
         // The deadline is in the future, because the current instant ends only when all hosts are idle.
         let _ = timer.as_mut().poll(context);
         Poll::Pending

@@ -20,6 +20,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The part of an instant in which the simulator acts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InstantPhase {
+    BeforeHosts,
+    AfterHosts,
+}
+
+/// The restart of a process that has panicked or exited.
+struct Restart {
+    at: Duration,
+    /// The time for which the node was down before.
+    delay: Duration,
+}
+
 /// An injector that applies the fault timeline as time advances.
 pub(crate) struct FaultInjector {
     /// The pending transitions, in reverse chronological order.
@@ -35,8 +49,8 @@ pub(crate) struct FaultInjector {
     pub(super) panics: Vec<NodePanic>,
     /// The restart time of each process that has panicked or exited.
     restart_times: BTreeMap<HostId, Duration>,
-    /// The time and the delay of the last such restart of each node since a fault has ended.
-    last_restarts: BTreeMap<HostId, (Duration, Duration)>,
+    /// The last such restart of each node since a fault has ended.
+    last_restarts: BTreeMap<HostId, Restart>,
 }
 
 impl FaultInjector {
@@ -45,6 +59,7 @@ impl FaultInjector {
         let FaultTimeline { mut transitions } = spec.timeline();
         transitions.reverse();
         let patterns = PatternRunner::new(spec, sim_state.clone());
+
         FaultInjector {
             transitions,
             duration_ms: spec.duration_ms,
@@ -63,63 +78,103 @@ impl FaultInjector {
     ///
     /// Triggers and patterns only add transitions to the queue that a replay fills from the recording. They may do so
     /// only before any host has run at `now`, because that is when a replay applies them.
-    pub(crate) fn apply_due(&mut self, processes: &mut impl ProcessControl, now: Duration, have_hosts_run: bool) {
+    pub(crate) fn apply_due(&mut self, processes: &mut impl ProcessControl, now: Duration, phase: InstantPhase) {
+        self.stall_for_disks(processes);
+        self.apply_manual_changes(processes);
+
+        // Apply pending power losses before the transitions. They occurred in the previous tick, and a transition that
+        // is due now may end the fault that caused them.
+        for fault in self.sim_state.processes().take_power_losses() {
+            self.update_faults(processes, |active, _| active.apply_deferred_power_loss(fault));
+        }
+
+        if let Some(start) = self.sim_state.recorder().scenario_start() {
+            if phase == InstantPhase::BeforeHosts {
+                self.schedule_reactions(now - start);
+            }
+            self.apply_due_transitions(processes, now, start);
+        }
+
+        self.crash_panicked(processes, now);
+        self.crash_exited(processes, now);
+        self.restart_due(processes, now);
+    }
+
+    /// Stalls each process for the time that its data directory took in the last step.
+    fn stall_for_disks(&self, processes: &mut impl ProcessControl) {
         for host in &self.hosts {
             let duration = host.end_step();
             if !duration.is_zero() {
                 processes.stall(host.id(), duration);
             }
         }
+    }
+
+    /// Applies the changes of process states that test code has made.
+    fn apply_manual_changes(&self, processes: &mut impl ProcessControl) {
         for change in self.sim_state.processes().take_changes() {
-            let [before, after] = change.states.map(|states| self.with_panicked(states));
+            let before = self.with_panicked(change.before);
+            let after = self.with_panicked(change.after);
             self.apply_process_states(processes, &before, &after, change.torn);
         }
-        // Apply pending power losses before the transitions. They occurred in the previous tick, and a transition that
-        // is due now may end the fault that caused them.
-        for fault in self.sim_state.processes().take_power_losses() {
-            self.update_faults(processes, |active, _| active.apply_deferred_power_loss(fault));
-        }
-        if let Some(start) = self.sim_state.recorder().scenario_start() {
-            if !have_hosts_run {
-                self.schedule_reactions(now - start);
-            }
-            let elapsed_ns = (now - start).as_nanos() as u64;
-            while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= elapsed_ns) {
-                self.apply(processes, &transition);
-                // The fault may be why a process could not run, and the system must not be blamed for the back-off.
-                if transition.kind == TransitionKind::End {
-                    self.last_restarts.clear();
-                    self.restart_times
-                        .values_mut()
-                        .for_each(|at| *at = (*at).min(now + RESTART_DELAY));
+    }
+
+    fn apply_due_transitions(&mut self, processes: &mut impl ProcessControl, now: Duration, scenario_start: Duration) {
+        let elapsed_ns = (now - scenario_start).as_nanos() as u64;
+        while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= elapsed_ns) {
+            self.apply(processes, &transition);
+
+            // The fault may be why a process could not run, and the system must not be blamed for the back-off.
+            if transition.kind == TransitionKind::End {
+                self.last_restarts.clear();
+                for restart in self.restart_times.values_mut() {
+                    *restart = (*restart).min(now + RESTART_DELAY);
                 }
             }
         }
+    }
+
+    /// Crashes the processes that have panicked, and schedules their restarts.
+    fn crash_panicked(&mut self, processes: &mut impl ProcessControl, now: Duration) {
         for panic in self.sim_state.processes().take_panics() {
             let restart = self.next_restart(panic.host, now);
-            self.update_faults(processes, |_, panicked| panicked.extend([(panic.host, restart)]));
+            self.update_faults(processes, |_, restarts| {
+                restarts.insert(panic.host, restart);
+            });
+
             self.sim_state.processes().pause_gate(panic.host).resume();
             self.panics.push(panic);
         }
+    }
+
+    /// Crashes the processes that have exited, and schedules their restarts.
+    fn crash_exited(&mut self, processes: &mut impl ProcessControl, now: Duration) {
         for id in (0..self.hosts.len() as u16).map(HostId) {
             let has_exited = self.sim_state.processes().is_halted(id) && !self.sim_state.is_down(id);
-            if has_exited && !self.restart_times.contains_key(&id) {
-                let restart = self.next_restart(id, now);
-                self.update_faults(processes, |active, restarts| {
-                    let is_stopping = active.process_state(id) == ProcessState::Stopping;
-                    restarts.insert(id, if is_stopping { now } else { restart });
-                });
+            if !has_exited || self.restart_times.contains_key(&id) {
+                continue;
             }
+
+            let restart = self.next_restart(id, now);
+            self.update_faults(processes, |active, restarts| {
+                let is_stopping = active.process_state(id) == ProcessState::Stopping;
+                restarts.insert(id, if is_stopping { now } else { restart });
+            });
         }
+    }
+
+    /// Restarts the processes whose delay after a panic or an exit has passed.
+    fn restart_due(&mut self, processes: &mut impl ProcessControl, now: Duration) {
         // A process that has shut down stays down until its `stop` fault ends.
         let is_due = |active: &ActiveFaults, host: HostId, restart: Duration| {
             restart <= now && active.process_state(host) != ProcessState::Stopping
         };
-        if self
+
+        let is_any_due = self
             .restart_times
             .iter()
-            .any(|(host, at)| self.sim_state.with_active_faults(|active| is_due(active, *host, *at)))
-        {
+            .any(|(host, at)| self.sim_state.with_active_faults(|active| is_due(active, *host, *at)));
+        if is_any_due {
             self.update_faults(processes, |active, restarts| {
                 restarts.retain(|host, at| !is_due(active, *host, *at))
             });
@@ -129,13 +184,14 @@ impl FaultInjector {
     /// Returns the time at which to restart a process that has ended at `now`. The delay doubles for as long as the
     /// processes of a node run for less time than they waited.
     fn next_restart(&mut self, host: HostId, now: Duration) -> Duration {
-        let failed_start = self
-            .last_restarts
-            .get(&host)
-            .filter(|(at, delay)| (*at..*at + *delay).contains(&now));
-        let delay = failed_start.map_or(RESTART_DELAY, |(_, delay)| 2 * *delay);
-        self.last_restarts.insert(host, (now + delay, delay));
-        now + delay
+        let delay = match self.last_restarts.get(&host) {
+            Some(last) if (last.at..last.at + last.delay).contains(&now) => 2 * last.delay,
+            _ => RESTART_DELAY,
+        };
+
+        let at = now + delay;
+        self.last_restarts.insert(host, Restart { at, delay });
+        at
     }
 
     /// Ends the patterns of a run that has ended at scenario time `now`.
@@ -154,22 +210,21 @@ impl FaultInjector {
         let Some(start) = self.sim_state.recorder().scenario_start() else {
             return restart;
         };
+
+        let scheduled = self.next_fault_change(now - start).map(|elapsed| start + elapsed);
+        [scheduled, restart].into_iter().flatten().min()
+    }
+
+    /// Returns the next time at which a fault may start or end. Both that time and `now` are scenario times.
+    fn next_fault_change(&self, now: Duration) -> Option<Duration> {
         let transition = self
             .transitions
             .last()
             .map(|transition| Duration::from_nanos(transition.t_ns));
-        let pattern = self.patterns.is_active().then_some(now - start);
-        let scheduled = [
-            transition,
-            pattern,
-            self.triggers.next_check(&self.sim_state, now - start),
-        ];
-        scheduled
-            .into_iter()
-            .flatten()
-            .map(|elapsed| start + elapsed)
-            .chain(restart)
-            .min()
+        let pattern = self.patterns.is_active().then_some(now);
+        let trigger = self.triggers.next_check(&self.sim_state, now);
+
+        [transition, pattern, trigger].into_iter().flatten().min()
     }
 
     /// Adds the transitions of the triggered faults that fire at scenario time `now`, and those of the current pattern.
@@ -179,6 +234,7 @@ impl FaultInjector {
         if fired.is_empty() && from_pattern.is_empty() {
             return;
         }
+
         self.transitions.extend(from_pattern);
         for (fault, fired) in fired {
             self.transitions
@@ -186,6 +242,7 @@ impl FaultInjector {
             self.sim_state
                 .with_active_faults(|active| active.replace_triggered(fault, fired));
         }
+
         // If transitions have the same time and kind, order them by when their faults started, as the recorded schedule
         // does.
         let order = self.sim_state.with_active_faults(ActiveFaults::order_by_start);
@@ -199,6 +256,7 @@ impl FaultInjector {
         if !self.is_dynamic {
             return self.sim_state.with_active_faults(|active| active.schedule().clone());
         }
+
         let (executed, new_index) = self
             .sim_state
             .with_active_faults(|active| executed_schedule::resolve_triggers(active.schedule()));
@@ -217,6 +275,7 @@ impl FaultInjector {
                 *fault = renumber(*fault);
             }
         }
+
         executed
     }
 
@@ -260,11 +319,7 @@ impl FaultInjector {
 
     /// Returns the required state of each process, by host.
     fn states(&self) -> Vec<ProcessState> {
-        let hosts = (0..self.hosts.len() as u16).map(HostId);
-        self.with_panicked(
-            self.sim_state
-                .with_active_faults(|active| hosts.map(|host| active.process_state(host)).collect()),
-        )
+        self.with_panicked(self.sim_state.process_states())
     }
 
     /// Marks the processes that have panicked or exited as down.
@@ -282,52 +337,84 @@ impl FaultInjector {
         after: &[ProcessState],
         torn: HostSet,
     ) {
-        use ProcessState::{Paused, PoweredOff, Running, Stopping, Wiped};
-        for (index, (old, new)) in before.iter().zip(after).enumerate() {
-            let host = &self.hosts[index];
-            let gate = self.sim_state.processes().pause_gate(host.id());
-            if old == new {
-                continue;
+        for host in &self.hosts {
+            let old = before[host.id().index()];
+            let new = after[host.id().index()];
+            if old != new {
+                self.change_process_state(processes, host, old, new, torn);
             }
-            if *old == Paused {
-                gate.resume();
-                processes.resume(host.id());
-                if matches!(new, Running | Stopping) {
-                    host.record(EventKind::Resume);
-                }
+        }
+    }
+
+    /// Takes the process of `host` from the state `old` to the different state `new`.
+    fn change_process_state(
+        &self,
+        processes: &mut impl ProcessControl,
+        host: &Host,
+        old: ProcessState,
+        new: ProcessState,
+        torn: HostSet,
+    ) {
+        use ProcessState::{Paused, Running, Stopping};
+
+        let gate = self.sim_state.processes().pause_gate(host.id());
+        if old == Paused {
+            gate.resume();
+            processes.resume(host.id());
+            if matches!(new, Running | Stopping) {
+                host.record(EventKind::Resume);
             }
+        }
+
+        if new.is_down() {
+            // Detach the disk first, so that writes from the process's destructors do not reach it.
+            self.disconnect_disk(host, new, torn);
+            if !old.is_down() {
+                self.crash(processes, host);
+            }
+        } else if old.is_down() {
+            self.start(processes, host);
+        } else if old == Stopping {
             // A process that has not shut down by the end of its `stop` fault is killed.
-            let is_killed = *old == Stopping && !new.is_down();
-            if new.is_down() || is_killed {
-                // Detach the disk first, so that writes from the process's destructors do not reach it.
-                match new {
-                    PoweredOff => host.power_off(torn.contains(host.id())),
-                    Wiped => {
-                        host.wipe_disk();
-                        self.sim_state.report_wipe(host.id());
-                    }
-                    _ => host.detach_disk(),
-                }
-            }
-            if !old.is_down() && new.is_down() || is_killed {
-                self.sim_state.processes().set_halted(host.id(), true);
-                self.sim_state.recorder().record(host.id(), EventKind::Crash);
-                processes.crash(host.id());
-                self.sim_state.on_crash(host.id());
-            }
-            if old.is_down() && !new.is_down() || is_killed {
-                self.sim_state.processes().set_halted(host.id(), false);
-                processes.start(host.id());
-            }
-            if *new == Stopping {
-                self.sim_state.request_stop(host.id());
-            }
-            if *new == Paused {
-                if !processes.pause(host.id()) {
+            host.detach_disk();
+            self.crash(processes, host);
+            self.start(processes, host);
+        }
+
+        match new {
+            Stopping => self.sim_state.request_stop(host.id()),
+            Paused => {
+                let is_paused_by_executor = processes.pause(host.id());
+                if !is_paused_by_executor {
                     gate.pause();
                 }
                 host.record(EventKind::Pause);
             }
+            _ => {}
         }
+    }
+
+    /// Applies to the disk of `host` the `state` in which its process is down.
+    fn disconnect_disk(&self, host: &Host, state: ProcessState, torn: HostSet) {
+        match state {
+            ProcessState::PoweredOff => host.power_off(torn.contains(host.id())),
+            ProcessState::Wiped => {
+                host.wipe_disk();
+                self.sim_state.report_wipe(host.id());
+            }
+            _ => host.detach_disk(),
+        }
+    }
+
+    fn crash(&self, processes: &mut impl ProcessControl, host: &Host) {
+        self.sim_state.processes().set_halted(host.id(), true);
+        self.sim_state.recorder().record(host.id(), EventKind::Crash);
+        processes.crash(host.id());
+        self.sim_state.on_crash(host.id());
+    }
+
+    fn start(&self, processes: &mut impl ProcessControl, host: &Host) {
+        self.sim_state.processes().set_halted(host.id(), false);
+        processes.start(host.id());
     }
 }

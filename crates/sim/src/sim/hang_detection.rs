@@ -21,7 +21,8 @@ impl StepCounter {
     /// Returns the current step number, or `None` if no host is running, for example before a simulation or while its
     /// results are checked.
     pub fn current_step(&self) -> Option<u64> {
-        Some(self.0.load(Ordering::Relaxed)).filter(|step| *step > 0)
+        let step = self.0.load(Ordering::Relaxed);
+        (step > 0).then_some(step)
     }
 
     /// Records the start of a step.

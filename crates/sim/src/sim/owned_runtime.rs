@@ -23,6 +23,7 @@ impl OwnedRuntime {
         // Without `tokio_unstable`, the runtime cannot be seeded directly. tokio then gets its randomness from libc,
         // whose entropy functions the simulator overrides.
         let _ = seed;
+
         let runtime = builder
             .enable_time()
             .start_paused(true)
@@ -32,6 +33,7 @@ impl OwnedRuntime {
             runtime,
             tasks: new_local_set(),
         };
+
         // Align the clock to a whole millisecond, or timers would fire late.
         owned.run_for(Duration::from_millis(1));
         owned

@@ -27,6 +27,13 @@ struct Activity {
     has_peer_messages: bool,
 }
 
+/// The triggers among the first `events` events of the run.
+#[derive(Default)]
+struct SeenTriggers {
+    events: usize,
+    triggers: BTreeSet<TriggerEvent>,
+}
+
 /// A pattern's interface to the simulation.
 pub(super) struct PatternContext {
     pub schedule: PatternSchedule,
@@ -36,8 +43,7 @@ pub(super) struct PatternContext {
     /// The transitions that the injector has not taken yet.
     pub transitions: RefCell<Vec<FaultTransition>>,
     activity: Cell<Activity>,
-    /// The number of events that have been searched for triggers, and the triggers among them.
-    seen_triggers: RefCell<(usize, BTreeSet<TriggerEvent>)>,
+    seen_triggers: RefCell<SeenTriggers>,
 }
 
 /// An active fault of a pattern.
@@ -63,15 +69,14 @@ impl Drop for FaultGuard<'_> {
 
 impl PatternContext {
     pub(super) fn new(schedule: PatternSchedule, topology: Topology, sim_state: Arc<SimState>) -> PatternContext {
-        let (now_ms, transitions, activity, seen_triggers) = Default::default();
         PatternContext {
             schedule,
             topology,
             sim_state,
-            now_ms,
-            transitions,
-            activity,
-            seen_triggers,
+            now_ms: Cell::default(),
+            transitions: RefCell::default(),
+            activity: Cell::default(),
+            seen_triggers: RefCell::default(),
         }
     }
 
@@ -79,12 +84,13 @@ impl PatternContext {
     /// as are those for which the schedule has no room.
     pub(super) fn inject(&self, kind: impl Into<FaultKind>) -> FaultGuard<'_> {
         let is_excluded = |kind: &FaultKind| self.schedule.excluded_kinds.contains(&kind.id());
-        let (at_ms, mut kind) = (self.now_ms.get(), kind.into());
-        if let (true, FaultKind::PowerLoss(loss)) = (is_excluded(&kind), &kind) {
-            kind = Crash {
-                target: loss.target.clone(),
-            }
-            .into();
+        let at_ms = self.now_ms.get();
+
+        let mut kind = kind.into();
+        if is_excluded(&kind)
+            && let FaultKind::PowerLoss(loss) = kind
+        {
+            kind = FaultKind::Crash(Crash { target: loss.target });
         }
         if is_excluded(&kind) || self.is_schedule_full() {
             return FaultGuard {
@@ -103,6 +109,7 @@ impl PatternContext {
         let index = self.sim_state.with_active_faults(|active| active.register(fault));
         let index = index.expect("a pattern's faults are valid in a cluster that is large enough for it");
         self.push_transition(index, TransitionKind::Start, at_ms);
+
         FaultGuard {
             context: self,
             fault: Some(index),
@@ -112,19 +119,21 @@ impl PatternContext {
 
     /// Returns the triggers that have occurred on nodes in this run, except `RequestArriving`.
     pub(super) fn seen_triggers(&self) -> Vec<TriggerEvent> {
-        let (examined, seen) = &mut *self.seen_triggers.borrow_mut();
-        *examined += self.sim_state.recorder().with_events_since(*examined, |events| {
-            for trigger in TriggerEvent::ALL
-                .iter()
-                .filter(|trigger| **trigger != TriggerEvent::RequestArriving)
-            {
-                if !seen.contains(trigger) && events.iter().any(|event| self.firing_node(*trigger, event).is_some()) {
-                    seen.insert(*trigger);
+        let mut seen = self.seen_triggers.borrow_mut();
+        self.sim_state.recorder().with_events_since(seen.events, |events| {
+            seen.events += events.len();
+
+            for &trigger in TriggerEvent::ALL {
+                if trigger == TriggerEvent::RequestArriving || seen.triggers.contains(&trigger) {
+                    continue;
+                }
+                if events.iter().any(|event| self.firing_node(trigger, event).is_some()) {
+                    seen.triggers.insert(trigger);
                 }
             }
-            events.len()
         });
-        seen.iter().copied().collect()
+
+        seen.triggers.iter().copied().collect()
     }
 
     /// Returns the node on which `event` fires `trigger`, if it does.
@@ -158,25 +167,21 @@ impl PatternContext {
     /// Returns whether the patterns have used up their time, the room in the schedule, or their allowance of failed
     /// operations.
     pub(super) fn is_over(&self) -> bool {
-        let (
-            PatternSchedule {
-                start_ms,
-                until_ms,
-                max_failures,
-                min_acks,
-                ..
-            },
-            now_ms,
-        ) = (&self.schedule, self.now_ms.get());
+        let schedule = &self.schedule;
+        let now_ms = self.now_ms.get();
         let Activity { failures, acks, .. } = self.activity();
-        let is_behind = now_ms > start_ms.midpoint(*until_ms) && min_acks.is_some_and(|min| acks < min.max(failures));
-        now_ms >= *until_ms || failures > *max_failures || is_behind || self.is_schedule_full()
+
+        let is_second_half = now_ms > schedule.start_ms.midpoint(schedule.until_ms);
+        let is_behind = is_second_half && schedule.min_acks.is_some_and(|min| acks < min.max(failures));
+
+        now_ms >= schedule.until_ms || failures > schedule.max_failures || is_behind || self.is_schedule_full()
     }
 
     fn is_schedule_full(&self) -> bool {
-        self.sim_state
-            .with_active_faults(|active| active.schedule().faults.len())
-            >= self.schedule.max_faults
+        let fault_count = self
+            .sim_state
+            .with_active_faults(|active| active.schedule().faults.len());
+        fault_count >= self.schedule.max_faults
     }
 
     fn activity(&self) -> Activity {
@@ -186,7 +191,8 @@ impl PatternContext {
             for event in events {
                 match event.kind {
                     EventKind::Fail { .. } | EventKind::Info { .. } => activity.failures += 1,
-                    EventKind::Ok { .. } => activity.acks += u64::from(event.t_ns > 0),
+                    // The operations of the warm-up, whose time is 0, do not count.
+                    EventKind::Ok { .. } if event.t_ns > 0 => activity.acks += 1,
                     EventKind::Role { .. } => activity.has_roles = true,
                     EventKind::Send { to, .. } => {
                         activity.has_peer_messages |= self.sim_state.is_node(event.host) && self.sim_state.is_node(to)
@@ -195,6 +201,7 @@ impl PatternContext {
                 }
             }
         });
+
         self.activity.set(activity);
         activity
     }
@@ -232,7 +239,14 @@ impl PatternContext {
                 events.iter().find_map(&mut select)
             })
         };
+
         self.wait(limit_ms, scan).await
+    }
+
+    /// Waits for the next event for which `is_wanted` holds, but for at most `limit_ms`, and returns its host.
+    pub(super) async fn event_host(&self, limit_ms: u64, is_wanted: impl Fn(&Event) -> bool) -> Option<HostId> {
+        self.event(limit_ms, |event| is_wanted(event).then_some(event.host))
+            .await
     }
 
     /// Returns the receiver if `event` sends data to a host that can receive it. The end of a stream is not data.
@@ -240,29 +254,32 @@ impl PatternContext {
         let EventKind::Send { to, payload, .. } = event.kind else {
             return None;
         };
+
+        let has_data = payload != rng::hash_bytes(0, &[]);
         let arrives = self.sim_state.network().is_link_open(event.host, to) && !self.sim_state.is_down(to);
-        (arrives && to != event.host && payload != rng::hash_bytes(0, &[])).then_some(to)
+        (has_data && arrives && to != event.host).then_some(to)
     }
 
     /// Waits until a message is in flight from one node to another, and returns its sender and receiver. If `from` is
     /// set, waits for that sender.
     pub(super) async fn peer_message(&self, from: Option<HostId>) -> Option<(HostId, HostId)> {
         let select = |event: &Event| {
-            let to = self.data_receiver(event).filter(|to| self.sim_state.is_node(*to))?;
-            from.map_or(self.sim_state.is_node(event.host), |from| from == event.host)
-                .then_some((event.host, to))
+            let to = self.data_receiver(event)?;
+            let is_wanted_sender = match from {
+                Some(from) => event.host == from,
+                None => self.sim_state.is_node(event.host),
+            };
+            (is_wanted_sender && self.sim_state.is_node(to)).then_some((event.host, to))
         };
         self.event(self.election_wait_ms(), select).await
     }
 
     /// Waits until `node` has sent a response to a client.
     pub(super) async fn response(&self, node: HostId) {
-        let select = |event: &Event| {
-            self.data_receiver(event)
-                .filter(|to| event.host == node && !self.sim_state.is_node(*to))
-                .map(drop)
+        let is_response = |event: &Event| {
+            event.host == node && self.data_receiver(event).is_some_and(|to| !self.sim_state.is_node(to))
         };
-        self.event(self.schedule.attempt_timeout_ms, select).await;
+        self.event_host(self.schedule.attempt_timeout_ms, is_response).await;
     }
 
     /// Waits until `node` has read a client's request, and returns the client's host.
@@ -270,7 +287,9 @@ impl PatternContext {
         let mut sent = Vec::new();
         let select = |event: &Event| match event.kind {
             EventKind::Send { message, .. } if !self.sim_state.is_node(event.host) => {
-                sent.extend(self.data_receiver(event).filter(|to| *to == node).map(|_| message));
+                if self.data_receiver(event) == Some(node) {
+                    sent.push(message);
+                }
                 None
             }
             EventKind::Deliver { from, message, .. } => sent.contains(&message).then_some(from),
@@ -281,36 +300,44 @@ impl PatternContext {
 
     /// Waits until a client learns that a node other than `except` has acknowledged its write, and returns that node.
     pub(super) async fn write_ack(&self, except: Option<HostId>) -> Option<HostId> {
+        self.write_ack_within(self.election_wait_ms(), except).await
+    }
+
+    /// Like [`Self::write_ack`], but waits for at most `limit_ms`.
+    pub(super) async fn write_ack_within(&self, limit_ms: u64, except: Option<HostId>) -> Option<HostId> {
         let recorder = self.sim_state.recorder();
         let (before, _) = recorder.write_acks();
         let writer = || {
             let (count, writer) = recorder.write_acks();
-            writer.filter(|_| count > before && writer != except)
+            if count > before && writer != except {
+                writer
+            } else {
+                None
+            }
         };
-        self.wait(self.election_wait_ms(), writer).await
+
+        self.wait(limit_ms, writer).await
     }
 
     /// Waits until a node other than `old` reports that it is leader or, in a service without roles, acknowledges a
     /// write. Returns that node.
     pub(super) async fn new_leader(&self, old: HostId) -> Option<HostId> {
-        if !self.has_roles() {
-            let writer = self.write_ack(Some(old)).await?;
-            return self
-                .sim_state
-                .recorder()
-                .leader()
-                .filter(|leader| *leader != old)
-                .or(Some(writer));
+        if self.has_roles() {
+            return self.election(|node| node != old).await;
         }
-        self.election(|node| node != old).await
+
+        // The writer may have forwarded the request to the leader.
+        let writer = self.write_ack(Some(old)).await?;
+        match self.sim_state.recorder().leader() {
+            Some(leader) if leader != old => Some(leader),
+            _ => Some(writer),
+        }
     }
 
     /// Waits until a node for which `is_wanted` holds reports that it is leader, and returns that node.
     pub(super) async fn election(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
-        let select = |event: &Event| {
-            (matches!(event.kind, EventKind::Role { role: Role::Leader, .. }) && is_wanted(event.host))
-                .then_some(event.host)
-        };
-        self.event(self.election_wait_ms(), select).await
+        let is_election =
+            |event: &Event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }) && is_wanted(event.host);
+        self.event_host(self.election_wait_ms(), is_election).await
     }
 }

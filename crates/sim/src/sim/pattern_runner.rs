@@ -10,7 +10,7 @@ use schism_trace::HostId;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 /// The range of the time between the recovery from one pattern and the start of the next, in milliseconds. Clients use
@@ -31,9 +31,12 @@ impl PatternRunner {
             spec.topology.clone(),
             sim_state,
         ));
-        let has_patterns = !spec.patterns.is_empty();
+        if spec.patterns.is_empty() {
+            return PatternRunner { context, future: None };
+        }
+
         PatternRunner {
-            future: has_patterns.then(|| Box::pin(run_patterns(context.clone())) as _),
+            future: Some(Box::pin(run_patterns(context.clone()))),
             context,
         }
     }
@@ -48,13 +51,20 @@ impl PatternRunner {
         let Some(future) = &mut self.future else {
             return Vec::new();
         };
-        self.context
-            .now_ms
-            .set(self.context.schedule.until_ms.min(now.as_millis() as u64));
-        if self.context.is_over() || future.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready() {
+
+        let now_ms = self.context.schedule.until_ms.min(now.as_millis() as u64);
+        self.context.now_ms.set(now_ms);
+
+        let progress = if self.context.is_over() {
+            Poll::Ready(())
+        } else {
+            future.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+        };
+        if progress.is_ready() {
             // Dropping the future ends its faults.
             self.future = None;
         }
+
         self.context.transitions.take()
     }
 
@@ -67,29 +77,39 @@ impl PatternRunner {
 
 /// Runs the patterns in repeated shuffles, so that all occur about equally often, or else the phases.
 async fn run_patterns(context: Rc<PatternContext>) {
-    let (ranges, seed) = (&context.schedule.ranges, context.sim_state.seed());
+    let ranges = &context.schedule.ranges;
+    let seed = context.sim_state.seed();
     let mut sampler = FaultParameterSampler::with_stream_name("patterns", &context.topology, ranges, seed);
     let mut patterns = context.schedule.patterns.clone();
+
     context.sleep(context.schedule.start_ms).await;
     if patterns.is_empty() {
         return phase_steps::run(&context).await;
     }
+
     loop {
         sampler.shuffle(&mut patterns);
         for pattern in &patterns {
             context.write_ack(None).await;
-            context
-                .sleep(sampler.uniform_in(GAP_MS) * context.schedule.time_scale)
-                .await;
-            let any_node = HostId(sampler.uniform_between(1, context.topology.node_count as u64) as u16);
-            // A system that reports no roles may have no leader, so the other nodes are targets too.
-            let leader = context
-                .sim_state
-                .recorder()
-                .leader()
-                .filter(|_| context.has_roles() || !sampler.one_in(4));
-            let leader = leader.unwrap_or(any_node);
+            let gap_ms = sampler.uniform_in(GAP_MS) * context.schedule.time_scale;
+            context.sleep(gap_ms).await;
+
+            let leader = choose_leader(&context, &mut sampler);
             pattern_steps::run(*pattern, &context, leader, &mut sampler).await;
         }
     }
+}
+
+/// Returns the node that the next pattern treats as the leader.
+fn choose_leader(context: &PatternContext, sampler: &mut FaultParameterSampler) -> HostId {
+    let any_node = HostId(sampler.uniform_between(1, context.topology.node_count as u64) as u16);
+    let Some(leader) = context.sim_state.recorder().leader() else {
+        return any_node;
+    };
+    if context.has_roles() {
+        return leader;
+    }
+
+    // A system that reports no roles may have no leader, so the other nodes are targets too.
+    if sampler.one_in(4) { any_node } else { leader }
 }

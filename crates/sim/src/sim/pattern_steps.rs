@@ -13,14 +13,21 @@ use crate::fault::kinds::{Crash, DiskErrors, Hold, Isolate, Latency, Messages, O
 use crate::fault::pattern::FaultPattern;
 use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::schedule::{MessageChaos, Target};
-use schism_trace::{EventKind, HostId};
+use schism_trace::{Event, EventKind, HostId};
 
 /// The range of the downtime of a node that a supervisor restarts immediately, in milliseconds.
-const RESTART_MS: [u64; 2] = [10, 60];
+const RESTART_MS: [u64; 2] = [MIN_RESTART_MS, 60];
+const MIN_RESTART_MS: u64 = 10;
+
 /// The range of the time for which clients can observe a state before the pattern continues, in milliseconds.
-const OBSERVATION_MS: [u64; 2] = [100, 400];
+const OBSERVATION_MS: [u64; 2] = [MIN_OBSERVATION_MS, MAX_OBSERVATION_MS];
+const MIN_OBSERVATION_MS: u64 = 100;
+const MAX_OBSERVATION_MS: u64 = 400;
+
 /// The range of a delay that lets a few messages pass, in milliseconds.
-const ROUND_TRIPS_MS: [u64; 2] = [0, 50];
+const ROUND_TRIPS_MS: [u64; 2] = [0, MAX_ROUND_TRIPS_MS];
+/// The time within which a few messages have passed, in milliseconds.
+const MAX_ROUND_TRIPS_MS: u64 = 50;
 
 /// Runs `pattern` on a cluster that `leader` leads.
 pub(super) async fn run(
@@ -34,6 +41,7 @@ pub(super) async fn run(
         leader,
         sampler,
     };
+
     match pattern {
         FaultPattern::StaleLeader => steps.stale_leader().await,
         FaultPattern::VoterRestart => steps.voter_restart().await,
@@ -80,13 +88,13 @@ impl Steps<'_, '_> {
     async fn stale_leader(&mut self) -> Option<()> {
         // A paused leader cannot step down, and finds old responses from its followers when it resumes.
         self.context.peer_message(Some(self.leader)).await;
-        let pause = self.context.inject(Pause {
-            target: self.target(self.leader),
-        });
-        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        let pause = self.pause(self.leader);
+        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
+
         let _isolation = self.isolate(self.leader);
         self.context.write_ack(Some(self.leader)).await;
-        self.sleep_scaled([0, OBSERVATION_MS[0]]).await;
+        self.sleep_scaled([0, MIN_OBSERVATION_MS]).await;
+
         drop(pause);
         self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
         Some(())
@@ -103,16 +111,20 @@ impl Steps<'_, '_> {
             self.context.peer_message(Some(voter)).await?;
             candidate
         };
+
         // Unlike a partition, a hold lets a vote that is in flight arrive.
         let hold = self.hold(winner);
         let mut voters = self.context.peers(winner);
         voters.retain(|node| *node != self.leader);
-        let restarts: Vec<_> = voters.into_iter().map(|voter| self.power_off(voter, None)).collect();
+        let restarts = self.power_off_all(voters, None);
         self.sleep(RESTART_MS).await;
+
         // If the old leader connected to a voter without power, TCP would retry only after its first campaign.
-        drop((restarts, crash));
+        drop(restarts);
+        drop(crash);
         let successor = self.context.write_ack(Some(winner)).await?;
         self.sleep_scaled(OBSERVATION_MS).await;
+
         // If the winner still counts as leader, let clients see its state.
         let _isolation = self.isolate(successor);
         drop(hold);
@@ -124,6 +136,7 @@ impl Steps<'_, '_> {
     async fn delayed_votes(&mut self) -> Option<()> {
         let crash = self.crash(self.leader);
         let (candidate, _) = self.vote_request().await?;
+
         let _hold = self.hold(candidate);
         drop(crash);
         self.context.new_leader(candidate).await.map(drop)
@@ -134,41 +147,51 @@ impl Steps<'_, '_> {
     async fn leader_churn(&mut self) -> Option<()> {
         let mut leader = self.leader;
         let mut _isolation = self.isolate(leader);
-        let mut has_longer_log = self.sampler.one_in(2);
+
+        let has_longer_log = self.sampler.one_in(2);
         if has_longer_log {
             // Delay the election, so that the old leader collects more entries than its successor will.
             let _hold = self.hold(self.context.peers(leader)[0]);
             self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
         }
-        for _ in 0..self.sampler.uniform_between(1, 3) {
+
+        let rounds = self.sampler.uniform_between(1, 3);
+        for round in 0..rounds {
             let old = leader;
             leader = self.context.new_leader(old).await?;
+
+            // Let the new leader work for no time, until its first write, or for a few round trips.
             match self.sampler.uniform_between(1, 4) {
                 // The longer log must replace several acknowledged writes, because the first are retries of its own.
-                _ if std::mem::take(&mut has_longer_log) => {
+                _ if has_longer_log && round == 0 => {
                     self.context.write_ack(Some(old)).await;
-                    self.sleep_scaled([ROUND_TRIPS_MS[1], OBSERVATION_MS[1] / 2]).await;
+                    self.sleep_scaled([MAX_ROUND_TRIPS_MS, MAX_OBSERVATION_MS / 2]).await;
                 }
                 1 => {}
-                2 | 3 if self.context.has_roles() => drop(self.context.write_ack(Some(old)).await),
+                2 | 3 if self.context.has_roles() => {
+                    self.context.write_ack(Some(old)).await;
+                }
                 _ => self.sleep_scaled(ROUND_TRIPS_MS).await,
             }
+
+            // The assignment also ends the isolation of the previous leader.
             _isolation = self.isolate(leader);
         }
+
         self.context.new_leader(leader).await.map(drop)
     }
 
     /// Exposes the election of a node that lacks committed writes.
     async fn lagging_follower(&mut self) -> Option<()> {
-        let mut followers = self.context.peers(self.leader);
-        self.sampler.shuffle(&mut followers);
+        let follower = self.any_follower();
         let lag = if self.sampler.one_in(2) {
-            self.isolate(followers[0])
+            self.isolate(follower)
         } else {
-            self.crash(followers[0])
+            self.crash(follower)
         };
         self.sleep_scaled(OBSERVATION_MS).await;
         self.context.write_ack(None).await;
+
         let _isolation = self.isolate(self.leader);
         drop(lag);
         self.context.new_leader(self.leader).await.map(drop)
@@ -195,7 +218,12 @@ impl Steps<'_, '_> {
         });
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
         self.sleep([timeout_ms, 2 * timeout_ms]).await;
-        let _crash = self.sampler.one_in(2).then(|| self.crash(self.leader));
+
+        let _crash = if self.sampler.one_in(2) {
+            Some(self.crash(self.leader))
+        } else {
+            None
+        };
         self.sleep(RESTART_MS).await;
         Some(())
     }
@@ -216,6 +244,7 @@ impl Steps<'_, '_> {
             kinds: Vec::new(),
             chaos,
         });
+
         // Clients' requests are not duplicated, because a service that is not idempotent need not tolerate that.
         let from = [self.peer_targets(self.leader), vec![self.target(self.leader)]].concat();
         let chaos = MessageChaos {
@@ -228,8 +257,10 @@ impl Steps<'_, '_> {
             kinds: Vec::new(),
             chaos,
         });
-        self.sleep([reorder_ms, reorder_ms + OBSERVATION_MS[1]]).await;
+
+        self.sleep([reorder_ms, reorder_ms + MAX_OBSERVATION_MS]).await;
         self.context.write_ack(None).await;
+
         let _crash = self.crash(self.leader);
         self.sleep_scaled(OBSERVATION_MS).await;
         Some(())
@@ -238,67 +269,62 @@ impl Steps<'_, '_> {
     /// Exposes a deposed leader that takes an old message for a response to a new one. Until the delayed news of its
     /// successor arrive, it hears from its followers as if it still led.
     async fn late_messages(&mut self) -> Option<()> {
-        let (failover_ms, leader) = (self.context.schedule.failover_ms, self.target(self.leader));
+        let failover_ms = self.context.schedule.failover_ms;
         let follower = self.sampler.choose(&self.context.peers(self.leader));
-        self.context
-            .request(self.sampler.choose(&[follower, follower, follower, self.leader]))
-            .await;
+
+        // Wait for a request, three times in four at the follower, and then for the leader's next message.
+        let contact = self.sampler.choose(&[follower, follower, follower, self.leader]);
+        self.context.request(contact).await;
         self.context.peer_message(Some(self.leader)).await?;
+
         let delay_ms = self.sampler.uniform_between(failover_ms * 5 / 4, failover_ms * 2);
-        // One follower is heard first, so that its retries overtake the responses of the others.
-        let delay = |peer| {
-            let extra_ms =
-                delay_ms + self.sampler.uniform_between(0, failover_ms * 3 / 4) * u64::from(peer != follower);
-            self.context.inject(Latency {
-                a: vec![leader.clone()],
-                b: vec![self.context.target(peer)],
-                extra_ms,
-            })
-        };
-        let _delays: Vec<_> = self.context.peers(self.leader).into_iter().map(delay).collect();
+        let _delays = self.delay_leader_links(delay_ms, follower);
+
         // A paused leader cannot step down. Without clients, it also has no backlog of requests when it resumes.
-        let pause = self.context.inject(Pause { target: leader.clone() });
-        let clients = self
-            .context
-            .topology
-            .all_clients()
-            .iter()
-            .map(|client| self.target(client))
-            .collect();
-        let partition = self.sampler.one_in(2).then(|| {
-            self.context.inject(OneWay {
-                from: clients,
-                to: vec![leader],
-            })
-        });
+        let pause = self.pause(self.leader);
+        let partition = if self.sampler.one_in(2) {
+            Some(self.context.inject(OneWay {
+                from: self.client_targets(),
+                to: vec![self.target(self.leader)],
+            }))
+        } else {
+            None
+        };
         self.context.sleep(delay_ms).await;
-        drop((pause, partition));
+
+        drop(pause);
+        drop(partition);
         self.context.sleep(failover_ms).await;
         Some(())
     }
 
     /// Exposes mistakes in sending and restoring snapshots. Clients see a node's state only once it leads.
     async fn long_absence(&mut self) -> Option<()> {
-        let (context, failover_ms) = (self.context, self.context.schedule.failover_ms);
+        let context = self.context;
+        let failover_ms = context.schedule.failover_ms;
+
         let follower = self.sampler.choose(&context.peers(self.leader));
         let absence = self.isolate(follower);
         self.sleep([failover_ms, 4 * failover_ms]).await;
+
         drop(absence);
         self.sleep([failover_ms / 2, failover_ms]).await;
         context.write_ack(None).await?;
-        let leader = context
-            .sim_state
-            .recorder()
-            .leader()
-            .filter(|leader| *leader != follower)?;
+        let leader = context.sim_state.recorder().leader()?;
+        if leader == follower {
+            return None;
+        }
+
         // As many nodes as the cluster can spare miss a write, and so cannot be elected.
         let others = context.peers(leader).into_iter().filter(|node| *node != follower);
-        let lags: Vec<_> = others
-            .take((context.topology.node_count - 1) / 2)
-            .map(|node| self.isolate(node))
-            .collect();
+        let spare_count = (context.topology.node_count - 1) / 2;
+        let mut lags = Vec::new();
+        for node in others.take(spare_count) {
+            lags.push(self.isolate(node));
+        }
         self.sleep_scaled(OBSERVATION_MS).await;
         context.write_ack(None).await;
+
         let _isolation = self.isolate(leader);
         drop(lags);
         context.new_leader(leader).await.map(drop)
@@ -306,10 +332,13 @@ impl Steps<'_, '_> {
 
     /// Exposes a node that forwards a request again although the leader has executed it.
     async fn lost_peer_responses(&mut self) -> Option<()> {
-        let (context, failover_ms) = (self.context, self.context.schedule.failover_ms);
+        let context = self.context;
+        let failover_ms = context.schedule.failover_ms;
+
         let follower = self.sampler.choose(&context.peers(self.leader));
         context.request(follower).await?;
         context.peer_message(Some(follower)).await?;
+
         let _loss = context.inject(OneWay {
             from: vec![self.target(self.leader)],
             to: vec![self.target(follower)],
@@ -324,6 +353,7 @@ impl Steps<'_, '_> {
         if self.sampler.one_in(3) {
             self.sleep_scaled(ROUND_TRIPS_MS).await;
         }
+
         let _crash = self.crash(self.leader);
         self.sleep(RESTART_MS).await;
         Some(())
@@ -337,31 +367,36 @@ impl Steps<'_, '_> {
         } else {
             self.context.write_ack(None).await;
         }
+
         self.power_cycle(Vec::new()).await
     }
 
     /// Exposes a sync that is not awaited, or whose timeout or error is ignored. Only a power loss shows what such a sync
     /// has left on the disk (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
     async fn power_loss_after_disk_fault(&mut self) -> Option<()> {
-        let (is_slow, at_operation) = (self.sampler.one_in(2), Some(self.sampler.uniform_between(1, 3)));
-        let extra_ms = self
-            .sampler
-            .log_uniform_in([RESTART_MS[0], RESTART_MS[0] + self.context.schedule.attempt_timeout_ms]);
-        let start = |node| match is_slow {
-            true => self.context.inject(SlowDisk {
-                target: self.target(node),
-                extra_ms,
-            }),
-            false => self.context.inject(DiskErrors {
-                target: self.target(node),
-                at_operation,
-            }),
-        };
-        let faults = self.context.topology.node_ids().map(start).collect();
+        let is_slow = self.sampler.one_in(2);
+        let at_operation = Some(self.sampler.uniform_between(1, 3));
+        let extra_ms = self.sampler.log_uniform_in([
+            MIN_RESTART_MS,
+            MIN_RESTART_MS + self.context.schedule.attempt_timeout_ms,
+        ]);
+
+        let mut faults = Vec::new();
+        for node in self.context.topology.node_ids() {
+            let target = self.target(node);
+            let fault = if is_slow {
+                self.context.inject(SlowDisk { target, extra_ms })
+            } else {
+                self.context.inject(DiskErrors { target, at_operation })
+            };
+            faults.push(fault);
+        }
+
         // The first acknowledgement may belong to a write from before the fault.
         for _ in 0..self.sampler.uniform_between(1, 2) {
             self.context.write_ack(None).await;
         }
+
         self.power_cycle(faults).await
     }
 
@@ -369,24 +404,24 @@ impl Steps<'_, '_> {
     async fn power_loss_during_write(&mut self) -> Option<()> {
         let mut nodes = self.context.peers(self.leader);
         // If the leader keeps running, it can act on the followers' last replies.
-        nodes.extend((self.sampler.one_in(2) || nodes.is_empty()).then_some(self.leader));
+        let includes_leader = self.sampler.one_in(2);
+        if includes_leader || nodes.is_empty() {
+            nodes.push(self.leader);
+        }
+
         // The first operation is a write. Its sync is usually the second, but a record may take several writes.
         let operation = if self.sampler.one_in(3) {
             self.sampler.uniform_between(3, 4)
         } else {
             2
         };
-        let losses = nodes
-            .into_iter()
-            .map(|node| self.power_off(node, Some(operation)))
-            .collect();
+        let losses = self.power_off_all(nodes, Some(operation));
+
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
-        self.context
-            .event(timeout_ms, |event| {
-                matches!(event.kind, EventKind::PowerOff { .. }).then_some(())
-            })
-            .await?;
-        self.sleep_scaled([ROUND_TRIPS_MS[1] / 2, ROUND_TRIPS_MS[1]]).await;
+        let is_power_off = |event: &Event| matches!(event.kind, EventKind::PowerOff { .. });
+        self.context.event_host(timeout_ms, is_power_off).await?;
+        self.sleep_scaled([MAX_ROUND_TRIPS_MS / 2, MAX_ROUND_TRIPS_MS]).await;
+
         self.power_cycle(losses).await
     }
 }
@@ -397,18 +432,34 @@ impl<'a> Steps<'a, '_> {
     /// returns only after it has been replaced, so that its disk cannot make up for the others.
     async fn power_cycle(&mut self, earlier: Vec<FaultGuard<'a>>) -> Option<()> {
         let _leader = self.power_off(self.leader, None);
-        let followers: Vec<_> = self
-            .context
-            .peers(self.leader)
-            .into_iter()
-            .map(|node| self.power_off(node, None))
-            .collect();
+        let followers = self.power_off_all(self.context.peers(self.leader), None);
         self.sleep(RESTART_MS).await;
-        drop((earlier, followers));
+
+        drop(earlier);
+        drop(followers);
         if self.sampler.one_in(2) {
             self.context.new_leader(self.leader).await?;
         }
         Some(())
+    }
+
+    /// Delays each link of the leader by at least `delay_ms`. The follower `fastest` is heard first, so that its retries
+    /// overtake the responses of the others.
+    fn delay_leader_links(&mut self, delay_ms: u64, fastest: HostId) -> Vec<FaultGuard<'a>> {
+        let max_lag_ms = self.context.schedule.failover_ms * 3 / 4;
+
+        let mut delays = Vec::new();
+        for peer in self.context.peers(self.leader) {
+            let lag_ms = self.sampler.uniform_between(0, max_lag_ms);
+            let delay = self.context.inject(Latency {
+                a: vec![self.target(self.leader)],
+                b: vec![self.target(peer)],
+                extra_ms: if peer == fastest { delay_ms } else { delay_ms + lag_ms },
+            });
+            delays.push(delay);
+        }
+
+        delays
     }
 
     /// Waits until a request for a vote is probably in flight, and returns the candidate and the voter. Followers are
@@ -428,13 +479,18 @@ impl<'a> Steps<'a, '_> {
 
     /// Like [`Self::sleep`], for a range that suits a system whose responses take a few round trips.
     async fn sleep_scaled(&mut self, range_ms: [u64; 2]) {
-        self.context
-            .sleep(self.sampler.uniform_in(range_ms) * self.context.schedule.time_scale)
-            .await;
+        let duration_ms = self.sampler.uniform_in(range_ms) * self.context.schedule.time_scale;
+        self.context.sleep(duration_ms).await;
     }
 
     fn any_node(&mut self) -> HostId {
         HostId(self.sampler.uniform_between(1, self.context.topology.node_count as u64) as u16)
+    }
+
+    fn any_follower(&mut self) -> HostId {
+        let mut followers = self.context.peers(self.leader);
+        self.sampler.shuffle(&mut followers);
+        followers[0]
     }
 
     fn target(&self, host: HostId) -> Target {
@@ -447,6 +503,17 @@ impl<'a> Steps<'a, '_> {
             .into_iter()
             .map(|peer| self.target(peer))
             .collect()
+    }
+
+    fn client_targets(&self) -> Vec<Target> {
+        let clients = self.context.topology.all_clients();
+        clients.iter().map(|client| self.target(client)).collect()
+    }
+
+    fn pause(&self, node: HostId) -> FaultGuard<'a> {
+        self.context.inject(Pause {
+            target: self.target(node),
+        })
     }
 
     fn crash(&self, node: HostId) -> FaultGuard<'a> {
@@ -478,5 +545,13 @@ impl<'a> Steps<'a, '_> {
             at_operation,
             from_seek: false,
         })
+    }
+
+    fn power_off_all(&mut self, nodes: Vec<HostId>, at_operation: Option<u64>) -> Vec<FaultGuard<'a>> {
+        let mut losses = Vec::new();
+        for node in nodes {
+            losses.push(self.power_off(node, at_operation));
+        }
+        losses
     }
 }

@@ -18,6 +18,7 @@ use schism_trace::HostId;
 use schism_trace::rng;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +41,7 @@ struct IsolatedHost<'a> {
     /// The time at which the process was paused, if it is paused.
     paused_since: Option<Duration>,
     /// The start and end of the stall that a slow disk is currently causing, if any.
-    stalled: Option<(Duration, Duration)>,
+    stalled: Option<Range<Duration>>,
 }
 
 impl<'a> IsolatedHost<'a> {
@@ -48,10 +49,12 @@ impl<'a> IsolatedHost<'a> {
         let process_host = host.clone();
         let seeds = RefCell::new(rng::stream(seed, &format!("runtimes of {}", host.name())));
         let start = move || {
-            let owned = OwnedRuntime::new(&seeds.borrow_mut().next_u64().to_le_bytes());
+            let seed = seeds.borrow_mut().next_u64();
+            let owned = OwnedRuntime::new(&seed.to_le_bytes());
             process_host.enter(|| owned.enter(|| start_process(&process_host, workload)));
             owned
         };
+
         IsolatedHost {
             host,
             runtime: Some(start()),
@@ -61,19 +64,31 @@ impl<'a> IsolatedHost<'a> {
         }
     }
 
-    /// Runs the host for one tick. A panic in a node crashes its process.
-    fn step(&self, tick: Duration) {
-        let (Some(owned), None, None) = (&self.runtime, self.paused_since, self.stalled) else {
+    /// Ends a stall that is over at `now`, and lets the host's clock catch up.
+    fn end_stall_if_due(&mut self, now: Duration) {
+        let Some(stall) = self.stalled.take_if(|stall| stall.end <= now) else {
             return;
         };
-        let (host, sim_state) = (&self.host, self.host.sim_state());
-        host.enter(|| {
-            if !sim_state.is_node(host.id()) {
-                owned.run_for(tick);
-            } else if let Err(panic_capture::CaughtPanic { message, origin }) =
-                panic_capture::catch_panic_including_nested(|| owned.run_for(tick))
-            {
-                sim_state.processes().report_panic(host.id(), message, origin);
+
+        if let Some(runtime) = &self.runtime {
+            runtime.advance_clock(now - stall.start);
+        }
+    }
+
+    /// Runs the host for one tick. A panic in a node crashes its process.
+    fn step(&self, tick: Duration) {
+        let Some(runtime) = &self.runtime else { return };
+        if self.paused_since.is_some() || self.stalled.is_some() {
+            return;
+        }
+
+        let id = self.host.id();
+        let sim_state = self.host.sim_state();
+        self.host.enter(|| {
+            if !sim_state.is_node(id) {
+                runtime.run_for(tick);
+            } else if let Err(panic) = panic_capture::catch_panic_including_nested(|| runtime.run_for(tick)) {
+                sim_state.processes().report_panic(id, panic.message, panic.origin);
             }
         });
     }
@@ -82,26 +97,29 @@ impl<'a> IsolatedHost<'a> {
 impl PerHostExecutor<'_> {
     /// Runs each host for one tick, in turn.
     fn step(&mut self) {
-        let (now, recorder) = (self.now, self.sim_state.recorder());
+        let now = self.now;
+        let now_ns = now.as_nanos() as u64;
+        let recorder = self.sim_state.recorder();
+
         for isolated in self.hosts.values_mut() {
-            let IsolatedHost { host, .. } = isolated;
+            let host = &isolated.host;
+
             // Between hosts, no runtime is current to provide the time.
             recorder.set_running_host(HostId::WORLD);
-            let now_ns = now.as_nanos() as u64;
-            interpose::set_simulated_time(now, host.wall_at_ns(now_ns).wrapping_sub(now_ns) as i64);
+            let clock_offset_ns = host.wall_at_ns(now_ns).wrapping_sub(now_ns) as i64;
+            interpose::set_simulated_time(now, clock_offset_ns);
             host.begin_step(now);
             recorder.set_running_host(host.id());
+
             if output_attribution::is_enabled() {
                 // Tasks that were not started with `Host::spawn` do not tag their own output.
                 output_attribution::write_tag(host.name(), now_ns);
             }
-            if let Some((since, _)) = isolated.stalled.take_if(|(_, until)| *until <= now)
-                && let Some(runtime) = &isolated.runtime
-            {
-                runtime.advance_clock(now - since);
-            }
+
+            isolated.end_stall_if_due(now);
             isolated.step(self.tick);
         }
+
         interpose::set_simulated_time(now, 0);
         recorder.set_running_host(HostId::WORLD);
         self.now += self.tick;
@@ -110,17 +128,13 @@ impl PerHostExecutor<'_> {
 
 impl ProcessControl for PerHostExecutor<'_> {
     fn crash(&mut self, id: HostId) {
-        if let Some(IsolatedHost {
-            host,
-            runtime: owned,
-            paused_since,
-            stalled,
-            ..
-        }) = self.hosts.get_mut(&id)
-        {
-            (*paused_since, *stalled) = (None, None);
-            host.enter(|| drop(owned.take()));
-        }
+        let Some(isolated) = self.hosts.get_mut(&id) else {
+            return;
+        };
+
+        isolated.paused_since = None;
+        isolated.stalled = None;
+        isolated.host.enter(|| drop(isolated.runtime.take()));
     }
 
     fn start(&mut self, id: HostId) {
@@ -131,22 +145,23 @@ impl ProcessControl for PerHostExecutor<'_> {
     }
 
     fn pause(&mut self, id: HostId) -> bool {
-        let now = self.now;
-        let since = |isolated: &mut IsolatedHost| isolated.stalled.take().map_or(now, |(since, _)| since);
-        self.hosts
-            .get_mut(&id)
-            .map(|isolated| isolated.paused_since = Some(since(isolated)))
-            .is_some()
+        let Some(isolated) = self.hosts.get_mut(&id) else {
+            return false;
+        };
+
+        // The clock of a stalled host has already stopped.
+        let since = isolated.stalled.take().map_or(self.now, |stall| stall.start);
+        isolated.paused_since = Some(since);
+        true
     }
 
     fn resume(&mut self, id: HostId) {
-        if let Some(IsolatedHost {
-            runtime: Some(runtime),
-            paused_since,
-            ..
-        }) = self.hosts.get_mut(&id)
-            && let Some(since) = paused_since.take()
-        {
+        let Some(isolated) = self.hosts.get_mut(&id) else {
+            return;
+        };
+        let Some(runtime) = &isolated.runtime else { return };
+
+        if let Some(since) = isolated.paused_since.take() {
             runtime.advance_clock(self.now - since);
         }
     }
@@ -154,7 +169,7 @@ impl ProcessControl for PerHostExecutor<'_> {
     fn stall(&mut self, id: HostId, duration: Duration) {
         let now = self.now;
         if let Some(isolated) = self.hosts.get_mut(&id) {
-            isolated.stalled = Some((now, now + duration));
+            isolated.stalled = Some(now..now + duration);
         }
     }
 }
@@ -167,37 +182,34 @@ pub(crate) fn run<W: SimWorkload>(
     mut controller: RunController<W>,
     check_continue: &dyn Fn() -> Result<(), SimulationError>,
 ) -> Result<RunController<W>, SimulationError> {
-    // Limit the tick to the lowest latency, so that no message arrives in the tick in which it was sent.
-    let min_latency = spec
-        .latency_ns
-        .iter()
-        .copied()
-        .filter(|ns| *ns > 0)
-        .min()
-        .map(Duration::from_nanos);
-    let tick = min_latency
-        .into_iter()
-        .fold(Duration::from_millis(spec.tick_ms), Duration::min);
-    let (topology, host) = (&spec.topology, |id: HostId| hosts[id.index()].clone());
-    let all = topology
-        .node_ids()
-        .chain(topology.client_hosts().map(|(_, id)| id))
-        .map(host);
-    let isolated = all
-        .map(|host| (host.id(), IsolatedHost::boot(spec.seed, host, &**workload)))
-        .collect();
-    let mut hosts = PerHostExecutor {
+    let mut executor = PerHostExecutor {
         now: Duration::ZERO,
-        tick,
+        tick: tick_duration(spec),
         sim_state: hosts[0].sim_state().clone(),
-        hosts: isolated,
+        hosts: BTreeMap::new(),
     };
+    for id in spec.topology.all_hosts().iter() {
+        let isolated = IsolatedHost::boot(spec.seed, hosts[id.index()].clone(), &**workload);
+        executor.hosts.insert(id, isolated);
+    }
+
     loop {
-        let now = hosts.now;
-        if controller.begin_instant(&mut hosts, now) {
+        let now = executor.now;
+        let has_ended = controller.begin_instant(&mut executor, now);
+        if has_ended {
             return Ok(controller);
         }
+
         check_continue()?;
-        hosts.step();
+        executor.step();
+    }
+}
+
+/// Limits the tick to the lowest latency, so that no message arrives in the tick in which it was sent.
+fn tick_duration(spec: &SimulationSpec) -> Duration {
+    let max_tick = Duration::from_millis(spec.tick_ms);
+    match spec.latency_ns.iter().filter(|ns| **ns > 0).min() {
+        Some(min_latency_ns) => max_tick.min(Duration::from_nanos(*min_latency_ns)),
+        None => max_tick,
     }
 }

@@ -11,57 +11,61 @@ const RESTART_MS: u64 = 10;
 
 /// Runs each phase in turn. Every node must have its own site.
 pub(super) async fn run(context: &PatternContext) {
-    let (schedule, leader) = (
-        &context.schedule,
-        context.sim_state.recorder().leader().unwrap_or(HostId(1)),
-    );
-    let nodes = [vec![leader], context.peers(leader)].concat();
-    let sites = Vec::from_iter(
-        nodes
-            .iter()
-            .map(|node| Target(context.topology.sites[node.index() - 1].name.clone())),
-    );
+    let schedule = &context.schedule;
     let max_ms = (schedule.until_ms - schedule.start_ms) / schedule.phases.len() as u64;
+
+    // Phases identify nodes by position, and position 0 is the leader.
+    let leader = context.sim_state.recorder().leader().unwrap_or(HostId(1));
+    let nodes = [vec![leader], context.peers(leader)].concat();
+    let sites: Vec<Target> = nodes
+        .iter()
+        .map(|node| Target(context.topology.sites[node.index() - 1].name.clone()))
+        .collect();
+
     for phase in &schedule.phases {
-        let _partitions = Vec::from_iter(
-            link_faults(phase.connectivity, &sites)
-                .into_iter()
-                .map(|kind| context.inject(kind)),
-        );
         let deadline_ms = context.now_ms.get() + max_ms;
+        let mut partitions = Vec::new();
+        for kind in link_faults(phase.connectivity, &sites) {
+            partitions.push(context.inject(kind));
+        }
+
         if let Some(position) = phase.restart {
             let _crash = context.inject(Crash {
                 target: context.target(nodes[position]),
             });
             context.sleep(RESTART_MS).await;
         }
+
+        // A phase without an event to wait for lasts until its deadline.
         let remaining_ms = deadline_ms.saturating_sub(context.now_ms.get());
         context
             .event(remaining_ms, |event| context.firing_node(phase.until?, event))
             .await;
+        drop(partitions);
     }
 }
 
 /// Returns the faults that establish `connectivity` between `sites`, which are in the order of their positions.
 fn link_faults(connectivity: Connectivity, sites: &[Target]) -> Vec<FaultKind> {
-    let select = |positions: Vec<usize>| Vec::from_iter(positions.into_iter().map(|position| sites[position].clone()));
-    let one_way = |from: usize| {
-        let to = select((0..sites.len()).filter(|to| connectivity.drops(from, *to)).collect());
-        (!to.is_empty()).then(|| {
-            OneWay {
-                from: select(vec![from]),
-                to,
-            }
-            .into()
-        })
-    };
-    match connectivity.groups(sites.len()).filter(|groups| groups.len() > 1) {
-        Some(groups) => vec![
-            Partition {
-                groups: groups.into_iter().map(select).collect(),
-            }
-            .into(),
-        ],
-        None => (0..sites.len()).filter_map(one_way).collect(),
+    let sites_at = |positions: Vec<usize>| positions.into_iter().map(|position| sites[position].clone()).collect();
+
+    if let Some(groups) = connectivity.groups(sites.len())
+        && groups.len() > 1
+    {
+        let groups = groups.into_iter().map(sites_at).collect();
+        return vec![Partition { groups }.into()];
     }
+
+    let mut faults = Vec::new();
+    for (from, site) in sites.iter().enumerate() {
+        let unreachable: Vec<usize> = (0..sites.len()).filter(|to| connectivity.drops(from, *to)).collect();
+        if !unreachable.is_empty() {
+            faults.push(FaultKind::OneWay(OneWay {
+                from: vec![site.clone()],
+                to: sites_at(unreachable),
+            }));
+        }
+    }
+
+    faults
 }

@@ -33,7 +33,9 @@ pub(super) fn start_process<W: SimWorkload>(host: &Host, workload: &W) {
         host.spawn(workload.client_process(host.clone()));
         return;
     }
-    let (task_host, process) = (host.clone(), workload.node_process(host.clone()));
+
+    let task_host = host.clone();
+    let process = workload.node_process(host.clone());
     host.spawn(async move {
         task_host.record(EventKind::Start);
         process.await;

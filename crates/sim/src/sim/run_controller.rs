@@ -1,9 +1,9 @@
 //! The controller of a run, which acts from outside the hosts: it applies faults and external input, and decides when
 //! the run ends.
 
-use super::SimProgress;
-use super::fault_injector::FaultInjector;
+use super::fault_injector::{FaultInjector, InstantPhase};
 use super::process_control::ProcessControl;
+use super::sim_output::SimProgress;
 use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use crate::host::Host;
@@ -38,6 +38,7 @@ impl<W: SimWorkload> RunController<W> {
     ) -> RunController<W> {
         let injector = FaultInjector::new(spec, sim_state.clone(), hosts);
         let quiet_from = Duration::from_nanos(spec.quiet_period_start_ns());
+
         RunController {
             sim_state,
             injector,
@@ -51,64 +52,85 @@ impl<W: SimWorkload> RunController<W> {
 
     /// Applies everything that is due at `now`, before the hosts run. Returns `true` if the run has ended.
     pub(crate) fn begin_instant(&mut self, processes: &mut impl ProcessControl, now: Duration) -> bool {
-        self.update(processes, now, false)
+        self.update(processes, now, InstantPhase::BeforeHosts)
     }
 
     /// Like [`Self::begin_instant`], but after hosts have run at `now`. No fault of the schedule starts or ends.
     pub(crate) fn continue_instant(&mut self, processes: &mut impl ProcessControl, now: Duration) -> bool {
-        self.update(processes, now, true)
+        self.update(processes, now, InstantPhase::AfterHosts)
     }
 
-    fn update(&mut self, processes: &mut impl ProcessControl, now: Duration, have_hosts_run: bool) -> bool {
+    fn update(&mut self, processes: &mut impl ProcessControl, now: Duration, phase: InstantPhase) -> bool {
         self.sim_state.advance_to(now.as_nanos() as u64);
+
         let recorder = self.sim_state.recorder();
         if recorder.scenario_start().is_none() && self.workload.is_warmed_up() {
             // A real installation is old enough for the kernel to have written it back.
-            self.injector.hosts.iter().for_each(Host::make_disk_durable);
+            for host in &self.injector.hosts {
+                host.make_disk_durable();
+            }
             recorder.end_warm_up();
         }
+
         let elapsed = recorder.scenario_start().map(|start| now - start);
-        self.workload_deadline = elapsed.and_then(|elapsed| self.workload.begin_instant(elapsed, &self.sim_state));
-        self.injector.apply_due(processes, now, have_hosts_run);
+        if let Some(elapsed) = elapsed {
+            self.workload_deadline = self.workload.begin_instant(elapsed, &self.sim_state);
+        }
+        self.injector.apply_due(processes, now, phase);
         self.last_poll = now;
-        if let Some(elapsed) = elapsed.filter(|elapsed| self.has_ended(*elapsed)) {
+
+        if let Some(elapsed) = elapsed
+            && self.has_ended(elapsed)
+        {
             self.ended_at = elapsed;
             return true;
         }
+
         recorder.start_step();
         false
     }
 
     fn has_ended(&self, elapsed: Duration) -> bool {
-        let (workload, now_ns) = (&self.workload, elapsed.as_nanos() as u64);
-        let is_over = || elapsed >= self.quiet_from + workload.drain_timeout() || workload.is_done(now_ns);
-        elapsed >= self.quiet_from && is_over()
-            || workload.ends_early(&SimProgress {
-                sim_state: &self.sim_state,
-                now_ns,
-                panics: &self.injector.panics,
-            })
+        let now_ns = elapsed.as_nanos() as u64;
+        if elapsed >= self.quiet_from {
+            let has_timed_out = elapsed >= self.quiet_from + self.workload.drain_timeout();
+            if has_timed_out || self.workload.is_done(now_ns) {
+                return true;
+            }
+        }
+
+        self.workload.ends_early(&SimProgress {
+            sim_state: &self.sim_state,
+            now_ns,
+            panics: &self.injector.panics,
+        })
     }
 
     /// Returns the next time at which the controller must run.
     pub(crate) fn next_wakeup(&self, now: Duration) -> Duration {
-        let start = self.sim_state.recorder().scenario_start();
-        let quiet_from = start
-            .map(|start| start + self.quiet_from)
-            .filter(|quiet_from| now < *quiet_from);
-        let quiet = quiet_from.unwrap_or(self.last_poll + POLL_INTERVAL);
-        let deadline = start
-            .zip(self.workload_deadline)
-            .map(|(start, deadline)| start + deadline);
-        let others = [
-            deadline,
-            self.injector.next_change(now),
-            self.sim_state.network().next_departure(),
-        ];
-        others
-            .into_iter()
-            .flatten()
-            .fold(quiet, Duration::min)
-            .max(now + Duration::from_millis(1))
+        let mut wakeup = self.next_workload_call(now);
+        if let Some(change) = self.injector.next_change(now) {
+            wakeup = wakeup.min(change);
+        }
+        if let Some(departure) = self.sim_state.network().next_departure() {
+            wakeup = wakeup.min(departure);
+        }
+
+        wakeup.max(now + Duration::from_millis(1))
+    }
+
+    /// Returns the next time at which the workload must be polled, or has requested to be called.
+    fn next_workload_call(&self, now: Duration) -> Duration {
+        let next_poll = self.last_poll + POLL_INTERVAL;
+        let Some(start) = self.sim_state.recorder().scenario_start() else {
+            return next_poll;
+        };
+
+        let quiet_from = start + self.quiet_from;
+        let poll = if now < quiet_from { quiet_from } else { next_poll };
+        match self.workload_deadline {
+            Some(deadline) => poll.min(start + deadline),
+            None => poll,
+        }
     }
 }

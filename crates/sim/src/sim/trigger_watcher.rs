@@ -11,7 +11,7 @@ use crate::fault::trigger::TriggerEvent;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
 use schism_trace::rng;
-use schism_trace::{EventKind, HostId, MessageId};
+use schism_trace::{Event, EventKind, HostId, MessageId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -34,9 +34,38 @@ struct PendingTrigger {
     fault: u32,
     spec: Fault,
     trigger: Trigger,
-    /// The node at which the trigger event occurred, and the time at which the fault starts. `None` until the event
-    /// occurs.
-    due: Option<(HostId, Duration)>,
+    /// `None` until the trigger event occurs.
+    due: Option<DueFault>,
+}
+
+/// The node at which a trigger event occurred, and the time at which its fault starts.
+#[derive(Clone, Copy)]
+struct DueFault {
+    node: HostId,
+    at: Duration,
+}
+
+impl PendingTrigger {
+    fn not_before(&self) -> Duration {
+        Duration::from_millis(self.spec.at_ms)
+    }
+
+    fn delay(&self) -> Duration {
+        Duration::from_millis(self.trigger.delay_ms)
+    }
+
+    /// Returns the time at which this trigger needs attention even if no event is recorded.
+    fn next_check(&self) -> Option<Duration> {
+        if let Some(due) = self.due {
+            return Some(due.at);
+        }
+
+        match self.trigger.event {
+            // These triggers are conditions without a corresponding trace event, so they must be polled.
+            TriggerEvent::WriteUnsynced | TriggerEvent::LeaderSilence => Some(self.not_before()),
+            _ => None,
+        }
+    }
 }
 
 impl TriggerWatcher {
@@ -51,6 +80,7 @@ impl TriggerWatcher {
                 due: None,
             })
         });
+
         TriggerWatcher {
             topology: topology.clone(),
             duration_ms,
@@ -74,15 +104,8 @@ impl TriggerWatcher {
         if sim_state.recorder().event_count() > self.examined_events {
             return Some(now);
         }
-        let next = |pending_trigger: &PendingTrigger| match (pending_trigger.due, pending_trigger.trigger.event) {
-            (Some((_, due)), _) => Some(due),
-            // These triggers are conditions without a corresponding trace event, so they must be polled.
-            (None, TriggerEvent::WriteUnsynced | TriggerEvent::LeaderSilence) => {
-                Some(Duration::from_millis(pending_trigger.spec.at_ms))
-            }
-            (None, _) => None,
-        };
-        self.pending.iter().filter_map(next).min()
+
+        self.pending.iter().filter_map(PendingTrigger::next_check).min()
     }
 
     /// Returns the faults that fire now, between two steps.
@@ -90,109 +113,137 @@ impl TriggerWatcher {
         if !self.is_active(now) {
             return Vec::new();
         }
-        self.scan_events(sim_state, hosts, now);
+
+        self.scan_events(sim_state);
+        self.poll_conditions(sim_state, hosts, now);
+
         let mut fired = Vec::new();
         let at_ms = now.as_millis() as u64;
-        for pending_trigger in &mut self.pending {
-            let Some((node, _)) = pending_trigger.due.filter(|(_, due)| *due <= now) else {
+        for pending in &mut self.pending {
+            let Some(DueFault { node, .. }) = pending.due.take_if(|due| due.at <= now) else {
                 continue;
             };
-            let fault = executed_schedule::to_timed_fault(
-                &pending_trigger.spec,
-                TriggerFiring { at_ms, node },
-                &self.topology,
-                self.duration_ms,
-            );
+            let firing = TriggerFiring { at_ms, node };
+            let fault = executed_schedule::to_timed_fault(&pending.spec, firing, &self.topology, self.duration_ms);
+
             // The fault may be invalid for this node, such as a one-way partition from n1 to n1. In that case, wait for
             // another event.
-            pending_trigger.due = None;
             if validate_schedule(std::slice::from_ref(&fault), &self.topology, self.duration_ms).is_ok() {
-                fired.push((pending_trigger.fault, fault));
+                fired.push((pending.fault, fault));
             }
         }
+
         self.pending
-            .retain(|pending_trigger| fired.iter().all(|(fault, _)| *fault != pending_trigger.fault));
+            .retain(|pending| fired.iter().all(|(fault, _)| *fault != pending.fault));
         fired
     }
 
     /// Matches the events of the last step against the pending triggers.
-    fn scan_events(&mut self, sim_state: &SimState, hosts: &[Host], now: Duration) {
-        let TriggerWatcher {
-            topology,
-            pending,
-            examined_events,
-            last_heard_ns,
-            stream_closes,
-            write_acks,
-            ..
-        } = self;
-        let nodes = 1..=topology.node_count;
-        let is_node = |host: HostId| nodes.contains(&host.index());
-        // A message can fire a trigger at its receiver only if the link is open and the receiver is running.
-        let arrives = |from: HostId, to: HostId| {
-            from == to || (sim_state.network().is_link_open(from, to) && !sim_state.is_down(to))
-        };
-        let now_ns = now.as_nanos() as u64;
-        let leader = sim_state.recorder().leader();
-        *examined_events += sim_state.recorder().with_events_since(*examined_events, |events| {
+    fn scan_events(&mut self, sim_state: &SimState) {
+        sim_state.recorder().with_events_since(self.examined_events, |events| {
+            self.examined_events += events.len();
             for event in events {
-                if let EventKind::Send { message, payload, .. } = event.kind
-                    && payload == rng::hash_bytes(0, &[])
-                {
-                    stream_closes.insert(message);
+                self.observe(event, sim_state);
+            }
+
+            for index in 0..self.pending.len() {
+                if self.pending[index].due.is_none() {
+                    self.pending[index].due = self.earliest_match(&self.pending[index], events, sim_state);
                 }
-                match event.kind {
-                    EventKind::Deliver { from, .. } if is_node(from) => last_heard_ns.insert(event.host, event.t_ns),
-                    // A leader's own election counts as contact.
-                    EventKind::Role { .. } => last_heard_ns.insert(event.host, event.t_ns),
-                    EventKind::Acknowledge { .. } => write_acks.take(),
-                    _ => None,
-                };
             }
-            for pending in pending.iter_mut().filter(|pending| pending.due.is_none()) {
-                let from_ns = pending.spec.at_ms * 1_000_000;
-                let found = events.iter().filter(|event| event.t_ns >= from_ns).filter_map(|event| {
-                    if let (TriggerEvent::RequestArriving, EventKind::Deliver { from, message, .. }) =
-                        (pending.trigger.event, event.kind)
-                        && (is_node(from) || stream_closes.contains(&message))
-                    {
-                        return None;
-                    }
-                    let target = pending.trigger.event.firing_host(event);
-                    let target = target.filter(|target| is_node(*target) && arrives(event.host, *target))?;
-                    Some(((event.t_ns, event.host, event.seq), target))
-                });
-                let due = |ns: u64| Duration::from_nanos(ns) + Duration::from_millis(pending.trigger.delay_ms);
-                pending.due = found.min().map(|((t_ns, ..), target)| (target, due(t_ns)));
-            }
-            events.len()
         });
-        let (count, writer) = sim_state.recorder().write_acks();
-        let writer = writer.filter(|_| write_acks.is_some_and(|before| before < count));
-        *write_acks = write_acks.and(Some(count));
-        for pending in pending
-            .iter_mut()
-            .filter(|pending| pending.due.is_none() && pending.spec.at_ms * 1_000_000 <= now_ns)
-        {
-            let delay = Duration::from_millis(pending.trigger.delay_ms);
-            match pending.trigger.event {
-                TriggerEvent::WriteUnsynced => {
-                    let target = topology
-                        .node_ids()
-                        .find(|node| hosts[node.index()].has_unsynced_writes());
-                    pending.due = target.map(|target| (target, now + delay));
-                }
-                TriggerEvent::CommandAcknowledged => pending.due = writer.map(|target| (target, now + delay)),
-                TriggerEvent::LeaderSilence => {
-                    let silent = |node: &HostId| {
-                        last_heard_ns
-                            .get(node)
-                            .is_some_and(|ns| now >= Duration::from_nanos(*ns) + delay)
-                    };
-                    pending.due = leader.filter(silent).map(|target| (target, now));
-                }
-                _ => {}
+    }
+
+    /// Notes what triggers need to know of `event` later.
+    fn observe(&mut self, event: &Event, sim_state: &SimState) {
+        match event.kind {
+            EventKind::Send { message, payload, .. } if payload == rng::hash_bytes(0, &[]) => {
+                self.stream_closes.insert(message);
             }
+            EventKind::Deliver { from, .. } if sim_state.is_node(from) => {
+                self.last_heard_ns.insert(event.host, event.t_ns);
+            }
+            // A leader's own election counts as contact.
+            EventKind::Role { .. } => {
+                self.last_heard_ns.insert(event.host, event.t_ns);
+            }
+            EventKind::Acknowledge { .. } => self.write_acks = None,
+            _ => {}
         }
+    }
+
+    /// Returns the start of the fault for the earliest of `events` that fires its trigger.
+    fn earliest_match(&self, pending: &PendingTrigger, events: &[Event], sim_state: &SimState) -> Option<DueFault> {
+        let from_ns = pending.spec.at_ms * 1_000_000;
+        let (event, node) = events
+            .iter()
+            .filter(|event| event.t_ns >= from_ns)
+            .filter_map(|event| Some((event, self.firing_node(pending.trigger.event, event, sim_state)?)))
+            .min_by_key(|(event, _)| (event.t_ns, event.host, event.seq))?;
+
+        let at = Duration::from_nanos(event.t_ns) + pending.delay();
+        Some(DueFault { node, at })
+    }
+
+    /// Returns the node on which `event` fires `trigger`, if it does.
+    fn firing_node(&self, trigger: TriggerEvent, event: &Event, sim_state: &SimState) -> Option<HostId> {
+        let node = trigger.firing_host(event).filter(|host| sim_state.is_node(*host))?;
+
+        if trigger == TriggerEvent::RequestArriving
+            && let EventKind::Deliver { from, message, .. } = event.kind
+        {
+            let is_client_data = !sim_state.is_node(from) && !self.stream_closes.contains(&message);
+            return is_client_data.then_some(node);
+        }
+        if node == event.host {
+            return Some(node);
+        }
+
+        // A message can fire a trigger at its receiver only if the link is open and the receiver is running.
+        let arrives = sim_state.network().is_link_open(event.host, node) && !sim_state.is_down(node);
+        arrives.then_some(node)
+    }
+
+    /// Checks the pending triggers whose conditions have no event in the trace.
+    fn poll_conditions(&mut self, sim_state: &SimState, hosts: &[Host], now: Duration) {
+        let leader = sim_state.recorder().leader();
+        let writer = self.take_new_writer(sim_state);
+
+        for pending in &mut self.pending {
+            if pending.due.is_some() || now < pending.not_before() {
+                continue;
+            }
+
+            let delay = pending.delay();
+            let after_delay = |node| DueFault { node, at: now + delay };
+            pending.due = match pending.trigger.event {
+                TriggerEvent::WriteUnsynced => {
+                    let mut nodes = self.topology.node_ids();
+                    nodes
+                        .find(|node| hosts[node.index()].has_unsynced_writes())
+                        .map(after_delay)
+                }
+                TriggerEvent::CommandAcknowledged => writer.map(after_delay),
+                // The delay of this trigger is the duration of the silence.
+                TriggerEvent::LeaderSilence => {
+                    let is_silent = |node: &HostId| {
+                        let heard_ns = self.last_heard_ns.get(node);
+                        heard_ns.is_some_and(|ns| now >= Duration::from_nanos(*ns) + delay)
+                    };
+                    leader.filter(is_silent).map(|node| DueFault { node, at: now })
+                }
+                _ => None,
+            };
+        }
+    }
+
+    /// Returns the node that a client has seen acknowledge a write since the last call, unless the nodes record their
+    /// acknowledgements themselves.
+    fn take_new_writer(&mut self, sim_state: &SimState) -> Option<HostId> {
+        let previous_count = self.write_acks?;
+        let (count, writer) = sim_state.recorder().write_acks();
+        self.write_acks = Some(count);
+
+        if count > previous_count { writer } else { None }
     }
 }

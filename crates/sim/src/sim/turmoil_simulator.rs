@@ -45,10 +45,12 @@ pub(crate) fn run<W: SimWorkload>(
     let mut cluster = TurmoilCluster::new(spec, hosts, &**workload);
     loop {
         let now = cluster.sim.elapsed();
-        if controller.begin_instant(&mut cluster, now) {
+        let has_ended = controller.begin_instant(&mut cluster, now);
+        if has_ended {
             return Ok(controller);
         }
         check_continue()?;
+
         cluster.update_partitions();
         cluster
             .sim
@@ -64,8 +66,15 @@ struct TurmoilCluster<'a> {
     /// The hosts, indexed by ID. Entry 0, `HostId::WORLD`, is not a turmoil host.
     hosts: &'a [Host],
     network: Rc<UdpNetwork>,
-    /// For each pair of hosts `(a, b)`, whether turmoil drops messages from `a` to `b`, and from `b` to `a`.
-    partitions: BTreeMap<(HostId, HostId), (bool, bool)>,
+    /// The state of turmoil's link between each pair of hosts `(a, b)`.
+    partitions: BTreeMap<(HostId, HostId), DroppedDirections>,
+}
+
+/// The directions in which turmoil drops the messages between two hosts.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct DroppedDirections {
+    a_to_b: bool,
+    b_to_a: bool,
 }
 
 /// The state that the sockets of all hosts share.
@@ -86,12 +95,14 @@ impl<'a> TurmoilCluster<'a> {
             .udp_capacity(SOCKET_CAPACITY)
             .rng_seed(spec.seed)
             .build();
+
         let addresses = hosts.iter().map(|host| sim.lookup(host.name())).collect();
         let network = Rc::new(UdpNetwork {
             addresses,
             tick,
             max_datagram: Cell::new(0),
         });
+
         let mut partitions = BTreeMap::new();
         for (index, host) in hosts.iter().enumerate().skip(1) {
             let network = network.clone();
@@ -100,15 +111,14 @@ impl<'a> TurmoilCluster<'a> {
                 start_process(host, workload);
                 network.clone().serve(host.clone())
             });
+
             for peer in &hosts[1..index] {
-                sim.set_link_latency(
-                    peer.name(),
-                    host.name(),
-                    host.sim_state().network().one_way_latency(peer.id(), host.id()),
-                );
-                partitions.insert((peer.id(), host.id()), (false, false));
+                let latency = host.network().one_way_latency(peer.id(), host.id());
+                sim.set_link_latency(peer.name(), host.name(), latency);
+                partitions.insert((peer.id(), host.id()), DroppedDirections::default());
             }
         }
+
         TurmoilCluster {
             sim,
             hosts,
@@ -120,24 +130,24 @@ impl<'a> TurmoilCluster<'a> {
     /// Updates turmoil's links to match the active faults. Faults may overlap, so the end of one fault does not
     /// necessarily repair a link.
     fn update_partitions(&mut self) {
-        let TurmoilCluster {
-            sim,
-            hosts,
-            network,
-            partitions,
-        } = self;
-        hosts[0].sim_state().with_active_faults(|active| {
-            for (&(a, b), current) in partitions {
-                let wanted = (active.link_state(a, b).partitioned, active.link_state(b, a).partitioned);
-                if std::mem::replace(current, wanted) == wanted {
+        self.hosts[0].sim_state().with_active_faults(|active| {
+            for (&(a, b), current) in &mut self.partitions {
+                let wanted = DroppedDirections {
+                    a_to_b: active.link_state(a, b).partitioned,
+                    b_to_a: active.link_state(b, a).partitioned,
+                };
+                if *current == wanted {
                     continue;
                 }
-                let (a, b) = (network.addresses[a.index()], network.addresses[b.index()]);
-                sim.repair(a, b);
-                match wanted {
-                    (true, true) => sim.partition(a, b),
-                    (true, false) => sim.partition_oneway(a, b),
-                    (false, true) => sim.partition_oneway(b, a),
+                *current = wanted;
+
+                let a = self.network.addresses[a.index()];
+                let b = self.network.addresses[b.index()];
+                self.sim.repair(a, b);
+                match (wanted.a_to_b, wanted.b_to_a) {
+                    (true, true) => self.sim.partition(a, b),
+                    (true, false) => self.sim.partition_oneway(a, b),
+                    (false, true) => self.sim.partition_oneway(b, a),
                     (false, false) => {}
                 }
             }
@@ -163,11 +173,12 @@ impl UdpNetwork {
     /// [`Host::spawn`].
     async fn serve(self: Rc<Self>, host: Host) -> turmoil::Result {
         let socket = Rc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?);
-        let sender = tokio::task::spawn_local(with_host_clock(
-            host.clone(),
-            self.clone().send(host.clone(), socket.clone()),
-        ));
-        let receiver = tokio::task::spawn_local(with_host_clock(host.clone(), self.receive(host, socket)));
+        let send = self.clone().send(host.clone(), socket.clone());
+        let receive = self.receive(host.clone(), socket);
+
+        let sender = tokio::task::spawn_local(with_host_clock(host.clone(), send));
+        let receiver = tokio::task::spawn_local(with_host_clock(host, receive));
+
         let Err(error) = tokio::select! {
             biased;
             result = sender => result?,
@@ -192,6 +203,7 @@ impl UdpNetwork {
             socket.readable().await?;
             buffer.resize(self.max_datagram.get(), 0);
             let (length, source) = socket.try_recv_from(&mut buffer)?;
+
             let from = self
                 .addresses
                 .iter()

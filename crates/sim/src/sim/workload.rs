@@ -1,6 +1,6 @@
 //! The processes that run on the simulated hosts.
 
-use super::SimProgress;
+use super::sim_output::SimProgress;
 use crate::context::event_recorder::EventRecorder;
 use crate::executor::host_task::ProcessFuture;
 use crate::host::Host;

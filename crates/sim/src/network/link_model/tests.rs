@@ -80,20 +80,13 @@ fn describe_effects(at_ms: u64, effects: Vec<LinkEffect<u32>>) -> Vec<String> {
 fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
     let mut link = link();
     let mut log = Vec::new();
-    let mut sent = 0;
+
     for at_ms in 0..1000 {
         let now_ns = at_ms * MS;
         for (_, step) in steps.iter().filter(|(step_ms, _)| *step_ms == at_ms) {
             let effects = match step {
-                Send(_) | SendJittered => {
-                    let (decision, jitter_ns) = if let Send(decision) = step {
-                        (*decision, 0)
-                    } else {
-                        (NONE, 3 * MS)
-                    };
-                    sent += 1;
-                    link.send(now_ns, sent, policy, &decision, jitter_ns)
-                }
+                Send(decision) => link.send(now_ns, 0, policy, decision, 0),
+                SendJittered => link.send(now_ns, 0, policy, &NONE, 3 * MS),
                 SetState(state) => link.set_state(now_ns, *state),
                 SenderCrashes => link.on_sender_crash(),
                 ReceiverCrashes => link.on_receiver_crash(),
@@ -101,6 +94,7 @@ fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
             log.extend(describe_effects(at_ms, effects));
         }
         log.extend(describe_effects(at_ms, link.depart(now_ns)));
+
         for end in [LinkEnd::Receiver, LinkEnd::Sender] {
             while link.take_arrived(now_ns, end).is_some() {
                 assert_eq!(
@@ -112,6 +106,7 @@ fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
             }
         }
     }
+
     log.join(", ")
 }
 
@@ -237,12 +232,14 @@ const TABLE: [Row; 22] = [
 #[test]
 fn effects_apply_in_order_for_every_message_kind() {
     for (row, (steps, expected)) in TABLE.iter().enumerate() {
-        for (index, policy) in POLICIES.iter().enumerate() {
-            if *policy == DeliveryPolicy::AwaitedDatagram && steps.iter().any(|(_, step)| matches!(step, SenderCrashes))
-            {
-                continue;
-            }
-            assert_eq!(run(*policy, steps), expected[index.min(2)], "row {row}, {policy:?}");
+        let [frame, segment, datagram] = *expected;
+        assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), steps), frame, "row {row}");
+        assert_eq!(run(DeliveryPolicy::Segment(CONNECTION), steps), segment, "row {row}");
+        assert_eq!(run(DeliveryPolicy::Datagram, steps), datagram, "row {row}");
+
+        let sender_crashes = steps.iter().any(|(_, step)| matches!(step, SenderCrashes));
+        if !sender_crashes {
+            assert_eq!(run(DeliveryPolicy::AwaitedDatagram, steps), datagram, "row {row}");
         }
     }
 }
@@ -260,17 +257,20 @@ fn sender_crash_drops_only_awaited_datagrams_in_flight() {
 fn frame_lost_to_partition_breaks_connection_but_idle_one_survives() {
     let partition = [(10, SetState(PARTITIONED)), (20, SetState(OPEN)), (30, Send(NONE))];
     assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), &partition), "arrives 40");
+
     let lost = [(15, Send(NONE)), partition[0], partition[1], partition[2]];
     assert_eq!(
         run(DeliveryPolicy::Frame(CONNECTION), &lost),
         "partition 15, connection 30"
     );
     assert_eq!(run(DeliveryPolicy::Datagram, &lost), "partition 15, arrives 40");
+
     // Random loss drops single frames without breaking the connection.
     assert_eq!(
         run(DeliveryPolicy::Frame(CONNECTION), &[(0, Send(LOST)), (1, Send(NONE))]),
         "loss 0, arrives 11"
     );
+
     // Another connection on the same link is not affected.
     let mut link = link();
     link.open(0, ConnectionId(2));
@@ -279,6 +279,7 @@ fn frame_lost_to_partition_breaks_connection_but_idle_one_survives() {
         link.send(0, 1, DeliveryPolicy::Frame(CONNECTION), &NONE, 0),
         [LinkEffect::Lost(1, DropReason::Partition)]
     );
+
     assert!(link.set_state(1, OPEN).is_empty());
     assert!(
         link.send(1, 2, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0)
@@ -296,12 +297,14 @@ fn frames_wait_for_connection_and_are_lost_without_one() {
         [LinkEffect::Lost(1, DropReason::Connection)],
         "there is no connection"
     );
+
     link.start_opening(CONNECTION);
     assert_eq!(
         link.send(0, 2, frame, &LOST, 0),
         [LinkEffect::Lost(2, DropReason::Loss)],
         "random loss applies immediately"
     );
+
     assert!(link.send(0, 3, frame, &NONE, 0).is_empty());
     assert!(link.open(50 * MS, CONNECTION).is_empty());
     assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), Some((50 + LATENCY_MS) * MS));
@@ -343,11 +346,13 @@ fn frames_sent_before_close_arrive_unless_receiver_closed() {
     let mut closed = link();
     closed.set_state(0, HELD);
     assert_eq!(closed.send(0, 1, frame, &NONE, 0), [LinkEffect::Held(1)]);
+
     closed.close(CONNECTION);
     assert_eq!(
         closed.send(1, 2, frame, &NONE, 0),
         [LinkEffect::Lost(2, DropReason::Connection)]
     );
+
     assert!(closed.set_state(2, OPEN).is_empty());
     assert_eq!(closed.take_arrived(2 + LATENCY_MS * MS, LinkEnd::Receiver), Some(1));
 
@@ -374,12 +379,15 @@ fn stream_resumes_at_next_retransmission_of_oldest_segment() {
             [LinkEffect::Held(number)]
         );
     }
+
     assert!(link.set_state(240 * MS, OPEN).is_empty());
     assert!(link.depart(1000 * MS).is_empty());
+
     let mut arrivals = Vec::new();
     while let Some(at_ns) = link.next_arrival_ns(LinkEnd::Receiver) {
         arrivals.push((at_ns / MS, link.take_arrived(at_ns, LinkEnd::Receiver).unwrap()));
     }
+
     // The oldest segment of the first stream was sent at 50 ms, and the oldest of the second stream at 150 ms.
     assert_eq!(arrivals, [(260, 1), (260, 2), (360, 3)]);
 }
@@ -390,6 +398,7 @@ fn undeliverable_messages_are_reported_as_lost() {
     for (number, policy) in (0..).zip(POLICIES) {
         assert!(link.send(0, number, policy, &NONE, 0).is_empty());
     }
+
     let lost = |number| LinkEffect::Lost(number, DropReason::Connection);
     assert_eq!(link.on_receiver_start(LATENCY_MS * MS), [lost(0), lost(2)]);
     assert!(link.drop_undelivered(0).is_empty());
@@ -406,25 +415,30 @@ fn external_frame_in_partition_is_dropped_only_by_external_network() {
                 .is_empty()
         );
     }
-    let (first, second) = (link.hand_off(0, 0).unwrap(), link.hand_off(0, 0).unwrap());
-    assert_eq!(
-        (first.1, second.1, link.next_arrival_ns(LinkEnd::Receiver)),
-        (1, 2, None)
-    );
+
+    let (first_number, first_frame) = link.hand_off(0, 0).unwrap();
+    let (_, second_frame) = link.hand_off(0, 0).unwrap();
+    assert_eq!(first_frame, 1);
+    assert_eq!(second_frame, 2);
+    assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), None);
+
     // The external network delivers the first frame despite the partition. The receiver gets the payload that the
     // network delivered.
-    link.record_external_delivery(first.0, |frame| *frame = 7);
+    link.record_external_delivery(first_number, |frame| *frame = 7);
     assert_eq!(link.take_arrived(LATENCY_MS * MS - 1, LinkEnd::Receiver), None);
     assert_eq!(link.take_arrived(LATENCY_MS * MS, LinkEnd::Receiver), Some(7));
+
     assert!(
         link.expire(LATENCY_MS * MS).is_empty(),
         "the second frame may still arrive"
     );
+
     assert!(link.set_state(LATENCY_MS * MS + 1, OPEN).is_empty());
     assert_eq!(
         link.expire(LATENCY_MS * MS + 1),
         [LinkEffect::Lost(2, DropReason::Partition)]
     );
+
     let after = link.send(20 * MS, 3, DeliveryPolicy::External(CONNECTION), &NONE, 0);
     assert_eq!(
         after,
@@ -439,14 +453,17 @@ fn external_frame_waits_for_extra_delay_and_never_reaches_restarted_process() {
     link.set_state(0, SLOW);
     link.send(0, 1, DeliveryPolicy::External(CONNECTION), &NONE, 3 * MS);
     link.send(MS, 2, DeliveryPolicy::External(CONNECTION), &NONE, 3 * MS);
+
     assert_eq!(link.hand_off(0, 10 * MS - 1), None);
     let (number, _) = link.hand_off(10 * MS, 10 * MS).unwrap();
+
     assert_eq!(
         link.on_sender_crash(),
         [LinkEffect::Lost(2, DropReason::Crash)],
         "the first frame is already in flight and survives"
     );
     assert_eq!(link.on_receiver_crash(), [LinkEffect::Lost(1, DropReason::Crash)]);
+
     link.record_external_delivery(number, |_| {
         panic!("a frame addressed to the crashed process must not be delivered")
     });

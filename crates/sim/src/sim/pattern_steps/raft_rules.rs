@@ -3,8 +3,8 @@
 //! They follow the votes and commits that nodes record. They decide an election by connecting only the intended winner
 //! to a majority, and are meant for three nodes unless they say otherwise.
 
-use super::{FaultGuard, RESTART_MS, ROUND_TRIPS_MS, Steps};
-use crate::fault::kinds::{Hold, Messages, OneWay, Partition, Pause};
+use super::{FaultGuard, MAX_ROUND_TRIPS_MS, RESTART_MS, ROUND_TRIPS_MS, Steps};
+use crate::fault::kinds::{Hold, Messages, OneWay, Partition};
 use crate::fault::schedule::MessageChaos;
 use schism_trace::{Event, EventKind, HostId, Role};
 
@@ -16,27 +16,27 @@ const UNACKNOWLEDGED_REQUESTS: usize = 12;
 impl<'a> Steps<'a, '_> {
     /// Exposes a second vote in one term, and a candidate that does not follow the winner. Needs five nodes.
     pub(super) async fn rival_candidates(&mut self) -> Option<()> {
-        let holds: Vec<_> = self
-            .context
-            .peers(self.leader)
-            .into_iter()
-            .map(|node| self.hold(node))
-            .collect();
+        let mut holds = Vec::new();
+        for follower in self.context.peers(self.leader) {
+            holds.push(self.hold(follower));
+        }
+
         let mut first = None;
-        // Unlike a vote for itself, the role also shows a candidate in a pre-vote.
         let is_rival = |event: &Event| {
-            let is_candidate = matches!(
-                event.kind,
-                EventKind::Role {
-                    role: Role::Candidate,
-                    ..
-                }
-            );
-            (is_candidate && *first.get_or_insert(event.host) != event.host).then_some(())
+            // Unlike a vote for itself, the role also shows a candidate in a pre-vote.
+            let EventKind::Role {
+                role: Role::Candidate, ..
+            } = event.kind
+            else {
+                return None;
+            };
+            let first_candidate = *first.get_or_insert(event.host);
+            (event.host != first_candidate).then_some(())
         };
         self.context
             .event(self.context.election_wait_ms() / 2, is_rival)
             .await?;
+
         drop(holds);
         self.context.election(|_| true).await.map(drop)
     }
@@ -48,8 +48,10 @@ impl<'a> Steps<'a, '_> {
             let candidate = self.campaign(|node| node != self.leader).await?;
             // The requests are in flight, so only the responses are held.
             let hold = self.hold(candidate);
+
             // After a split vote, try the next campaign.
-            if self.vote_for(candidate, ROUND_TRIPS_MS[1], |_| true).await.is_some() {
+            let voter = self.vote_for(candidate, MAX_ROUND_TRIPS_MS, |_| true).await;
+            if voter.is_some() {
                 self.campaign(|node| node == candidate).await?;
                 drop(hold);
                 return self.context.new_leader(self.leader).await.map(drop);
@@ -63,7 +65,7 @@ impl<'a> Steps<'a, '_> {
         let nodes: Vec<_> = self.context.topology.node_ids().map(|node| self.target(node)).collect();
         let chaos = MessageChaos {
             duplicate_ppm: 1_000_000,
-            reorder_ms: ROUND_TRIPS_MS[1] / 2,
+            reorder_ms: MAX_ROUND_TRIPS_MS / 2,
             ..MessageChaos::NONE
         };
         let _duplicates = self.context.inject(Messages {
@@ -72,12 +74,14 @@ impl<'a> Steps<'a, '_> {
             kinds: Vec::new(),
             chaos,
         });
+
         let candidate = self.campaign(|node| node != self.leader).await?;
         let voter = self
-            .vote_for(candidate, ROUND_TRIPS_MS[1], |node| node != candidate)
+            .vote_for(candidate, MAX_ROUND_TRIPS_MS, |node| node != candidate)
             .await?;
+
         let _cut = self.isolate_except(candidate, voter);
-        self.context.sleep(2 * ROUND_TRIPS_MS[1]).await;
+        self.context.sleep(2 * MAX_ROUND_TRIPS_MS).await;
         Some(())
     }
 
@@ -85,27 +89,31 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn stale_vote_request(&mut self) -> Option<()> {
         // The pause keeps the voter's term and log behind during two elections.
         let voter = self.any_follower();
-        let (pause, hold) = (
-            self.context.inject(Pause {
-                target: self.target(voter),
-            }),
-            self.hold(voter),
-        );
+        let pause = self.pause(voter);
+        let hold = self.hold(voter);
+
         let isolation = self.isolate(self.leader);
         let first = self.context.new_leader(self.leader).await?;
+
+        // The first winner's request to the voter stays held while the other nodes elect a second winner.
         let held_request = self.hold_between(first, voter);
-        let (_deposed, voter_isolation) = (self.isolate_except(first, voter), self.isolate_except(voter, first));
+        let _deposed = self.isolate_except(first, voter);
+        let voter_isolation = self.isolate_except(voter, first);
         // Faults end before others start at the same instant, which would release the request.
         self.context.sleep(1).await;
-        drop((hold, isolation));
+        drop(hold);
+        drop(isolation);
         self.context.new_leader(first).await?;
-        drop((pause, voter_isolation));
+
+        drop(pause);
+        drop(voter_isolation);
         // The voter learns of the second term without voting in it.
         self.vote_for(HostId::WORLD, self.context.election_wait_ms(), |node| node == voter)
             .await?;
+
         let _voter_isolation = self.isolate_except(voter, first);
         drop(held_request);
-        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
         Some(())
     }
 
@@ -115,10 +123,12 @@ impl<'a> Steps<'a, '_> {
         let _hold = self.hold_between(leader, follower);
         let voter = self.other_than([leader, follower]);
         let _cut = self.cut(voter, follower);
+
         // The voter's campaign deposes the leader, whose longer log then wins it the next election.
         let isolation = self.isolate(voter);
         self.campaign(|node| node == voter).await?;
         self.sleep(ROUND_TRIPS_MS).await;
+
         drop(isolation);
         self.context.election(|node| node == leader).await.map(drop)
     }
@@ -128,7 +138,7 @@ impl<'a> Steps<'a, '_> {
         let follower = self.any_follower();
         let _cut = self.cut(self.leader, follower);
         self.campaign(|node| node == follower).await?;
-        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
         Some(())
     }
 
@@ -138,10 +148,11 @@ impl<'a> Steps<'a, '_> {
         let (new, faults) = self.depose_with_long_log().await?;
         let _cut = self.cut(old, new);
         self.context.sleep(1).await;
+
         // The old leader's entries reach a follower, from which it learns of the new term and then asks for a vote.
         drop(faults);
         self.campaign(|node| node == old).await?;
-        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
         Some(())
     }
 
@@ -149,20 +160,22 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn long_log_candidate(&mut self) -> Option<()> {
         let old = self.leader;
         let (new, faults) = self.depose_with_long_log().await?;
-        let (voter, _isolation) = (self.other_than([old, new]), self.isolate(new));
+        let voter = self.other_than([old, new]);
+
+        let _isolation = self.isolate(new);
         self.context.sleep(1).await;
         drop(faults);
         // The old leader learns of the new term.
-        self.context.sleep(ROUND_TRIPS_MS[1]).await;
+        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
+
         // A voter that has just campaigned in vain has no leader, and is unlikely to be the next to time out.
         let cut = self.cut(old, voter);
         let is_campaign =
             |event: &Event| event.host == voter && matches!(event.kind, EventKind::Send { to, .. } if to == new);
         self.context
-            .event(self.context.election_wait_ms(), |event| {
-                is_campaign(event).then_some(())
-            })
+            .event_host(self.context.election_wait_ms(), is_campaign)
             .await?;
+
         drop(cut);
         self.context.new_leader(new).await.map(drop)
     }
@@ -172,32 +185,26 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn old_term_backlog(&mut self) -> Option<()> {
         let first = self.leader;
         // Collecting the requests beforehand works even if an isolated leader steps down.
-        let clients = self
-            .context
-            .topology
-            .all_clients()
-            .iter()
-            .map(|client| self.target(client))
-            .collect();
         let hold = self.context.inject(Hold {
             a: vec![self.target(first)],
-            b: clients,
+            b: self.client_targets(),
         });
-        self.count(
-            BACKLOG_REQUESTS,
-            |event| matches!(event.kind, EventKind::Hold { to, .. } if to == first),
-        )
-        .await;
+        let is_held_request = |event: &Event| matches!(event.kind, EventKind::Hold { to, .. } if to == first);
+        self.count(BACKLOG_REQUESTS, is_held_request).await;
+
         // (a) Only the first leader has the backlog.
         let isolation = self.isolate(first);
         drop(hold);
+
         // (b) Only the rival has the entries of its term.
         let rival = self.context.new_leader(first).await?;
         let rival_isolation = self.isolate(rival);
+
         // (c) The first leader returns and replicates a part of the backlog.
         drop(isolation);
         self.context.election(|node| node == first).await?;
         self.commit_by(first).await?;
+
         // (d) Unless that commit included an entry of the current term, the rival can win and overwrite the backlog.
         let _isolation = self.isolate(first);
         drop(rival_isolation);
@@ -208,14 +215,15 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn power_loss_after_commit(&mut self) -> Option<()> {
         let crash = self.crash(self.leader);
         let new = self.context.new_leader(self.leader).await?;
+
         let _isolation = self.isolate(self.other_than([self.leader, new]));
         drop(crash);
         self.commit_by(new).await?;
         if self.sampler.one_in(2) {
             self.commit_by(new).await;
         }
-        let nodes: Vec<_> = self.context.topology.node_ids().collect();
-        let _losses: Vec<_> = nodes.into_iter().map(|node| self.power_off(node, None)).collect();
+
+        let _losses = self.power_off_all(self.context.topology.node_ids().collect(), None);
         self.sleep(RESTART_MS).await;
         Some(())
     }
@@ -226,11 +234,14 @@ impl<'a> Steps<'a, '_> {
         let isolation = self.isolate(old);
         let new = self.context.new_leader(old).await?;
         self.commit_by(new).await;
+
         drop(isolation);
-        let select =
-            |event: &Event| (event.host == old && matches!(event.kind, EventKind::Truncate { .. })).then_some(());
-        self.context.event(self.context.election_wait_ms(), select).await?;
+        let is_truncation = |event: &Event| event.host == old && matches!(event.kind, EventKind::Truncate { .. });
+        self.context
+            .event_host(self.context.election_wait_ms(), is_truncation)
+            .await?;
         self.context.peer_message(Some(old)).await;
+
         let _loss = self.power_off(old, None);
         self.sleep(RESTART_MS).await;
         Some(())
@@ -249,6 +260,7 @@ impl<'a> Steps<'a, '_> {
             _ => false,
         };
         self.count(UNACKNOWLEDGED_REQUESTS, is_request).await;
+
         let hold = self.hold(old);
         let new = self.context.new_leader(old).await?;
         self.commit_by(new).await;
@@ -277,22 +289,24 @@ impl<'a> Steps<'a, '_> {
     async fn vote_for(&self, candidate: HostId, limit_ms: u64, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
         let is_vote = |kind| matches!(kind, EventKind::Vote { candidate: vote, .. } if vote == candidate);
         self.context
-            .event(limit_ms, |event| {
-                (is_vote(event.kind) && is_wanted(event.host)).then_some(event.host)
-            })
+            .event_host(limit_ms, |event| is_vote(event.kind) && is_wanted(event.host))
             .await
     }
 
     async fn commit_by(&self, node: HostId) -> Option<()> {
-        let select =
-            |event: &Event| (event.host == node && matches!(event.kind, EventKind::Commit { .. })).then_some(());
-        self.context.event(self.context.election_wait_ms(), select).await
+        let is_commit = |event: &Event| event.host == node && matches!(event.kind, EventKind::Commit { .. });
+        self.context
+            .event_host(self.context.election_wait_ms(), is_commit)
+            .await?;
+        Some(())
     }
 
     /// Waits for `count` events that concern client requests, but not for so long that the clients give up.
     async fn count(&self, mut count: usize, is_counted: impl Fn(&Event) -> bool) {
         let select = |event: &Event| {
-            count = count.saturating_sub(usize::from(is_counted(event)));
+            if is_counted(event) {
+                count = count.saturating_sub(1);
+            }
             (count == 0).then_some(())
         };
         self.context
@@ -302,12 +316,6 @@ impl<'a> Steps<'a, '_> {
 
     fn is_client(&self, host: HostId) -> bool {
         self.context.topology.all_clients().contains(host)
-    }
-
-    fn any_follower(&mut self) -> HostId {
-        let mut followers = self.context.peers(self.leader);
-        self.sampler.shuffle(&mut followers);
-        followers[0]
     }
 
     fn other_than(&self, nodes: [HostId; 2]) -> HostId {
