@@ -46,8 +46,9 @@ struct ThreadState {
     elapsed: Duration,
     /// The skew of the wall clock, in nanoseconds.
     skew_ns: i64,
-    /// The last reading and the number of times that it was repeated.
-    last: (Duration, u32),
+    last_reading: Duration,
+    /// The number of times that the last reading was repeated.
+    repeated_readings: u32,
     spawned_threads: u32,
 }
 
@@ -84,6 +85,7 @@ pub fn start_interposition(seed: u64) -> Option<InterposeGuard> {
     if !cfg!(all(feature = "overrides", target_os = "linux")) {
         return None;
     }
+
     #[cfg(all(
         feature = "overrides",
         target_os = "linux",
@@ -91,21 +93,26 @@ pub fn start_interposition(seed: u64) -> Option<InterposeGuard> {
         not(target_feature = "crt-static")
     ))]
     libc_overrides::force_link();
+
     let mut state = ThreadState {
         entropy: seed,
         seed_offset: Duration::ZERO,
         start: Instant::now(),
         elapsed: Duration::ZERO,
         skew_ns: 0,
-        last: (Duration::ZERO, 0),
+        last_reading: Duration::ZERO,
+        repeated_readings: 0,
         spawned_threads: 0,
     };
     state.seed_offset = Duration::from_secs(state.random() % SECONDS_PER_DAY);
     SIMULATED.set(Some(state));
     let guard = InterposeGuard { _thread: PhantomData };
+
     // Take the start instant again, now from the simulated clock.
     with_state(|state| state.start = Instant::now());
-    (SystemTime::now() == UNIX_EPOCH + BASE_DATE + state.seed_offset).then_some(guard)
+
+    let are_overrides_in_use = SystemTime::now() == UNIX_EPOCH + BASE_DATE + state.seed_offset;
+    are_overrides_in_use.then_some(guard)
 }
 
 /// Sets the time that this thread observes outside a tokio runtime, for example while a runtime is being built.
@@ -113,7 +120,10 @@ pub fn start_interposition(seed: u64) -> Option<InterposeGuard> {
 /// `elapsed` is the time since the simulation started. `skew_ns` offsets the wall clock, both inside and outside
 /// runtimes.
 pub fn set_simulated_time(elapsed: Duration, skew_ns: i64) {
-    with_state(|state| (state.elapsed, state.skew_ns) = (elapsed, skew_ns));
+    with_state(|state| {
+        state.elapsed = elapsed;
+        state.skew_ns = skew_ns;
+    });
 }
 
 /// Returns the wall-clock time at which this thread's simulation started, as a duration since the Unix epoch.
@@ -141,12 +151,14 @@ pub fn with_coarse_clock<T>(f: impl FnOnce() -> T) -> T {
         not(target_feature = "crt-static")
     ))]
     libc_overrides::force_link();
+
     struct Restore(bool);
     impl Drop for Restore {
         fn drop(&mut self) {
             HAS_COARSE_CLOCK.set(self.0);
         }
     }
+
     let _restore = Restore(HAS_COARSE_CLOCK.replace(true));
     f()
 }
@@ -224,24 +236,38 @@ enum Clock {
 #[allow(dead_code, reason = "only the overrides use it, and not every build has them")]
 fn read_clock(clock: Clock) -> Option<Duration> {
     let ThreadState { start, elapsed, .. } = SIMULATED.get()?;
-    let now = match IS_READING_CLOCK.replace(true) {
-        true => return with_state(|state| state.clock_value(clock, elapsed)),
-        false if Handle::try_current().is_ok() => {
-            tokio::time::Instant::now().into_std().saturating_duration_since(start)
-        }
-        false => elapsed,
+    if IS_READING_CLOCK.get() {
+        return with_state(|state| state.clock_value(clock, elapsed));
+    }
+
+    IS_READING_CLOCK.set(true);
+    let now = if Handle::try_current().is_ok() {
+        tokio::time::Instant::now().into_std().saturating_duration_since(start)
+    } else {
+        elapsed
     };
     IS_READING_CLOCK.set(false);
+
     with_state(|state| {
-        let (last, count) = state.last;
-        state.last = (now, if last == now { count.saturating_add(1) } else { 0 });
-        // Advance the clock so that busy-wait loops terminate.
-        let extra = Duration::from_micros(u64::from(state.last.1.saturating_sub(MAX_IDENTICAL_READS)));
+        let extra = state.count_reading(now);
         state.clock_value(clock, now + extra)
     })
 }
 
 impl ThreadState {
+    /// Counts a reading of the time `now`, and returns the time to add to it so that busy-wait loops terminate.
+    fn count_reading(&mut self, now: Duration) -> Duration {
+        if now == self.last_reading {
+            self.repeated_readings = self.repeated_readings.saturating_add(1);
+        } else {
+            self.last_reading = now;
+            self.repeated_readings = 0;
+        }
+
+        let excess_readings = self.repeated_readings.saturating_sub(MAX_IDENTICAL_READS);
+        Duration::from_micros(u64::from(excess_readings))
+    }
+
     fn clock_value(&self, clock: Clock, now: Duration) -> Duration {
         match clock {
             Clock::Uptime => BASE_UPTIME + self.seed_offset + now,

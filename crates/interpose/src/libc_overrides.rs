@@ -3,7 +3,7 @@
 //! These functions may be called at any time, including before `main` and from inside an allocator, so they must not
 //! allocate or lock.
 
-use super::{Clock, FIRST_REJECTED_NAME, IS_REJECTED_NAME, SIMULATED, read_clock, with_state};
+use super::{Clock, FIRST_REJECTED_NAME, IS_REJECTED_NAME, read_clock, with_state};
 use libc::{
     addrinfo, c_char, c_int, c_long, c_uint, c_void, clockid_t, pthread_attr_t, pthread_t, size_t, ssize_t, timespec,
     timeval,
@@ -33,12 +33,14 @@ impl LibcFunction {
         if !known.is_null() {
             return known;
         }
+
         // SAFETY: `name` is NUL-terminated.
         let found = unsafe { libc::dlsym(libc::RTLD_NEXT, self.name.as_ptr()) };
         if found.is_null() {
             // There is no fallback, and a panic could call back into these functions.
             std::process::abort();
         }
+
         self.resolved.store(found, Ordering::Relaxed);
         found
     }
@@ -73,6 +75,7 @@ unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uin
     if unsafe { fill_random(buffer, length) } {
         return length as ssize_t;
     }
+
     type Function = unsafe extern "C" fn(*mut c_void, size_t, c_uint) -> ssize_t;
     // SAFETY: `Function` is the signature of the libc function. The same applies to the functions below.
     unsafe { transmute::<*mut c_void, Function>(GETRANDOM.address())(buffer, length, flags) }
@@ -84,6 +87,7 @@ unsafe extern "C" fn getentropy(buffer: *mut c_void, length: size_t) -> c_int {
     if unsafe { fill_random(buffer, length) } {
         return 0;
     }
+
     type Function = unsafe extern "C" fn(*mut c_void, size_t) -> c_int;
     // SAFETY: as above.
     unsafe { transmute::<*mut c_void, Function>(GETENTROPY.address())(buffer, length) }
@@ -99,6 +103,7 @@ unsafe extern "C" fn syscall(n: c_long, a: c_long, b: c_long, c: c_long, d: c_lo
     if n == libc::SYS_getrandom && unsafe { fill_random(a as *mut c_void, b as size_t) } {
         return b;
     }
+
     type Function = unsafe extern "C" fn(c_long, ...) -> c_long;
     // SAFETY: as above.
     unsafe { transmute::<*mut c_void, Function>(SYSCALL.address())(n, a, b, c, d, e, f) }
@@ -114,6 +119,7 @@ unsafe extern "C" fn clock_gettime(id: clockid_t, to: *mut timespec) -> c_int {
         // CPU-time clocks are not simulated.
         _ => None,
     };
+
     if let Some(now) = simulated {
         // SAFETY: as above.
         unsafe {
@@ -124,8 +130,10 @@ unsafe extern "C" fn clock_gettime(id: clockid_t, to: *mut timespec) -> c_int {
         };
         return 0;
     }
+
     let is_coarse = id == libc::CLOCK_MONOTONIC && super::HAS_COARSE_CLOCK.get();
     let id = if is_coarse { libc::CLOCK_MONOTONIC_COARSE } else { id };
+
     type Function = unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int;
     // SAFETY: as above.
     unsafe { transmute::<*mut c_void, Function>(CLOCK_GETTIME.address())(id, to) }
@@ -143,6 +151,7 @@ unsafe extern "C" fn gettimeofday(to: *mut timeval, zone: *mut c_void) -> c_int 
         };
         return 0;
     }
+
     type Function = unsafe extern "C" fn(*mut timeval, *mut c_void) -> c_int;
     // SAFETY: as above.
     unsafe { transmute::<*mut c_void, Function>(GETTIMEOFDAY.address())(to, zone) }
@@ -158,6 +167,7 @@ unsafe extern "C" fn time(to: *mut libc::time_t) -> libc::time_t {
         }
         return now;
     }
+
     type Function = unsafe extern "C" fn(*mut libc::time_t) -> libc::time_t;
     // SAFETY: as above.
     unsafe { transmute::<*mut c_void, Function>(TIME.address())(to) }
@@ -171,9 +181,8 @@ unsafe extern "C" fn pthread_create(
     start: extern "C" fn(*mut c_void) -> *mut c_void,
     argument: *mut c_void,
 ) -> c_int {
-    if SIMULATED.get().is_some() {
-        with_state(|state| state.spawned_threads += 1);
-    }
+    with_state(|state| state.spawned_threads += 1);
+
     type Start = extern "C" fn(*mut c_void) -> *mut c_void;
     type Function = unsafe extern "C" fn(*mut pthread_t, *const pthread_attr_t, Start, *mut c_void) -> c_int;
     // SAFETY: as above.
@@ -188,7 +197,9 @@ unsafe extern "C" fn getaddrinfo(
     hints: *const addrinfo,
     result: *mut *mut addrinfo,
 ) -> c_int {
-    if let Some(is_rejected) = IS_REJECTED_NAME.get().filter(|_| !node.is_null()) {
+    if !node.is_null()
+        && let Some(is_rejected) = IS_REJECTED_NAME.get()
+    {
         // SAFETY: as above.
         let name = unsafe { CStr::from_ptr(node) }.to_string_lossy();
         if is_rejected(&name) {
@@ -196,6 +207,7 @@ unsafe extern "C" fn getaddrinfo(
             return libc::EAI_NONAME;
         }
     }
+
     type Function = unsafe extern "C" fn(*const c_char, *const c_char, *const addrinfo, *mut *mut addrinfo) -> c_int;
     // SAFETY: as above.
     unsafe { transmute::<*mut c_void, Function>(GETADDRINFO.address())(node, service, hints, result) }
@@ -221,6 +233,7 @@ pub fn force_link() {
 pub fn disable_aslr_for_children() {
     /// The argument that queries the current personality without changing it.
     const QUERY: libc::c_ulong = 0xffff_ffff;
+
     // SAFETY: this affects only later `exec` calls, not the current process.
     unsafe {
         if let current @ 0.. = libc::personality(QUERY) {

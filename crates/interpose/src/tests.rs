@@ -4,19 +4,27 @@ use super::{
 use std::collections::HashMap;
 use std::time::{Duration, Instant, SystemTime};
 
-/// Returns the hash order, entropy and time that a new thread observes with `seed`.
-fn readings(seed: u64) -> (Vec<u32>, u64, SystemTime) {
+#[derive(Debug, PartialEq)]
+struct Readings {
+    hash_order: Vec<u32>,
+    entropy: u64,
+    time: SystemTime,
+}
+
+/// Returns what a new thread observes with `seed`.
+fn readings(seed: u64) -> Readings {
     let thread = std::thread::spawn(move || {
         let _simulation = start_interposition(seed).expect("libc interposition should be available");
         let order: HashMap<u32, ()> = (0..50).map(|key| (key, ())).collect();
         let mut bytes = [0; 8];
         // SAFETY: the buffer has eight bytes.
         assert_eq!(unsafe { libc::getentropy(bytes.as_mut_ptr().cast(), 8) }, 0);
-        (
-            order.into_keys().collect(),
-            u64::from_ne_bytes(bytes),
-            SystemTime::now(),
-        )
+
+        Readings {
+            hash_order: order.into_keys().collect(),
+            entropy: u64::from_ne_bytes(bytes),
+            time: SystemTime::now(),
+        }
     });
     thread.join().unwrap()
 }
@@ -25,25 +33,29 @@ fn readings(seed: u64) -> (Vec<u32>, u64, SystemTime) {
 fn seed_determines_entropy_and_start_time() {
     let first = readings(1);
     assert_eq!(first, readings(1));
+
     let other = readings(2);
-    assert!(
-        first.0 != other.0 && first.1 != other.1 && first.2 != other.2,
-        "{first:?} {other:?}"
-    );
+    assert_ne!(first.hash_order, other.hash_order);
+    assert_ne!(first.entropy, other.entropy);
+    assert_ne!(first.time, other.time);
 }
 
 #[test]
 fn clocks_follow_runtime_or_set_time() {
     let simulation = start_interposition(7).unwrap();
-    let (start, date) = (Instant::now(), SystemTime::now());
+    let start = Instant::now();
+    let date = SystemTime::now();
+
     std::thread::sleep(Duration::from_millis(5));
     assert_eq!(
         start.elapsed(),
         Duration::ZERO,
         "real time should not advance the clock"
     );
+
     set_simulated_time(Duration::from_secs(5), 0);
     assert_eq!(start.elapsed(), Duration::from_secs(5));
+
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -55,9 +67,11 @@ fn clocks_follow_runtime_or_set_time() {
             Duration::from_secs(5),
             "a runtime should start at the time of its creation"
         );
+
         tokio::time::sleep(Duration::from_secs(3600)).await;
         assert_eq!(start.elapsed(), Duration::from_secs(3605));
         assert_eq!(tokio::time::Instant::now().into_std(), Instant::now());
+
         set_simulated_time(Duration::from_secs(5), -2_000_000_000);
         assert_eq!(
             date.elapsed().unwrap(),
@@ -70,6 +84,7 @@ fn clocks_follow_runtime_or_set_time() {
             "the skew should not affect the monotonic clock"
         );
     });
+
     drop(simulation);
     let real = Instant::now();
     std::thread::sleep(Duration::from_millis(2));
@@ -91,6 +106,7 @@ fn spawned_threads_are_counted_and_use_real_time() {
     let _simulation = start_interposition(7).unwrap();
     let real_time = std::thread::spawn(SystemTime::now).join().unwrap();
     without_interposition(|| std::thread::spawn(|| ()).join()).unwrap();
+
     assert_eq!(
         spawned_thread_count(),
         1,

@@ -20,7 +20,8 @@ impl AttemptId {
 
     /// Unpacks a message number. Returns `None` if it belongs to a message between nodes.
     pub fn from_message_number(number: u64) -> Option<AttemptId> {
-        let (operation, attempt) = ((number >> 32) as u32, number as u32);
+        let operation = (number >> 32) as u32;
+        let attempt = number as u32;
         (operation > 0).then_some(AttemptId { operation, attempt })
     }
 }

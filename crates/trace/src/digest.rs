@@ -39,6 +39,7 @@ impl<'de> de::Deserialize<'de> for Digest {
         if text.len() != 32 {
             return Err(de::Error::custom("expected a digest of 32 hexadecimal digits"));
         }
+
         u128::from_str_radix(&text, 16).map(Digest).map_err(de::Error::custom)
     }
 }
@@ -68,12 +69,15 @@ impl DigestHasher {
     /// # Panics
     /// Panics if postcard cannot encode `value`.
     pub fn add<T: Serialize + ?Sized>(&mut self, value: &T) {
+        // The length is known only after encoding, so room is left for it.
         let length_at = self.pending.len();
         let value_at = length_at + size_of::<u64>();
         self.pending.resize(value_at, 0);
         self.pending = postcard_encoding::append(value, std::mem::take(&mut self.pending));
+
         let length = (self.pending.len() - value_at) as u64;
         self.pending[length_at..value_at].copy_from_slice(&length.to_le_bytes());
+
         if self.pending.len() >= CHUNK_BYTES {
             self.hash.update(&self.pending);
             self.pending.clear();
@@ -94,8 +98,9 @@ impl DigestHasher {
 /// Returns an error if the file cannot be read.
 pub fn compute_file(path: &Path) -> io::Result<Digest> {
     // An executable can be larger than the memory of a whole run, so it is not read at once.
+    let mut reader = BufReader::with_capacity(1 << 18, File::open(path)?);
     let mut hasher = Xxh3::new();
-    io::copy(&mut BufReader::with_capacity(1 << 18, File::open(path)?), &mut hasher)?;
+    io::copy(&mut reader, &mut hasher)?;
     Ok(Digest(hasher.digest128()))
 }
 
@@ -116,12 +121,15 @@ mod tests {
     #[test]
     fn digest_is_stable_and_length_prefixed() {
         assert_eq!(compute(&(1u32, "a")).to_string(), "3790961cd1b9fbc05fe57858c0cebe95");
+
         let mut split = DigestHasher::default();
         split.add("ab");
         split.add("c");
+
         let mut other = DigestHasher::default();
         other.add("a");
         other.add("bc");
+
         assert_ne!(split.finish(), other.finish());
     }
 

@@ -20,12 +20,12 @@ impl EventLabels {
     pub fn add(&mut self, event: (HostId, u32), label: &str) {
         let label: String = label.chars().take(MAX_LABEL_CHARS).collect();
         let existing = self.labels.iter().position(|existing| *existing == label);
-        let index = existing.unwrap_or_else(|| {
-            if self.labels.len() < MAX_LABELS {
-                self.labels.push(label);
-            }
-            self.labels.len() - 1
-        });
+        if existing.is_none() && self.labels.len() < MAX_LABELS {
+            self.labels.push(label);
+        }
+
+        // Beyond the limit, a new label is replaced by the last one that fitted.
+        let index = existing.unwrap_or(self.labels.len() - 1);
         self.by_event.insert(event, index as u16);
     }
 

@@ -84,18 +84,22 @@ impl Trace {
     /// Events can be out of order only within a simulator step, so the events of each step are sorted separately.
     /// Sorting the whole trace at once took about 8% of the run time.
     pub fn sort(&mut self) {
-        let latest = |latest_ns: &mut u64, event: &Event| {
-            let before_ns = *latest_ns;
-            *latest_ns = before_ns.max(event.t_ns);
-            Some(before_ns)
-        };
-        let latest_before: Vec<u64> = self.events.iter().scan(0, latest).collect();
-        let (mut end, mut earliest_ns) = (self.events.len(), u64::MAX);
-        for at in (0..end).rev() {
-            earliest_ns = earliest_ns.min(self.events[at].t_ns);
-            if at == 0 || latest_before[at] < earliest_ns {
-                self.events[at..end].sort_by_key(|event| (event.t_ns, event.host, event.seq));
-                (end, earliest_ns) = (at, u64::MAX);
+        let mut latest_before_ns = Vec::with_capacity(self.events.len());
+        let mut latest_ns = 0;
+        for event in &self.events {
+            latest_before_ns.push(latest_ns);
+            latest_ns = latest_ns.max(event.t_ns);
+        }
+
+        // Going backwards, a range can be sorted by itself once it is later than all events that precede it.
+        let mut end = self.events.len();
+        let mut earliest_ns = u64::MAX;
+        for start in (0..self.events.len()).rev() {
+            earliest_ns = earliest_ns.min(self.events[start].t_ns);
+            if start == 0 || latest_before_ns[start] < earliest_ns {
+                self.events[start..end].sort_by_key(|event| (event.t_ns, event.host, event.seq));
+                end = start;
+                earliest_ns = u64::MAX;
             }
         }
     }
@@ -119,13 +123,15 @@ mod tests {
     proptest! {
         #[test]
         fn sort_yields_canonical_order(events in prop::collection::vec((0..20u64, 0..4u16), 0..60)) {
-            let event = |(seq, (t_ns, host)): (usize, (u64, u16))| {
-                Event { t_ns, host: HostId(host), seq: seq as u32, kind: EventKind::Start }
-            };
-            let mut trace = Trace { events: events.into_iter().enumerate().map(event).collect(), ..Trace::default() };
+            let mut trace = Trace::default();
+            for (seq, (t_ns, host)) in (0..).zip(events) {
+                trace.events.push(Event { t_ns, host: HostId(host), seq, kind: EventKind::Start });
+            }
             let mut expected = trace.events.clone();
             expected.sort_by_key(|event| (event.t_ns, event.host, event.seq));
+
             trace.sort();
+
             prop_assert_eq!(trace.events, expected);
         }
     }

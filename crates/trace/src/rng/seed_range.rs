@@ -14,6 +14,9 @@ pub const SEED_ENV_VAR: &str = "SCHISM_SEED";
 /// The environment variable that selects a range or count of seeds.
 pub const SEEDS_ENV_VAR: &str = "SCHISM_SEEDS";
 
+/// The number of hexadecimal digits in a git SHA.
+const SHA_DIGITS: usize = 40;
+
 /// An error from parsing a seed or a seed range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SeedError {
@@ -40,10 +43,12 @@ pub enum SeedError {
 pub fn parse_seed(text: &str) -> Result<u64, SeedError> {
     let invalid = || SeedError::Seed(text.to_string());
     let trimmed = text.trim();
+
     // Check the length first: a SHA may consist of decimal digits only, but no `u64` has 40 digits.
-    if trimmed.len() == 40 && trimmed.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+    if trimmed.len() == SHA_DIGITS && trimmed.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return u64::from_str_radix(&trimmed[..16], 16).map_err(|_| invalid());
     }
+
     let (digits, radix) = match trimmed.strip_prefix("0x").or_else(|| trimmed.strip_prefix("0X")) {
         Some(digits) => (digits, 16),
         None => (trimmed, 10),
@@ -52,6 +57,7 @@ pub fn parse_seed(text: &str) -> Result<u64, SeedError> {
     if !digits.starts_with(|first: char| first.is_digit(radix)) {
         return Err(invalid());
     }
+
     u64::from_str_radix(&digits.replace('_', ""), radix).map_err(|_| invalid())
 }
 
@@ -109,7 +115,11 @@ impl SeedRange {
             // No half-open range contains `u64::MAX`, so that seed is rejected. It is unlikely to occur in practice.
             return SeedRange::new(start, start.saturating_add(1)).ok_or_else(|| SeedError::Empty(text.to_string()));
         }
-        seed_range.map_or(Ok(SeedRange::with_count(default)), str::parse)
+
+        match seed_range {
+            Some(text) => text.parse(),
+            None => Ok(SeedRange::with_count(default)),
+        }
     }
 }
 
@@ -124,7 +134,11 @@ pub struct SeedShard {
 
 /// An error from parsing a shard.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{}` is not a shard: expected INDEX/COUNT with 1 <= INDEX <= COUNT <= {}, such as 3/8", .0, SeedShard::MAX_COUNT)]
+#[error(
+    "`{}` is not a shard: expected INDEX/COUNT with 1 <= INDEX <= COUNT <= {}, such as 3/8",
+    .0,
+    SeedShard::MAX_COUNT
+)]
 pub struct ShardError(String);
 
 impl SeedShard {
@@ -158,6 +172,7 @@ impl FromStr for SeedShard {
         let invalid = || ShardError(text.to_string());
         let (index, of) = text.split_once('/').ok_or_else(invalid)?;
         let number = |text: &str| text.trim().parse::<u64>().map_err(|_| invalid());
+
         let shard = SeedShard {
             index: number(index)?,
             of: number(of)?,
@@ -185,32 +200,37 @@ impl FromStr for SeedRange {
     type Err = SeedError;
 
     fn from_str(text: &str) -> Result<SeedRange, SeedError> {
-        let seed = |part: &str| parse_seed(part).map_err(|_| SeedError::Range(text.to_string()));
-        let empty = || SeedError::Empty(text.to_string());
-        if let Some((start, count)) = text.split_once('+') {
-            let (start, count) = (seed(start)?, seed(count)?);
-            let end = start
-                .checked_add(count)
-                .ok_or_else(|| SeedError::Range(text.to_string()))?;
-            return SeedRange::new(start, end).ok_or_else(empty);
-        }
-        match text.split_once("..") {
-            Some((start, end)) => {
-                let start = seed(start)?;
-                let end = match end.strip_prefix('=') {
-                    Some(last) => seed(last)?
-                        .checked_add(1)
-                        .ok_or_else(|| SeedError::Range(text.to_string()))?,
-                    None => seed(end)?,
-                };
-                SeedRange::new(start, end).ok_or_else(empty)
-            }
-            // Reject a bare SHA. Read as a count, it would request about 10^18 runs, so the user probably meant a
-            // single seed.
-            None if text.trim().len() == 40 => Err(SeedError::Range(text.to_string())),
-            None => SeedRange::new(0, seed(text)?).ok_or_else(empty),
-        }
+        let range = parse_range(text).ok_or_else(|| SeedError::Range(text.to_string()))?;
+        SeedRange::new(range.start, range.end).ok_or_else(|| SeedError::Empty(text.to_string()))
     }
+}
+
+/// Parses a range of seeds, which may be empty. Returns `None` if it is malformed or its end overflows.
+fn parse_range(text: &str) -> Option<Range<u64>> {
+    let seed = |part: &str| parse_seed(part).ok();
+
+    if let Some((start, count)) = text.split_once('+') {
+        let start = seed(start)?;
+        let end = start.checked_add(seed(count)?)?;
+        return Some(start..end);
+    }
+
+    if let Some((start, end)) = text.split_once("..") {
+        let start = seed(start)?;
+        let end = match end.strip_prefix('=') {
+            Some(last) => seed(last)?.checked_add(1)?,
+            None => seed(end)?,
+        };
+        return Some(start..end);
+    }
+
+    // Reject a bare SHA. Read as a count, it would request about 10^18 runs, so the user probably meant a
+    // single seed.
+    if text.trim().len() == SHA_DIGITS {
+        return None;
+    }
+
+    Some(0..seed(text)?)
 }
 
 impl fmt::Display for SeedRange {
@@ -253,6 +273,7 @@ mod tests {
         ] {
             assert_eq!(parse_seed(text), Err(SeedError::Seed(text.to_string())), "{text}");
         }
+
         let forty_multibyte = "é".repeat(20);
         assert!(parse_seed(&forty_multibyte).is_err(), "40 bytes, not 40 digits");
     }
@@ -281,6 +302,7 @@ mod tests {
                 "{text}"
             );
         }
+
         for text in [
             "..",
             "1..",
@@ -319,17 +341,18 @@ mod tests {
             let parts: Vec<SeedRange> = (1..=of)
                 .filter_map(|index| SeedShard { index, of }.select_seeds(all_seeds))
                 .collect();
-            assert_eq!(
-                (parts[0].start, parts.last().unwrap().end),
-                (all_seeds.start, all_seeds.end)
-            );
+
+            assert_eq!(parts[0].start, all_seeds.start);
+            assert_eq!(parts.last().unwrap().end, all_seeds.end);
             assert!(parts.windows(2).all(|pair| pair[0].end == pair[1].start), "{parts:?}");
+
             let sizes: Vec<u64> = parts.iter().map(SeedRange::count).collect();
             assert!(
                 sizes.iter().max().unwrap() - sizes.iter().min().unwrap() <= 1,
                 "{sizes:?}"
             );
         }
+
         assert_eq!("3/8".parse(), Ok(SeedShard { index: 3, of: 8 }));
         for text in ["0/8", "9/8", "3", "/8", "3/", "a/b", "-1/2"] {
             assert_eq!(text.parse::<SeedShard>(), Err(ShardError(text.to_string())), "{text}");
