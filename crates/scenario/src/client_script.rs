@@ -28,10 +28,12 @@ pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_
     if workload.sale {
         return generate_sale(workload, client_sites, until_ms, &mut stream);
     }
+
     let start_us = workload.start_ms * 1000;
     let window_us = (until_ms * 1000).saturating_sub(start_us);
     let operations = u64::from(workload.operations);
     let slot_start = |index: u64| start_us + window_us * index / operations;
+
     let mut turns: Vec<u32> = Vec::new();
     let mut remaining_keys: Vec<Vec<u32>> = vec![Vec::new(); clients as usize];
     let mut script = Vec::with_capacity(workload.operations as usize);
@@ -41,14 +43,18 @@ pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_
             turns.shuffle(&mut stream);
         }
         let client = turns.pop().expect("there is at least one client");
+
         let keys = &mut remaining_keys[client as usize];
         if keys.is_empty() {
             keys.extend(0..workload.keys - workload.clients.cold_keys);
             keys.shuffle(&mut stream);
         }
         let key = Key(keys.pop().expect("there is at least one key"));
-        let (from_us, to_us) = (slot_start(u64::from(index)), slot_start(u64::from(index) + 1));
+
+        let from_us = slot_start(u64::from(index));
+        let to_us = slot_start(u64::from(index) + 1);
         let at_us = from_us + rng::scale_below(stream.next_u64(), to_us - from_us);
+
         let id = index + 1;
         let op = choose_operation(workload, key, u64::from(id), stream.next_u64());
         script.push(ScriptedOp {
@@ -67,80 +73,140 @@ pub fn generate_script(workload: &WorkloadConfig, client_sites: &[usize], until_
 pub(super) fn apply_behaviour(
     script: &mut Vec<ScriptedOp>,
     workload: &WorkloadConfig,
-    [nodes, clients]: [u32; 2],
+    nodes: u32,
+    clients: u32,
     seed: u64,
 ) {
-    let ClientBehaviour {
-        read_only,
-        pinned,
-        burst,
-        spread_bursts,
-        quiet_ms,
-        chained_cas,
-        cold_keys,
-    } = workload.clients;
-    let latest_start_us = script
-        .last()
-        .map_or(0, |last| last.at_us)
-        .saturating_sub(quiet_ms * 1000);
-    let is_quiet = |op: &ScriptedOp| {
-        let from_us = rng::scale_below(rng::hash(seed, &[op.client.into()]), latest_start_us + 1);
-        (from_us..from_us + quiet_ms * 1000).contains(&op.at_us)
+    let behaviour = &workload.clients;
+    let end_us = script.last().map_or(0, |last| last.at_us);
+    let mut rewriter = BurstRewriter {
+        workload,
+        nodes,
+        writers: clients.saturating_sub(behaviour.read_only),
+        seed,
+        end_us,
+        values: BTreeMap::new(),
+        cold_turn: 0,
     };
-    // The value that each key has if the operations take effect in the order of the script.
-    let mut values: BTreeMap<Key, Option<u64>> = BTreeMap::new();
-    let mut cold_turns = 0..;
-    for (burst, number) in script.chunks_mut(burst.max(1) as usize).zip(1..) {
-        if cold_keys > 0 && number % COLD_INTERVAL == 0 {
-            for (op, turn) in burst.iter_mut().zip(&mut cold_turns) {
-                let is_writer = op.client < clients.saturating_sub(read_only);
-                let cold = cold_operation(workload, turn, op.id.into(), seed);
-                op.op = if is_writer { cold } else { Op::Get { key: cold.key() } };
-            }
-            continue;
+
+    let burst_size = behaviour.burst.max(1) as usize;
+    for (index, burst) in script.chunks_mut(burst_size).enumerate() {
+        let is_cold = behaviour.cold_keys > 0 && (index as u32 + 1).is_multiple_of(COLD_INTERVAL);
+        if is_cold {
+            rewriter.rewrite_cold(burst);
+        } else {
+            compress_burst(burst, BURST_COMPRESSIONS[index % BURST_COMPRESSIONS.len()]);
+            rewriter.rewrite_hot(burst);
         }
-        let compression = BURST_COMPRESSIONS[(number - 1) as usize % BURST_COMPRESSIONS.len()];
-        let start_us = burst[0].at_us;
-        let keys = burst
-            .iter()
-            .map(|op| if spread_bursts { op.op.key() } else { burst[0].op.key() });
-        let before = Vec::from_iter(keys.map(|key| (key, values.get(&key).copied().flatten())));
-        for (op, (key, expected)) in burst.iter_mut().zip(before) {
-            let value = values.entry(key).or_default();
-            op.at_us = start_us + (op.at_us - start_us) / compression;
-            op.node = (op.client < pinned).then_some(HostId((op.client % nodes) as u16 + 1));
-            op.op = match op.op {
-                _ if op.client >= clients.saturating_sub(read_only) => Op::Get { key },
-                Op::Cas { new, .. } => Op::Cas {
-                    key,
-                    expected: expected.filter(|_| chained_cas),
-                    new,
-                },
-                other => other.with_key(key),
-            };
-            op.fixed_expectation |= chained_cas && matches!(op.op, Op::Cas { .. });
-            if op.op.is_write() && !is_quiet(op) && (!op.fixed_expectation || *value == expected) {
-                *value = op.op.written_value();
+    }
+
+    script.retain(|op| !rewriter.is_in_quiet_period(op));
+}
+
+/// Divides the intervals between the operations of `burst` by `factor`.
+fn compress_burst(burst: &mut [ScriptedOp], factor: u64) {
+    let start_us = burst[0].at_us;
+    for op in burst {
+        op.at_us = start_us + (op.at_us - start_us) / factor;
+    }
+}
+
+/// The state of applying the behaviour of clients to the consecutive bursts of a script.
+struct BurstRewriter<'a> {
+    workload: &'a WorkloadConfig,
+    nodes: u32,
+    /// The number of clients that may write. They have the lowest numbers.
+    writers: u32,
+    seed: u64,
+    /// The time of the last operation of the generated script.
+    end_us: u64,
+    /// The value that each key has if the operations take effect in the order of the script.
+    values: BTreeMap<Key, Option<u64>>,
+    /// The number of operations on cold keys so far.
+    cold_turn: u32,
+}
+
+impl BurstRewriter<'_> {
+    /// Replaces the operations of `burst` with the next ones on the cold keys.
+    fn rewrite_cold(&mut self, burst: &mut [ScriptedOp]) {
+        for op in burst {
+            let cold = cold_operation(self.workload, self.cold_turn, op.id.into(), self.seed);
+            self.cold_turn += 1;
+
+            let is_writer = op.client < self.writers;
+            op.op = if is_writer { cold } else { Op::Get { key: cold.key() } };
+        }
+    }
+
+    /// Sets the keys, the nodes and the expected values of a burst on keys that are not cold.
+    fn rewrite_hot(&mut self, burst: &mut [ScriptedOp]) {
+        if !self.workload.clients.spread_bursts {
+            let key = burst[0].op.key();
+            for op in burst.iter_mut() {
+                op.op = op.op.with_key(key);
+            }
+        }
+
+        // Every chained CAS expects the value from before its burst, so those on one key race.
+        let values_before: Vec<Option<u64>> = burst.iter().map(|op| self.value(op.op.key())).collect();
+        for (op, expected) in burst.iter_mut().zip(values_before) {
+            self.adapt_to_client(op, expected);
+
+            let key = op.op.key();
+            let can_succeed = !op.fixed_expectation || self.value(key) == expected;
+            if op.op.is_write() && can_succeed && !self.is_in_quiet_period(op) {
+                self.values.insert(key, op.op.written_value());
             }
         }
     }
-    script.retain(|op| !is_quiet(op));
+
+    /// Applies `pinned`, `read_only` and `chained_cas` to `op`. A chained CAS expects `current_value`.
+    fn adapt_to_client(&self, op: &mut ScriptedOp, current_value: Option<u64>) {
+        let ClientBehaviour {
+            pinned, chained_cas, ..
+        } = self.workload.clients;
+
+        let own_node = HostId((op.client % self.nodes) as u16 + 1);
+        op.node = (op.client < pinned).then_some(own_node);
+
+        if op.client >= self.writers {
+            op.op = Op::Get { key: op.op.key() };
+        } else if let Op::Cas { expected, .. } = &mut op.op {
+            *expected = if chained_cas { current_value } else { None };
+            op.fixed_expectation |= chained_cas;
+        }
+    }
+
+    fn value(&self, key: Key) -> Option<u64> {
+        self.values.get(&key).copied().flatten()
+    }
+
+    /// Returns `true` if `op` is due in the random period in which its client sends nothing.
+    fn is_in_quiet_period(&self, op: &ScriptedOp) -> bool {
+        let quiet_us = self.workload.clients.quiet_ms * 1000;
+        let latest_start_us = self.end_us.saturating_sub(quiet_us);
+        let from_us = rng::scale_below(rng::hash(self.seed, &[op.client.into()]), latest_start_us + 1);
+        (from_us..from_us + quiet_us).contains(&op.at_us)
+    }
 }
 
 /// Returns the operation with the number `turn` among those on the cold keys, which take turns. Each key is put in the
 /// first round, and deleted or put again in a random later one.
 fn cold_operation(workload: &WorkloadConfig, turn: u32, value: u64, seed: u64) -> Op {
     let count = workload.clients.cold_keys;
-    let (key, round) = (Key(workload.keys - count + turn % count), u64::from(turn / count));
+    let key = Key(workload.keys - count + turn % count);
+    let round = u64::from(turn / count);
+
     let rounds = u64::from(workload.operations / COLD_INTERVAL / count);
-    let second = 1 + rng::scale_below(
-        rng::hash(seed, &[key.0.into(), rounds]),
-        rounds.saturating_sub(2).max(1),
-    );
-    match round {
-        _ if round == second && workload.delete > 0 => Op::Delete { key },
-        _ if round == second || round == 0 => Op::Put { key, value },
-        _ => Op::Get { key },
+    let random = rng::hash(seed, &[key.0.into(), rounds]);
+    let second_write_round = 1 + rng::scale_below(random, rounds.saturating_sub(2).max(1));
+
+    if round == second_write_round && workload.delete > 0 {
+        Op::Delete { key }
+    } else if round == second_write_round || round == 0 {
+        Op::Put { key, value }
+    } else {
+        Op::Get { key }
     }
 }
 
@@ -148,16 +214,15 @@ impl TimedOp {
     /// Converts the operation at `index` in its list. Returns the name of the field that is invalid, if one is.
     pub(super) fn to_scripted(&self, index: usize) -> Result<ScriptedOp, &'static str> {
         let (op, fixed_expectation) = parse_operation(&self.op).ok_or("op")?;
-        let node = self
-            .node
-            .as_deref()
-            .map(|name| parse_node(name).ok_or("node"))
-            .transpose()?;
-        let (id, at_us) = (index as u32 + 1, self.at_ms.saturating_mul(1000));
+        let node = match &self.node {
+            Some(name) => Some(parse_node(name).ok_or("node")?),
+            None => None,
+        };
+
         Ok(ScriptedOp {
-            id,
+            id: index as u32 + 1,
             client: self.client,
-            at_us,
+            at_us: self.at_ms.saturating_mul(1000),
             op,
             fixed_expectation,
             node,
@@ -174,36 +239,39 @@ fn generate_sale(
     stream: &mut impl Rng,
 ) -> Vec<ScriptedOp> {
     let mut clients_by_site: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
-    client_sites
-        .iter()
-        .zip(0..)
-        .for_each(|(site, client)| clients_by_site.entry(*site).or_default().push(client));
+    for (client, site) in (0..).zip(client_sites) {
+        clients_by_site.entry(*site).or_default().push(client);
+    }
     let clients_by_site: Vec<Vec<u32>> = clients_by_site.into_values().collect();
+    let sites = clients_by_site.len();
+
     let start_us = workload.start_ms * 1000;
     let slot_us = (until_ms * 1000).saturating_sub(start_us) / u64::from(workload.keys);
     // Send all requests in the first half of the seat's slot, leaving the second half for responses.
-    let turn_us = (slot_us / 2 / clients_by_site.len() as u64).max(1);
+    let turn_us = (slot_us / 2 / sites as u64).max(1);
+
     let mut script = Vec::new();
     for seat in 0..workload.keys {
-        let from_first = clients_by_site
-            .iter()
-            .cycle()
-            .skip(seat as usize % clients_by_site.len());
-        for (turn, clients) in (0..).zip(from_first.take(clients_by_site.len())) {
+        let slot_start_us = start_us + u64::from(seat) * slot_us;
+        for turn in 0..sites {
+            let clients = &clients_by_site[(seat as usize + turn) % sites];
             let client = clients[seat as usize % clients.len()];
-            let at_us =
-                start_us + u64::from(seat) * slot_us + turn * turn_us + rng::scale_below(stream.next_u64(), turn_us);
+
+            let jitter_us = rng::scale_below(stream.next_u64(), turn_us);
+            let at_us = slot_start_us + turn as u64 * turn_us + jitter_us;
             script.push(ScriptedOp::purchase(script.len() as u32 + 1, client, at_us, Key(seat)));
         }
     }
     script
 }
 
+/// Maps `random` to a kind of operation, in proportion to the weights of `workload`.
 fn choose_operation(workload: &WorkloadConfig, key: Key, value: u64, random: u64) -> Op {
-    let WorkloadConfig {
-        get, put, delete, cas, ..
-    } = *workload;
-    let [get, put, delete, cas] = [get, put, delete, cas].map(u64::from);
+    let get = u64::from(workload.get);
+    let put = u64::from(workload.put);
+    let delete = u64::from(workload.delete);
+    let cas = u64::from(workload.cas);
+
     let sample = rng::scale_below(random, get + put + delete + cas);
     if sample < get {
         Op::Get { key }
@@ -247,23 +315,30 @@ mod tests {
         sale: false,
     };
 
+    #[track_caller]
+    fn assert_ordered(script: &[ScriptedOp]) {
+        for pair in script.windows(2) {
+            assert_eq!(pair[0].id + 1, pair[1].id);
+            assert!(pair[0].at_us <= pair[1].at_us);
+        }
+    }
+
     #[test]
     fn script_is_ordered_unique_and_fair() {
         let script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
+
         assert_eq!(script.len(), 997);
-        assert!(
-            script
-                .windows(2)
-                .all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us)
-        );
+        assert_ordered(&script);
         assert!(script.iter().all(|op| (2_000_000..30_000_000).contains(&op.at_us)));
+
         let values: Vec<u64> = script.iter().filter_map(|op| op.op.written_value()).collect();
         assert_eq!(values.iter().collect::<BTreeSet<_>>().len(), values.len());
         assert!(!values.contains(&0));
+
         let mut by_client: BTreeMap<u32, Vec<&ScriptedOp>> = BTreeMap::new();
-        script
-            .iter()
-            .for_each(|op| by_client.entry(op.client).or_default().push(op));
+        for op in &script {
+            by_client.entry(op.client).or_default().push(op);
+        }
         assert_eq!(by_client.len(), 6);
         for ops in by_client.values() {
             assert!(
@@ -271,96 +346,80 @@ mod tests {
                 "round-robin is fair, got {}",
                 ops.len()
             );
-            assert_eq!(
-                ops.iter().map(|op| op.op.key()).collect::<BTreeSet<_>>().len(),
-                7,
-                "every client uses all keys"
-            );
+            let keys: BTreeSet<Key> = ops.iter().map(|op| op.op.key()).collect();
+            assert_eq!(keys.len(), 7, "every client uses all keys");
         }
     }
 
     #[test]
     fn operation_mix_follows_weights() {
-        let script = generate_script(
-            &WorkloadConfig {
-                operations: 10_000,
-                ..WORKLOAD
-            },
-            &[0; 6],
-            30_000,
-            11,
-        );
+        let workload = WorkloadConfig {
+            operations: 10_000,
+            ..WORKLOAD
+        };
+        let script = generate_script(&workload, &[0; 6], 30_000, 11);
+
         let count = |wanted: fn(&Op) -> bool| script.iter().filter(|op| wanted(&op.op)).count();
         assert!((3_800..4_200).contains(&count(|op| matches!(op, Op::Get { .. }))));
         assert!((2_800..3_200).contains(&count(|op| matches!(op, Op::Put { .. }))));
         assert!((900..1_100).contains(&count(|op| matches!(op, Op::Delete { .. }))));
         assert!((1_850..2_150).contains(&count(|op| matches!(op, Op::Cas { .. }))));
-        let only = |get, put, delete, cas| WorkloadConfig {
-            get,
-            put,
-            delete,
-            cas,
+
+        let only_cas = WorkloadConfig {
+            get: 0,
+            put: 0,
+            delete: 0,
+            cas: 1,
             ..WORKLOAD
         };
-        let script = generate_script(&only(0, 0, 0, 1), &[0; 2], 30_000, 1);
-        assert!(
-            script
-                .iter()
-                .all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && !op.fixed_expectation)
-        );
+        for op in generate_script(&only_cas, &[0; 2], 30_000, 1) {
+            assert!(matches!(op.op, Op::Cas { expected: None, .. }));
+            assert!(!op.fixed_expectation);
+        }
     }
 
     #[test]
     fn scheduled_times_are_spread_evenly() {
-        let script = generate_script(
-            &WorkloadConfig {
-                operations: 1000,
-                ..WORKLOAD
-            },
-            &[0; 3],
-            12_000,
-            5,
-        );
-        for (second, expected) in (2..12).map(|second| (second, 100)) {
+        let workload = WorkloadConfig {
+            operations: 1000,
+            ..WORKLOAD
+        };
+        let script = generate_script(&workload, &[0; 3], 12_000, 5);
+
+        for second in 2..12 {
             let scheduled = script.iter().filter(|op| op.at_us / 1_000_000 == second).count();
-            assert_eq!(scheduled, expected, "second {second}");
+            assert_eq!(scheduled, 100, "second {second}");
         }
     }
 
     #[test]
     fn sale_requests_each_seat_from_every_site_in_order() {
-        let script = generate_script(
-            &WorkloadConfig {
-                sale: true,
-                keys: 5,
-                ..WORKLOAD
-            },
-            &[0, 0, 2],
-            12_000,
-            1,
-        );
+        let workload = WorkloadConfig {
+            sale: true,
+            keys: 5,
+            ..WORKLOAD
+        };
+        let script = generate_script(&workload, &[0, 0, 2], 12_000, 1);
+
         let seats: Vec<u32> = script.iter().map(|op| op.op.key().0).collect();
         assert_eq!(seats, [0, 0, 1, 1, 2, 2, 3, 3, 4, 4]);
-        assert!(
-            script
-                .windows(2)
-                .all(|pair| pair[0].id + 1 == pair[1].id && pair[0].at_us <= pair[1].at_us)
-        );
+        assert_ordered(&script);
+
         for pair in script.chunks(2) {
             assert_eq!(
                 pair.iter().filter(|op| op.client == 2).count(),
                 1,
                 "one buyer at each site"
             );
-            assert!(
-                pair.iter()
-                    .all(|op| matches!(op.op, Op::Cas { expected: None, .. }) && op.fixed_expectation)
-            );
+        }
+        for op in &script {
+            assert!(matches!(op.op, Op::Cas { expected: None, .. }));
+            assert!(op.fixed_expectation);
         }
     }
 
-    #[test]
-    fn clients_behave_as_configured() {
+    /// Returns a script for three nodes and six clients, with bursts of three operations.
+    fn script_with_behaviour() -> Vec<ScriptedOp> {
         let mut script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
         let clients = ClientBehaviour {
             read_only: 2,
@@ -370,10 +429,19 @@ mod tests {
             chained_cas: true,
             ..WORKLOAD.clients
         };
-        apply_behaviour(&mut script, &WorkloadConfig { clients, ..WORKLOAD }, [3, 6], 11);
-        let (mut values, mut races) = (BTreeMap::new(), 0);
+        apply_behaviour(&mut script, &WorkloadConfig { clients, ..WORKLOAD }, 3, 6, 11);
+        script
+    }
+
+    #[test]
+    fn operations_of_a_burst_race_on_one_key() {
+        let script = script_with_behaviour();
+
+        let mut values = BTreeMap::new();
+        let mut races = 0;
         for burst in script.chunk_by(|a, b| (a.id - 1) / 3 == (b.id - 1) / 3) {
             assert!(burst.iter().all(|op| op.op.key() == burst[0].op.key()));
+
             let value: &mut Option<u64> = values.entry(burst[0].op.key()).or_default();
             let before = *value;
             for write in burst.iter().map(|op| op.op).filter(Op::is_write) {
@@ -385,23 +453,30 @@ mod tests {
             }
         }
         assert!(races > 0);
+
+        let most_simultaneous = script.chunk_by(|a, b| a.at_us == b.at_us).map(<[_]>::len).max();
+        assert_eq!(most_simultaneous, Some(3));
+    }
+
+    #[test]
+    fn clients_behave_as_configured() {
+        let script = script_with_behaviour();
+
         for client in 0..6 {
             let ops: Vec<_> = script.iter().filter(|op| op.client == client).collect();
             assert_eq!(ops.iter().any(|op| op.op.is_write()), client < 4);
-            assert!(
-                ops.iter()
-                    .all(|op| op.node == [1, 2, 3, 1].get(client as usize).map(|node| HostId(*node)))
-            );
-            let times = Vec::from_iter([0].into_iter().chain(ops.iter().map(|op| op.at_us)).chain([30_000_000]));
+
+            let pinned_node = [1, 2, 3, 1].get(client as usize).copied().map(HostId);
+            assert!(ops.iter().all(|op| op.node == pinned_node));
+
+            let mut times = vec![0];
+            times.extend(ops.iter().map(|op| op.at_us));
+            times.push(30_000_000);
             assert!(
                 times.windows(2).any(|pair| pair[1] - pair[0] >= 9_000_000),
                 "client {client} is never quiet"
             );
         }
-        assert_eq!(
-            script.chunk_by(|a, b| a.at_us == b.at_us).map(<[_]>::len).max(),
-            Some(3)
-        );
     }
 
     #[test]
@@ -417,15 +492,16 @@ mod tests {
             ..WORKLOAD
         };
         let mut script = generate_script(&workload, &[0; 6], 30_000, 11);
-        apply_behaviour(&mut script, &workload, [3, 6], 11);
+        apply_behaviour(&mut script, &workload, 3, 6, 11);
+
         let mut deleted_at_s = BTreeSet::new();
         for key in (3..23).map(Key) {
-            let ops = Vec::from_iter(script.iter().filter(|op| op.op.key() == key));
-            let writes = Vec::from_iter(ops.iter().filter(|op| op.op.is_write()));
-            assert!(matches!(
-                Vec::from_iter(writes.iter().map(|op| op.op))[..],
-                [Op::Put { .. }, Op::Delete { .. }]
-            ));
+            let ops: Vec<_> = script.iter().filter(|op| op.op.key() == key).collect();
+            let writes: Vec<_> = ops.iter().filter(|op| op.op.is_write()).collect();
+
+            assert_eq!(writes.len(), 2);
+            assert!(matches!(writes[0].op, Op::Put { .. }));
+            assert!(matches!(writes[1].op, Op::Delete { .. }));
             assert_eq!(ops.last().unwrap().op, Op::Get { key });
             deleted_at_s.insert(writes[1].at_us / 1_000_000);
         }

@@ -45,10 +45,12 @@ coverage_points! {
     JointConfigDuringPartition = "joint_config_during_partition",
         "A joint configuration is in effect during a partition.";
     LearnerBySnapshot = "learner_by_snapshot", "A learner catches up from a snapshot.";
-    LeaderReplaced = "leader_replaced", "A different node takes over acknowledging writes from one that has not crashed.";
+    LeaderReplaced = "leader_replaced",
+        "A different node takes over acknowledging writes from one that has not crashed.";
     RequestToDeposedLeader = "request_to_deposed_leader",
         "A client sends a request to a deposed leader that has not heard from any other node since it was deposed.";
     CrashWithRequestInFlight = "crash_with_request_in_flight", "A node crashes with a client request in flight.";
     ResponseAfterTimeout = "response_after_timeout", "A response arrives after the client has timed out.";
-    PowerLostOnMajority = "power_lost_on_majority", "A majority of the nodes have used their disks and are without power.";
+    PowerLostOnMajority = "power_lost_on_majority",
+        "A majority of the nodes have used their disks and are without power.";
 }

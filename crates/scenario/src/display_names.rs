@@ -20,27 +20,35 @@ impl DisplayNames {
 
     /// Returns `text` with references such as `client 5` and `k2` replaced by their display names.
     pub fn substitute(&self, text: &str) -> String {
-        let number = |word: &str| word.parse::<usize>().ok();
         let mut output = String::with_capacity(text.len());
         let mut rest = text;
-        while let Some(first) = rest.chars().next() {
-            let is_word = |c: char| c.is_ascii_alphanumeric();
-            let (word, after) = rest.split_at(rest.find(|c| is_word(c) != is_word(first)).unwrap_or(rest.len()));
+        while let Some((token, after)) = split_first_token(rest) {
             rest = after;
-            let key = word
-                .strip_prefix('k')
-                .and_then(number)
-                .and_then(|key| self.keys.get(key));
-            let client = number(word)
-                .filter(|_| output.ends_with("client "))
-                .and_then(|client| self.clients.get(client));
-            if client.is_some() {
+
+            if let Some(key) = token.strip_prefix('k').and_then(|number| name_at(&self.keys, number)) {
+                output += key;
+            } else if output.ends_with("client ")
+                && let Some(client) = name_at(&self.clients, token)
+            {
                 output.truncate(output.len() - "client ".len());
+                output += client;
+            } else {
+                output += token;
             }
-            output += key.or(client).map_or(word, String::as_str);
         }
         output
     }
+}
+
+/// Splits `text` after its first word, or after the separators with which it starts. Returns `None` if it is empty.
+fn split_first_token(text: &str) -> Option<(&str, &str)> {
+    let is_word = text.chars().next()?.is_ascii_alphanumeric();
+    let end = text.find(|c: char| c.is_ascii_alphanumeric() != is_word);
+    Some(text.split_at(end.unwrap_or(text.len())))
+}
+
+fn name_at<'a>(names: &'a [String], number: &str) -> Option<&'a String> {
+    names.get(number.parse::<usize>().ok()?)
 }
 
 #[cfg(test)]
@@ -54,6 +62,7 @@ mod tests {
             keys: vec!["14A".into(), "14B".into()],
         };
         let message = "n1 acknowledged client 0's cas k1 absent->5 at 1.000 s, client 1 and client 10 saw k12";
+
         assert_eq!(
             names.substitute(message),
             "n1 acknowledged Ana's cas 14B absent->5 at 1.000 s, client 1 and client 10 saw k12"

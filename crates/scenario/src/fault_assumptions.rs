@@ -25,7 +25,7 @@ pub struct FaultAssumptions {
 impl Default for FaultAssumptions {
     fn default() -> FaultAssumptions {
         FaultAssumptions {
-            nodes: Vec::from_iter(1..=15),
+            nodes: (1..=15).collect(),
             excluded_faults: Vec::new(),
             tolerates_corruption: false,
             tolerates_disk_loss: false,

@@ -34,7 +34,7 @@ pub use coverage_points::CoveragePoint;
 pub use display_names::DisplayNames;
 pub use expectations::{AvailabilityBound, ExpectedSafety, KnownFailure, SweepTolerance, SystemExpectation};
 pub use fault_assumptions::FaultAssumptions;
-pub use file::{RunInput, ScenarioError, TomlDocument, normalize_line_endings, override_nemesis};
+pub use file::{NemesisOverrideError, RunInput, ScenarioError, TomlDocument, normalize_line_endings, override_nemesis};
 pub use generate::{
     DeclaredSystem, Generator, Measurement, MeasurementRun, Setting, SettingCoverage, SwarmConfig, SystemProfile,
 };

@@ -16,5 +16,8 @@ pub fn allowed_names_help(name: &str, names: Vec<&str>) -> String {
 pub fn similar_name<'a>(name: &str, names: &[&'a str]) -> Option<&'a str> {
     let distance = |candidate: &str| strsim::damerau_levenshtein(name, candidate);
     let nearest = names.iter().copied().min_by_key(|candidate| distance(candidate))?;
-    (distance(nearest) <= (nearest.len().max(name.len()) / 3).max(1)).then_some(nearest)
+
+    let length = nearest.len().max(name.len());
+    let max_edits = (length / 3).max(1);
+    (distance(nearest) <= max_edits).then_some(nearest)
 }

@@ -41,19 +41,13 @@ pub struct InputChanges {
 
 impl From<&ProgramInputs> for RecordedInputs {
     /// Hashes the files, and omits those that cannot be read.
-    fn from(
-        ProgramInputs {
-            programs,
-            files,
-            machine,
-        }: &ProgramInputs,
-    ) -> RecordedInputs {
+    fn from(inputs: &ProgramInputs) -> RecordedInputs {
         let entry = |path: &PathBuf| Some((path.display().to_string(), hash_file(path)?));
         RecordedInputs {
             test_executable: None,
-            programs: programs.iter().filter_map(entry).collect(),
-            files: files.difference(programs).filter_map(entry).collect(),
-            machine: machine.clone(),
+            programs: inputs.programs.iter().filter_map(entry).collect(),
+            files: inputs.files.difference(&inputs.programs).filter_map(entry).collect(),
+            machine: inputs.machine.clone(),
         }
     }
 }
@@ -71,63 +65,66 @@ impl RecordedInputs {
 
     /// Adds the files of `other`, and returns those that are new or have another hash.
     pub fn merge(&mut self, other: RecordedInputs) -> RecordedInputs {
-        let add = |known: &mut FileHashes, mut new: FileHashes| {
-            new.retain(|path, hash| known.insert(path.clone(), *hash) != Some(*hash));
-            new
-        };
-        let (programs, files) = (
-            add(&mut self.programs, other.programs),
-            add(&mut self.files, other.files),
-        );
         RecordedInputs {
-            programs,
-            files,
+            programs: merge_hashes(&mut self.programs, other.programs),
+            files: merge_hashes(&mut self.files, other.files),
             ..RecordedInputs::default()
         }
     }
 
     /// Compares these inputs with those of a replay. A file is identified by its name, so it may have moved.
     pub fn compare(&self, replayed: &RecordedInputs) -> InputChanges {
-        let mut added = Vec::from_iter(replayed.files_missing_from(self));
-        let (mut changes, mut unread) = (InputChanges::default(), Vec::new());
+        let mut descriptions = Vec::new();
+        let mut has_system_changed = false;
+        let mut only_recorded = Vec::new();
+        let mut only_replayed: Vec<&String> = replayed.files_missing_from(self).map(|(path, _)| path).collect();
+
         for (path, hash) in self.files_missing_from(replayed) {
-            let position = added.iter().position(|(other, _)| *other == path);
-            let position = position.or_else(|| added.iter().position(|(other, _)| has_same_name(other, path)));
-            let current = match position {
-                Some(position) => added.remove(position).0,
-                None if hash_file(Path::new(path)).is_some_and(|current| current != *hash) => path,
-                None => {
-                    unread.push(format!("the replay did not read {path}"));
-                    continue;
-                }
-            };
-            changes
-                .descriptions
-                .push(format!("{current} differs from the recorded file"));
-            changes.has_system_changed |= self.programs.contains_key(path);
+            let counterpart = take_counterpart(&mut only_replayed, path);
+            if counterpart.is_some() || differs_on_disk(path, *hash) {
+                let current = counterpart.unwrap_or(path);
+                descriptions.push(format!("{current} differs from the recorded file"));
+                has_system_changed |= self.programs.contains_key(path);
+            } else {
+                only_recorded.push(path);
+            }
         }
-        changes
-            .descriptions
-            .extend(self.machine.iter().filter_map(|(name, recorded)| {
-                let current = replayed.machine.get(name).filter(|current| *current != recorded)?;
-                Some(format!("{name} is {current}, but was {recorded}"))
-            }));
-        changes.descriptions.extend(unread);
-        changes.descriptions.extend(
-            added
-                .iter()
-                .map(|(path, _)| format!("the recorded run did not read {path}")),
-        );
-        if changes.descriptions.is_empty() {
-            let moved = replayed
-                .programs
-                .keys()
-                .filter(|path| !self.programs.contains_key(*path));
-            changes
-                .descriptions
-                .extend(moved.map(|path| format!("{path} was in another directory")));
+
+        descriptions.extend(self.describe_machine_changes(replayed));
+        for path in only_recorded {
+            descriptions.push(format!("the replay did not read {path}"));
         }
-        changes
+        for path in only_replayed {
+            descriptions.push(format!("the recorded run did not read {path}"));
+        }
+
+        if descriptions.is_empty() {
+            descriptions = self.describe_moved_programs(replayed);
+        }
+        InputChanges {
+            descriptions,
+            has_system_changed,
+        }
+    }
+
+    fn describe_machine_changes(&self, replayed: &RecordedInputs) -> Vec<String> {
+        let mut descriptions = Vec::new();
+        for (name, recorded) in &self.machine {
+            if let Some(current) = replayed.machine.get(name)
+                && current != recorded
+            {
+                descriptions.push(format!("{name} is {current}, but was {recorded}"));
+            }
+        }
+        descriptions
+    }
+
+    fn describe_moved_programs(&self, replayed: &RecordedInputs) -> Vec<String> {
+        let moved = replayed
+            .programs
+            .keys()
+            .filter(|path| !self.programs.contains_key(*path));
+        moved.map(|path| format!("{path} was in another directory")).collect()
     }
 
     /// Returns the files for which `other` has none with the same name and contents.
@@ -140,6 +137,24 @@ impl RecordedInputs {
     }
 }
 
+/// Adds `hashes` to `known`, and returns those that are new or have changed.
+fn merge_hashes(known: &mut FileHashes, mut hashes: FileHashes) -> FileHashes {
+    hashes.retain(|path, hash| known.get(path) != Some(hash));
+    known.extend(hashes.clone());
+    hashes
+}
+
+/// Removes and returns the one of `paths` that is `path`, or else the first that has the same file name.
+fn take_counterpart<'a>(paths: &mut Vec<&'a String>, path: &str) -> Option<&'a String> {
+    let same_path = paths.iter().position(|other| *other == path);
+    let index = same_path.or_else(|| paths.iter().position(|other| has_same_name(other, path)))?;
+    Some(paths.remove(index))
+}
+
+fn differs_on_disk(path: &str, recorded: Digest) -> bool {
+    hash_file(Path::new(path)).is_some_and(|current| current != recorded)
+}
+
 fn has_same_name(a: &str, b: &str) -> bool {
     Path::new(a).file_name() == Path::new(b).file_name()
 }
@@ -147,14 +162,13 @@ fn has_same_name(a: &str, b: &str) -> bool {
 /// Returns the hash of a regular file, unless it cannot be read. A file is read again only if it has been modified.
 pub fn hash_file(path: &Path) -> Option<Digest> {
     static CACHE: Mutex<BTreeMap<(PathBuf, SystemTime), Digest>> = Mutex::new(BTreeMap::new());
-    let key = (
-        path.to_owned(),
-        path.metadata()
-            .ok()
-            .filter(|metadata| metadata.is_file())?
-            .modified()
-            .ok()?,
-    );
+
+    let metadata = path.metadata().ok()?;
+    if !metadata.is_file() {
+        return None;
+    }
+
+    let key = (path.to_owned(), metadata.modified().ok()?);
     let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
     if !cache.contains_key(&key) {
         cache.insert(key.clone(), digest::compute_file(path).ok()?);
@@ -194,30 +208,30 @@ mod tests {
             &[("/old/libc.so", 3)],
             "6.1",
         );
-        let compare = |replayed| {
-            let InputChanges {
-                descriptions,
-                has_system_changed,
-            } = recorded.compare(&replayed);
-            (descriptions.join("; "), has_system_changed)
-        };
-        assert_eq!(compare(recorded.clone()), (String::new(), false));
+        assert_eq!(recorded.compare(&recorded), InputChanges::default());
+
         let elsewhere = inputs(
             &[("/bob/server", 1)],
             &[("/new/libc.so", 4), ("/new/extra.pth", 5)],
             "6.8",
         );
-        let expected = "/new/libc.so differs from the recorded file; kernel is 6.8, but was 6.1; the replay did not read \
-            /alice/recovery; the recorded run did not read /new/extra.pth";
-        assert_eq!(compare(elsewhere), (expected.to_owned(), false));
+        let changes = recorded.compare(&elsewhere);
+        let expected = [
+            "/new/libc.so differs from the recorded file",
+            "kernel is 6.8, but was 6.1",
+            "the replay did not read /alice/recovery",
+            "the recorded run did not read /new/extra.pth",
+        ];
+        assert_eq!(changes.descriptions, expected);
+        assert!(!changes.has_system_changed);
+
         let fixed = inputs(
             &[("/bob/server", 1), ("/bob/recovery", 6)],
             &[("/old/libc.so", 3)],
             "6.1",
         );
-        assert_eq!(
-            compare(fixed),
-            ("/bob/recovery differs from the recorded file".to_owned(), true)
-        );
+        let changes = recorded.compare(&fixed);
+        assert_eq!(changes.descriptions, ["/bob/recovery differs from the recorded file"]);
+        assert!(changes.has_system_changed);
     }
 }

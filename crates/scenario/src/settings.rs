@@ -221,11 +221,11 @@ impl RunSettings {
                 .site_index(host)
                 .map(|index| topology.sites[index].name.as_str())
         };
-        1_000_000
-            * match (name(a), name(b)) {
-                (Some(a), Some(b)) => self.latency.one_way_ms(a, b),
-                _ => self.latency.local_ms,
-            }
+        let latency_ms = match (name(a), name(b)) {
+            (Some(a), Some(b)) => self.latency.one_way_ms(a, b),
+            _ => self.latency.local_ms,
+        };
+        latency_ms * 1_000_000
     }
 
     /// Returns the time without contact after which a dual-primary site takes over the other site's keys, in

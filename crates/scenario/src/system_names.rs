@@ -19,7 +19,8 @@ pub fn is_program(name: &str) -> bool {
 
 /// Returns `true` if the system called `name` is a system file, which lists the programs to run.
 pub fn is_system_file(name: &str) -> bool {
-    split_parameters(name).0.ends_with(".toml") && !is_program(name)
+    let (path, _) = split_parameters(name);
+    path.ends_with(".toml") && !is_program(name)
 }
 
 /// Splits the name of a system file into its path and its `NAME=VALUE` assignments. A value may contain a colon, unless
@@ -28,9 +29,14 @@ pub fn split_parameters(name: &str) -> (&str, Vec<&str>) {
     let Some(path_len) = name.find(".toml:").map(|at| at + ".toml".len()) else {
         return (name, Vec::new());
     };
-    let (path, mut rest) = (&name[..path_len], &name[path_len + 1..]);
+    let path = &name[..path_len];
+
+    // Split from the end: an assignment starts after the last colon that precedes the last `=`.
+    let mut rest = &name[path_len + 1..];
     let mut assignments = Vec::new();
-    while let Some((earlier, _)) = rest.rsplit_once('=').and_then(|(before, _)| before.rsplit_once(':')) {
+    while let Some((before_equals, _)) = rest.rsplit_once('=')
+        && let Some((earlier, _)) = before_equals.rsplit_once(':')
+    {
         assignments.insert(0, &rest[earlier.len() + 1..]);
         rest = earlier;
     }
@@ -53,6 +59,9 @@ mod tests {
             split_parameters("b.toml:flag=--mode=fast"),
             ("b.toml", vec!["flag=--mode=fast"])
         );
-        assert!(is_system_file("b.toml:x=1") && !is_system_file("nodes:python3 a.toml") && !is_system_file("etcd"));
+
+        assert!(is_system_file("b.toml:x=1"));
+        assert!(!is_system_file("nodes:python3 a.toml"));
+        assert!(!is_system_file("etcd"));
     }
 }

@@ -12,7 +12,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml::de::{DeArray, DeTable, DeValue};
 
 /// Formats `file:line:column`, or only the file name if `line` is 0.
 fn format_location(file: &str, line: usize, column: usize) -> String {
@@ -50,9 +50,12 @@ impl ScenarioError {
         let start = span.start.min(text.len());
         let before = &text[..start];
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+
         // Mark only the first line of the span. Quoting a whole table would obscure the message.
         let line_end = text[start..].find('\n').map_or(text.len(), |newline| start + newline);
         let length = span.end.min(line_end).saturating_sub(start).max(1);
+        let is_quotable = line_end - line_start <= MAX_QUOTED_LINE_BYTES;
+
         ScenarioError {
             file: escape_control_chars(file).into_owned(),
             line: before.matches('\n').count() + 1,
@@ -60,25 +63,17 @@ impl ScenarioError {
             problem: escape_control_chars(&problem).into_owned(),
             help: help.map(|help| escape_control_chars(&help).into_owned()),
             text: mask_control_chars(text).into(),
-            marked_bytes: if line_end - line_start <= MAX_QUOTED_LINE_BYTES {
-                length
-            } else {
-                0
-            },
+            marked_bytes: if is_quotable { length } else { 0 },
         }
     }
 
     /// Creates an error without a source location, for example for a file that cannot be read.
     pub fn without_location(file: &str, problem: String, help: String) -> ScenarioError {
-        let (file, problem) = (
-            escape_control_chars(file).into_owned(),
-            escape_control_chars(&problem).into_owned(),
-        );
         ScenarioError {
-            file,
+            file: escape_control_chars(file).into_owned(),
             line: 0,
             column: 0,
-            problem,
+            problem: escape_control_chars(&problem).into_owned(),
             help: Some(help),
             text: "".into(),
             marked_bytes: 0,
@@ -88,21 +83,27 @@ impl ScenarioError {
     /// Formats the error as plain text: the message, the source line with a marker, and the help text.
     pub fn to_plain_text(&self) -> String {
         let mut text = self.to_string();
-        let line = self.line.checked_sub(1).and_then(|line| self.text.lines().nth(line));
-        if let Some(line) = line.filter(|_| self.marked_bytes > 0) {
-            let width = self.line.to_string().len();
-            let gap = " ".repeat(self.column - 1);
-            let marker = "^".repeat(
-                self.marked_bytes
-                    .min(line.chars().count().saturating_sub(self.column - 1))
-                    .max(1),
-            );
-            text += &format!("\n{} | {line}\n{:width$} | {gap}{marker}", self.line, "");
+        if let Some(excerpt) = self.source_excerpt() {
+            text += &format!("\n{excerpt}");
         }
         if let Some(help) = &self.help {
             text += &format!("\nhelp: {help}");
         }
         text
+    }
+
+    /// Returns the offending line with a marker below it, if it can be shown.
+    fn source_excerpt(&self) -> Option<String> {
+        if self.marked_bytes == 0 {
+            return None;
+        }
+        let line = self.text.lines().nth(self.line.checked_sub(1)?)?;
+
+        let width = self.line.to_string().len();
+        let gap = " ".repeat(self.column - 1);
+        let remaining_chars = line.chars().count().saturating_sub(self.column - 1);
+        let marker = "^".repeat(self.marked_bytes.min(remaining_chars).max(1));
+        Some(format!("{} | {line}\n{:width$} | {gap}{marker}", self.line, ""))
     }
 }
 
@@ -184,6 +185,7 @@ impl<'a> TomlDocument<'a> {
         if self.text.len() as u64 <= size_limits::MAX_FILE_BYTES && values <= size_limits::MAX_TOML_VALUES {
             return Ok(());
         }
+
         let problem = format!("file is too large: {} bytes, {values} values", self.text.len());
         let help = format!(
             "allowed: {} bytes, {} values",
@@ -202,6 +204,7 @@ impl<'a> TomlDocument<'a> {
         let Some(version) = root.get("version") else {
             return Err(self.error(0..0, "missing field `version`", help));
         };
+
         let number = compact_row_format::to_unsigned(version.get_ref());
         match number {
             Some(number) if (1..=latest).contains(&number) => Ok(number),
@@ -225,12 +228,10 @@ impl<'a> TomlDocument<'a> {
         others: &[&str],
     ) -> Result<T, ScenarioError> {
         let mut rest = DeTable::new();
-        for (key, value) in table
-            .get_ref()
-            .iter()
-            .filter(|(key, _)| !others.contains(&key.get_ref().as_ref()))
-        {
-            rest.insert(key.clone(), value.clone());
+        for (key, value) in table.get_ref().iter() {
+            if !others.contains(&key.get_ref().as_ref()) {
+                rest.insert(key.clone(), value.clone());
+            }
         }
         self.deserialize_with_siblings(Spanned::new(table.span(), DeValue::Table(rest)), others)
     }
@@ -268,25 +269,34 @@ impl<'a> TomlDocument<'a> {
 fn span_of_path(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
     let mut span = 0..0;
     let mut table = Some(root);
-    let mut array = None;
-    for step in path {
-        let next = match step {
-            PathSegment::Field(name) => table.and_then(|table| table.get_key_value(*name)).map(|(key, value)| {
-                // Point at the value of a scalar, but at the name of a table.
-                let scalar = value.get_ref().as_table().is_none() && value.get_ref().as_array().is_none();
-                (if scalar { value.span() } else { key.span() }, value)
-            }),
+    let mut array: Option<&DeArray> = None;
+
+    for segment in path {
+        let child = match segment {
+            PathSegment::Field(name) => table.and_then(|table| find_field(table, name)),
             PathSegment::Key(name) => table
                 .and_then(|table| table.get_key_value(name.as_str()))
                 .map(|(key, value)| (key.span(), value)),
             PathSegment::Index(index) => array
-                .and_then(|array: &toml::de::DeArray| array.get(*index))
+                .and_then(|array| array.get(*index))
                 .map(|value| (value.span(), value)),
         };
-        let Some((next_span, value)) = next else { break };
-        span = next_span;
+        let Some((child_span, value)) = child else { break };
+
+        span = child_span;
         table = value.get_ref().as_table();
         array = value.get_ref().as_array();
     }
     span
+}
+
+/// Returns the span that an error about a field marks, and the field's value. The span is the value of a scalar, but the
+/// name of a table or list.
+fn find_field<'a, 'i>(table: &'a DeTable<'i>, name: &str) -> Option<(Range<usize>, &'a Spanned<DeValue<'i>>)> {
+    let (key, value) = table.get_key_value(name)?;
+    let span = match value.get_ref() {
+        DeValue::Table(_) | DeValue::Array(_) => key.span(),
+        _ => value.span(),
+    };
+    Some((span, value))
 }

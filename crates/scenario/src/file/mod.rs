@@ -15,7 +15,7 @@ mod validation;
 mod version_1;
 
 pub use document::{ScenarioError, TomlDocument, normalize_line_endings};
-pub use nemesis_overrides::override_nemesis;
+pub use nemesis_overrides::{NemesisOverrideError, override_nemesis};
 
 use crate::{Recording, RunSettings, Scenario};
 use serde::{Deserialize, Serialize};

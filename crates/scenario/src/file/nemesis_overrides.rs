@@ -1,6 +1,16 @@
 //! Overrides of a scenario's nemesis, as a test attribute gives them.
 
 use crate::Scenario;
+use toml::{Table, Value};
+
+/// Overrides that are not valid TOML, or do not describe a nemesis.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("nemesis = \"{fields}\": {problem}")]
+pub struct NemesisOverrideError {
+    fields: String,
+    /// The message of the TOML library.
+    problem: String,
+}
 
 /// Applies `fields`, the contents of an inline TOML table, to the nemesis of `scenario`.
 ///
@@ -8,28 +18,41 @@ use crate::Scenario;
 ///
 /// # Errors
 ///
-/// Returns a message if `fields` is not valid TOML or does not describe a nemesis.
-pub fn override_nemesis(scenario: &mut Scenario, fields: &str) -> Result<(), String> {
+/// Returns an error if `fields` is not valid TOML or does not describe a nemesis.
+pub fn override_nemesis(scenario: &mut Scenario, fields: &str) -> Result<(), NemesisOverrideError> {
+    let invalid = |problem: &str| NemesisOverrideError {
+        fields: fields.to_owned(),
+        problem: problem.to_owned(),
+    };
+
     // An adaptive scenario would replace what the test has chosen.
     scenario.swarm.take_if(|swarm| swarm.adaptive);
-
     let nemesis = scenario.nemesis.get_or_insert_default();
-    let format_error = |error: &dyn std::fmt::Display| format!("nemesis = \"{fields}\": {error}");
-    let overrides: toml::Table =
-        toml::from_str(&format!("nemesis = {{ {fields} }}")).map_err(|error| format_error(&error.message()))?;
-    let mut fields = toml::Table::try_from(&*nemesis).map_err(|error| format_error(&error))?;
-    let toml::Value::Table(overrides) = &overrides["nemesis"] else {
+
+    let overrides = parse_inline_table(fields).map_err(|error| invalid(error.message()))?;
+    let mut table = Table::try_from(&*nemesis).map_err(|error| invalid(&error.to_string()))?;
+    merge(&mut table, overrides);
+
+    *nemesis = table.try_into().map_err(|error| invalid(error.message()))?;
+    Ok(())
+}
+
+fn parse_inline_table(fields: &str) -> Result<Table, toml::de::Error> {
+    let mut document: Table = toml::from_str(&format!("nemesis = {{ {fields} }}"))?;
+    let Some(Value::Table(table)) = document.remove("nemesis") else {
         unreachable!("an inline table should parse as a table")
     };
+    Ok(table)
+}
+
+/// Copies `overrides` into `table`. A nested table keeps the entries that are not overridden.
+fn merge(table: &mut Table, overrides: Table) {
     for (name, value) in overrides {
-        match (fields.get_mut(name), value) {
-            (Some(toml::Value::Table(ranges)), toml::Value::Table(overrides)) => ranges.extend(overrides.clone()),
-            _ => drop(fields.insert(name.clone(), value.clone())),
+        match (table.get_mut(&name), value) {
+            (Some(Value::Table(nested)), Value::Table(entries)) => nested.extend(entries),
+            (_, value) => {
+                table.insert(name, value);
+            }
         }
     }
-
-    *nemesis = fields
-        .try_into()
-        .map_err(|error: toml::de::Error| format_error(&error.message()))?;
-    Ok(())
 }

@@ -9,8 +9,10 @@ use crate::{
     RecordedLeaders, RecordedVerdict, Recording, Requirements, RunSettings, RunSpec, Scenario, SkippedFault,
     WorkloadSettings,
 };
+use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::pattern::PatternSchedule;
 use schism_sim::fault::schedule::{Fault, FaultKind, Origin};
+use schism_sim::fault::topology::Topology;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::Spanned;
@@ -132,15 +134,15 @@ impl TomlDocument<'_> {
 
     fn parse_scenario(&self, root: &Table) -> Result<Scenario, ScenarioError> {
         let settings = self.deserialize_rest(root, SCENARIO_FIELDS)?;
-        let faults = root
-            .get_ref()
-            .get("faults")
-            .map(|faults| self.parse_faults(faults))
-            .transpose()?;
+        let faults = match root.get_ref().get("faults") {
+            Some(faults) => self.parse_faults(faults)?,
+            None => Vec::new(),
+        };
+
         Ok(Scenario {
             settings,
             workload: self.optional(root, "workload")?.unwrap_or_default(),
-            faults: faults.unwrap_or_default(),
+            faults,
             nemesis: self.optional(root, "nemesis")?,
             swarm: self.optional(root, "swarm")?,
             enumerate: self.optional(root, "enumerate")?,
@@ -183,12 +185,6 @@ impl TomlDocument<'_> {
         }
 
         let topology = settings.topology();
-        let read_message_fault = |row: &DeValue| compact_row_format::read_message_fault(row, &topology);
-        let message_faults = table
-            .get_ref()
-            .get("message_faults")
-            .map(|rows| self.parse_rows(rows, read_message_fault));
-
         let spec = RunSpec {
             seed: self.parse_seed(self.required(table, "seed")?)?,
             settings,
@@ -200,7 +196,7 @@ impl TomlDocument<'_> {
                 ..PatternSchedule::default()
             },
             skipped_faults: head.skipped_faults,
-            message_faults: message_faults.transpose()?,
+            message_faults: self.parse_message_faults(table, &topology)?,
             requirements,
             ends_on_failure: head.ends_on_failure,
         };
@@ -210,6 +206,18 @@ impl TomlDocument<'_> {
             verdict: head.verdict,
             inputs: head.inputs,
         })
+    }
+
+    fn parse_message_faults(
+        &self,
+        table: &Table,
+        topology: &Topology,
+    ) -> Result<Option<Vec<MessageFault>>, ScenarioError> {
+        let Some(rows) = table.get_ref().get("message_faults") else {
+            return Ok(None);
+        };
+        let faults = self.parse_rows(rows, |row| compact_row_format::read_message_fault(row, topology))?;
+        Ok(Some(faults))
     }
 
     fn optional<T: DeserializeOwned>(&self, table: &Table, field: &str) -> Result<Option<T>, ScenarioError> {
@@ -239,6 +247,7 @@ impl TomlDocument<'_> {
                 "write each fault as `[[faults]]`",
             ));
         };
+
         let parse = |fault| {
             self.deserialize(fault)
                 .map_err(|error| self.find_unknown_name(fault).unwrap_or(error))
@@ -256,6 +265,7 @@ impl TomlDocument<'_> {
             let help = allowed_names_help(kind, FaultKind::NAMES.to_vec());
             return Some(self.error(tag.span(), format!("unknown fault `{kind}`"), help));
         };
+
         let mut allowed = vec!["at_ms", "for_ms", "when", "origin", "fault"];
         allowed.extend(descriptor.fields.iter().map(|field| field.name));
         let key = table.keys().find(|key| !allowed.contains(&key.get_ref().as_ref()))?;
@@ -293,8 +303,9 @@ impl TomlDocument<'_> {
                 compact_row_format::ROW_FORMAT_HELP,
             ));
         };
+
         rows.iter()
-            .map(|row| read(row.get_ref()).map_err(|(problem, help)| self.error(row.span(), problem, help)))
+            .map(|row| read(row.get_ref()).map_err(|error| self.error(row.span(), error.problem, error.help)))
             .collect()
     }
 }

@@ -79,19 +79,18 @@ impl Recording {
 
         self.write_faults(out)?;
         self.write_rows(out);
+        self.write_inputs(out)
+    }
 
+    fn write_inputs(&self, out: &mut String) -> fmt::Result {
         let inputs = toml::to_string(&self.inputs).expect("maps of strings should serialize to TOML");
-        if !inputs.is_empty() {
-            out.push_str(
-                "\n# The XXH128 hashes of the system's files and of the others that it read, and the machine.\n",
-            );
-            write!(
-                out,
-                "[explicit.inputs]{}",
-                format!("\n{inputs}").replace("\n[", "\n[explicit.inputs.")
-            )?;
+        if inputs.is_empty() {
+            return Ok(());
         }
-        Ok(())
+
+        let nested_tables = format!("\n{inputs}").replace("\n[", "\n[explicit.inputs.");
+        out.push_str("\n# The XXH128 hashes of the system's files and of the others that it read, and the machine.\n");
+        write!(out, "[explicit.inputs]{nested_tables}")
     }
 
     fn write_faults(&self, out: &mut String) -> fmt::Result {

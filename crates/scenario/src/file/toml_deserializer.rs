@@ -6,7 +6,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, DeserializeSeed, Error as _, IntoDeserializer, Visitor};
 use std::ops::Range;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml::de::{DeArray, DeTable, DeValue};
 
 /// A mismatch between a TOML value and the type that it is read as.
 #[derive(Debug, thiserror::Error)]
@@ -68,11 +68,18 @@ pub(crate) struct ValueDeserializer<'i>(pub Spanned<DeValue<'i>>);
 struct Children<'i>(std::vec::IntoIter<Spanned<DeValue<'i>>>);
 
 impl<'i> Children<'i> {
+    fn from_array(array: DeArray<'i>) -> Children<'i> {
+        let children: Vec<_> = array.into_iter().collect();
+        Children(children.into_iter())
+    }
+
     fn from_table(table: DeTable<'i>) -> Children<'i> {
-        let entries = table.into_iter();
-        let children =
-            entries.flat_map(|(key, value)| [Spanned::new(key.span(), DeValue::String(key.into_inner())), value]);
-        Children(Vec::from_iter(children).into_iter())
+        let mut children = Vec::new();
+        for (key, value) in table {
+            children.push(Spanned::new(key.span(), DeValue::String(key.into_inner())));
+            children.push(value);
+        }
+        Children(children.into_iter())
     }
 }
 
@@ -122,7 +129,7 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'_> {
                 .and_then(|number| visitor.visit_f64(number)),
             DeValue::Boolean(value) => visitor.visit_bool(value),
             DeValue::Datetime(time) => visitor.visit_str(&time.to_string()),
-            DeValue::Array(array) => visitor.visit_seq(Children(Vec::from_iter(array).into_iter())),
+            DeValue::Array(array) => visitor.visit_seq(Children::from_array(array)),
             DeValue::Table(table) => visitor.visit_map(Children::from_table(table)),
         }
     }

@@ -3,8 +3,8 @@
 use crate::name_suggestions::allowed_names_help;
 use crate::system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 use crate::{
-    RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SiteConfig, SwarmConfig, SystemExpectation,
-    size_limits,
+    AvailabilityBound, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SiteConfig, SwarmConfig,
+    SystemExpectation, size_limits,
 };
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::schedule::{Fault, Target};
@@ -103,6 +103,17 @@ fn validate_at_most(path: Vec<PathSegment>, name: &str, value: u64, max: u64) ->
     Ok(())
 }
 
+fn validate_percentage(path: Vec<PathSegment>, percent: u64) -> ValidationResult {
+    if percent > 100 {
+        return invalid(
+            path,
+            format!("percentage ({percent}) is out of range"),
+            "allowed: 0 to 100",
+        );
+    }
+    Ok(())
+}
+
 impl ValidationError {
     fn without_location(self, scenario: &str) -> ScenarioError {
         let field: Vec<String> = self.path.iter().map(PathSegment::to_string).collect();
@@ -143,13 +154,13 @@ impl RunSettings {
 /// Validates the contents of a file. If `systems` is given, it may name only those systems.
 pub(super) fn validate_input(input: &RunInput, systems: Option<&[&str]>) -> ValidationResult {
     for system in input.settings().expect.keys() {
-        validate_system_name(system, systems, || path!["expect", system.clone()])?;
+        validate_system_name(path!["expect", system.clone()], system, systems)?;
     }
 
     match input {
         RunInput::Scenario(scenario) => validate_scenario(scenario),
         RunInput::Recording(recording) => {
-            validate_system_name(&recording.system, systems, || path!["explicit", "system"])?;
+            validate_system_name(path!["explicit", "system"], &recording.system, systems)?;
             validate_spec(&recording.spec)
         }
     }
@@ -176,13 +187,20 @@ pub(super) fn validate_scenario(scenario: &Scenario) -> ValidationResult {
         }
         validate_required_leader(path!["required_leader"], leader, &topology)?;
     }
-    if let Some(Err((field, problem, help))) = scenario.swarm.as_ref().map(SwarmConfig::validate) {
-        return invalid(path!["swarm", field], problem, help);
+
+    if let Some(swarm) = &scenario.swarm {
+        validate_swarm(swarm)?;
     }
     if let Some(nemesis) = &scenario.nemesis {
         validate_nemesis(nemesis, &topology, duration_ms)?;
     }
     Ok(())
+}
+
+fn validate_swarm(swarm: &SwarmConfig) -> ValidationResult {
+    swarm
+        .validate()
+        .or_else(|error| invalid(path!["swarm", error.field], error.to_string(), error.help()))
 }
 
 pub(super) fn validate_settings(settings: &RunSettings) -> ValidationResult {
@@ -208,6 +226,7 @@ fn validate_name_and_title(settings: &RunSettings) -> ValidationResult {
             NAME_HELP,
         );
     }
+
     if settings.title.chars().count() > size_limits::MAX_TITLE_CHARS {
         let problem = format!("title is too long ({} characters)", settings.title.chars().count());
         return invalid(
@@ -219,6 +238,7 @@ fn validate_name_and_title(settings: &RunSettings) -> ValidationResult {
             ),
         );
     }
+
     if settings.title.trim().is_empty() || settings.title.contains('\n') {
         return invalid(
             path!["title"],
@@ -244,6 +264,7 @@ fn validate_storage(settings: &RunSettings) -> ValidationResult {
             "allowed: 1 or more",
         );
     }
+
     for (field, count) in [
         ("snapshot_entries", settings.snapshot_entries),
         ("retained_entries", settings.retained_entries),
@@ -251,6 +272,7 @@ fn validate_storage(settings: &RunSettings) -> ValidationResult {
     ] {
         validate_at_most(path![field], "number of entries", count.unwrap_or(0), MAX_COUNT)?;
     }
+
     if settings.disk_bytes.is_some_and(|bytes| bytes < 512) {
         return invalid(path!["disk_bytes"], "the disk is too small", "allowed: 512 or more");
     }
@@ -267,16 +289,21 @@ fn is_name(name: &str) -> bool {
             .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-')
 }
 
-fn validate_system_name(name: &str, systems: Option<&[&str]>, path: impl Fn() -> Vec<PathSegment>) -> ValidationResult {
-    let allows = |known: &&str| *known == name || *known == BUG_PREFIX && is_injected_bug(name);
-    match systems {
-        Some(systems) if !systems.iter().any(allows) && !is_program(name) && !is_system_file(name) => invalid(
-            path(),
-            format!("unknown system `{name}`"),
-            allowed_names_help(name, systems.to_vec()),
-        ),
-        _ => Ok(()),
+/// Checks that `name` is one of `systems`, a program or a system file. Without `systems`, every name is valid.
+fn validate_system_name(path: Vec<PathSegment>, name: &str, systems: Option<&[&str]>) -> ValidationResult {
+    let Some(systems) = systems else {
+        return Ok(());
+    };
+
+    let is_allowed_bug = is_injected_bug(name) && systems.contains(&BUG_PREFIX);
+    if systems.contains(&name) || is_allowed_bug || is_program(name) || is_system_file(name) {
+        return Ok(());
     }
+    invalid(
+        path,
+        format!("unknown system `{name}`"),
+        allowed_names_help(name, systems.to_vec()),
+    )
 }
 
 /// Validates the size of a schedule and each of its faults.
@@ -292,6 +319,7 @@ fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) 
             help: format!("allowed: {max}"),
         })
     };
+
     if schedule.len() > size_limits::MAX_FAULTS {
         return limit_error(
             size_limits::MAX_FAULTS,
@@ -299,85 +327,107 @@ fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) 
             size_limits::MAX_FAULTS as u64,
         );
     }
+
     let flaps = max_flap_transitions(schedule, duration_ms);
-    let first = schedule.iter().position(|fault| fault.kind.flap_intervals().is_some());
-    match first.filter(|_| flaps > size_limits::MAX_FLAPS) {
-        Some(first) => limit_error(
-            first,
-            format!("flapping faults would change the link state too many times ({flaps})"),
-            size_limits::MAX_FLAPS,
-        ),
-        None => validate_faults(schedule, topology, duration_ms),
+    if flaps > size_limits::MAX_FLAPS
+        && let Some(first) = schedule.iter().position(|fault| fault.kind.flap_intervals().is_some())
+    {
+        let problem = format!("flapping faults would change the link state too many times ({flaps})");
+        return limit_error(first, problem, size_limits::MAX_FLAPS);
     }
+
+    validate_faults(schedule, topology, duration_ms)
 }
 
 fn validate_sites(settings: &RunSettings) -> ValidationResult {
+    let sites = &settings.sites;
     let mut names = BTreeSet::new();
-    for (index, site) in settings.sites.iter().enumerate() {
-        let field_path = |field| path!["sites", index, field];
-        let looks_like_a_node = site
-            .name
-            .strip_prefix('n')
-            .is_some_and(|rest| rest.parse::<u32>().is_ok());
-        if !is_name(&site.name) || looks_like_a_node || site.name == "world" {
-            let help = format!("{NAME_HELP}; `world` and node names such as `n1` are reserved");
-            return invalid(field_path("name"), format!("invalid site name `{}`", site.name), help);
-        }
-        if !names.insert(&site.name) {
-            return invalid(
-                field_path("name"),
-                format!("duplicate site name `{}`", site.name),
-                "give each site a unique name",
-            );
-        }
-        if site.nodes == 0 && site.clients == 0 {
-            return invalid(
-                field_path("nodes"),
-                "site has no nodes and no clients",
-                "add either, or remove the site",
-            );
-        }
-        if site.witness && site.standby {
-            return invalid(
-                field_path("standby"),
-                "a witness site cannot be a standby",
-                "allowed: `witness` or `standby`, not both",
-            );
-        }
-        if site.witness && site.clients > 0 {
-            return invalid(
-                field_path("clients"),
-                "a witness site cannot have clients",
-                "allowed: 0, or `witness = false`",
-            );
-        }
+    for (index, site) in sites.iter().enumerate() {
+        validate_site_name(index, &site.name, &names)?;
+        validate_site_roles(index, site)?;
+        names.insert(site.name.as_str());
     }
-    if !settings.sites.is_empty() && settings.sites.iter().all(|site| site.nodes == 0) {
+
+    validate_total_hosts(sites)?;
+    validate_total_clients(sites)
+}
+
+fn validate_site_name(index: usize, name: &str, earlier_names: &BTreeSet<&str>) -> ValidationResult {
+    let path = path!["sites", index, "name"];
+
+    let looks_like_a_node = name.strip_prefix('n').is_some_and(|rest| rest.parse::<u32>().is_ok());
+    if !is_name(name) || looks_like_a_node || name == "world" {
+        let help = format!("{NAME_HELP}; `world` and node names such as `n1` are reserved");
+        return invalid(path, format!("invalid site name `{name}`"), help);
+    }
+
+    if earlier_names.contains(name) {
+        return invalid(
+            path,
+            format!("duplicate site name `{name}`"),
+            "give each site a unique name",
+        );
+    }
+    Ok(())
+}
+
+fn validate_site_roles(index: usize, site: &SiteConfig) -> ValidationResult {
+    let field_path = |field| path!["sites", index, field];
+
+    if site.nodes == 0 && site.clients == 0 {
+        return invalid(
+            field_path("nodes"),
+            "site has no nodes and no clients",
+            "add either, or remove the site",
+        );
+    }
+    if site.witness && site.standby {
+        return invalid(
+            field_path("standby"),
+            "a witness site cannot be a standby",
+            "allowed: `witness` or `standby`, not both",
+        );
+    }
+    if site.witness && site.clients > 0 {
+        return invalid(
+            field_path("clients"),
+            "a witness site cannot have clients",
+            "allowed: 0, or `witness = false`",
+        );
+    }
+    Ok(())
+}
+
+fn validate_total_hosts(sites: &[SiteConfig]) -> ValidationResult {
+    if !sites.is_empty() && sites.iter().all(|site| site.nodes == 0) {
         return invalid(path!["sites", 0, "nodes"], "no site has nodes", "allowed: 1 or more");
     }
-    if !settings
-        .sites
+
+    let has_active_site = sites
         .iter()
-        .any(|site| site.nodes > 0 && !site.witness && !site.standby)
-    {
+        .any(|site| site.nodes > 0 && !site.witness && !site.standby);
+    if !has_active_site {
         let help = "remove `standby` or `witness` from at least one site";
         return invalid(path!["sites"], "every site is a witness or a standby", help);
     }
-    let hosts: usize = settings
-        .sites
-        .iter()
-        .map(|site| usize::from(site.nodes) + usize::from(site.clients > 0))
-        .sum();
+
+    let nodes: usize = sites.iter().map(|site| usize::from(site.nodes)).sum();
+    let client_hosts = sites.iter().filter(|site| site.clients > 0).count();
+    let hosts = nodes + client_hosts;
     if hosts >= Topology::MAX_HOSTS {
         let help = format!("allowed: {} nodes and client hosts in total", Topology::MAX_HOSTS - 1);
         return invalid(path!["sites"], format!("too many hosts ({hosts})"), help);
     }
-    let clients: usize = settings.sites.iter().map(|site| usize::from(site.clients)).sum();
+    Ok(())
+}
+
+fn validate_total_clients(sites: &[SiteConfig]) -> ValidationResult {
+    let clients: usize = sites.iter().map(|site| usize::from(site.clients)).sum();
     if clients > size_limits::MAX_CLIENTS {
         let help = format!("allowed: {} in total", size_limits::MAX_CLIENTS);
         return invalid(path!["sites"], format!("too many clients ({clients})"), help);
     }
-    if !settings.sites.iter().any(|site| site.clients > 0) {
+    if clients == 0 {
         return invalid(
             path!["sites"],
             "no site has clients",
@@ -414,6 +464,7 @@ fn validate_timing(settings: &RunSettings) -> ValidationResult {
         ("operation_timeout_ms", timing.operation_timeout_ms),
         ("late_refusal_ms", timing.late_refusal_ms.unwrap_or(1)),
     ];
+
     for (field, ms) in durations {
         if !(1..=DAY_MS).contains(&ms) {
             return invalid(
@@ -423,6 +474,7 @@ fn validate_timing(settings: &RunSettings) -> ValidationResult {
             );
         }
     }
+
     if timing.heartbeat_ms >= timing.election_min_ms {
         let problem = format!(
             "the heartbeat interval ({} ms) must be less than the minimum election timeout ({} ms)",
@@ -431,6 +483,7 @@ fn validate_timing(settings: &RunSettings) -> ValidationResult {
         let help = "allowed: below `election_min_ms`, typically a third of it or less";
         return invalid(field_path("heartbeat_ms"), problem, help);
     }
+
     if timing.election_min_ms >= timing.election_max_ms {
         let problem = format!(
             "the maximum election timeout ({} ms) must be greater than the minimum",
@@ -439,6 +492,7 @@ fn validate_timing(settings: &RunSettings) -> ValidationResult {
         let help = format!("allowed: above `election_min_ms`, which is {}", timing.election_min_ms);
         return invalid(field_path("election_max_ms"), problem, help);
     }
+
     if timing.attempt_timeout_ms > timing.operation_timeout_ms {
         let help = format!(
             "allowed: up to `operation_timeout_ms`, which is {}",
@@ -454,17 +508,26 @@ fn validate_timing(settings: &RunSettings) -> ValidationResult {
 }
 
 fn validate_latency(settings: &RunSettings) -> ValidationResult {
+    validate_latency_pairs(settings)?;
+
     let latency = &settings.latency;
-    let mut latencies = vec![
-        (path!["latency", "local_ms"], latency.local_ms),
-        (path!["latency", "wan_ms"], latency.wan_ms),
-    ];
-    let site_names = || settings.sites.iter().map(|site| site.name.as_str()).collect::<Vec<_>>();
-    let mut pairs = BTreeSet::new();
+    validate_latency_range(path!["latency", "local_ms"], latency.local_ms)?;
+    validate_latency_range(path!["latency", "wan_ms"], latency.wan_ms)?;
     for (index, between) in latency.between.iter().enumerate() {
+        validate_latency_range(path!["latency", "between", index, "ms"], between.ms)?;
+    }
+    Ok(())
+}
+
+/// Checks that each entry of `latency.between` names two different sites, and that no pair is listed twice.
+fn validate_latency_pairs(settings: &RunSettings) -> ValidationResult {
+    let site_names: Vec<&str> = settings.sites.iter().map(|site| site.name.as_str()).collect();
+    let mut pairs = BTreeSet::new();
+
+    for (index, between) in settings.latency.between.iter().enumerate() {
         for (field, name) in [("a", &between.a), ("b", &between.b)] {
-            if !site_names().contains(&name.as_str()) {
-                let help = allowed_names_help(name, site_names());
+            if !site_names.contains(&name.as_str()) {
+                let help = allowed_names_help(name, site_names);
                 return invalid(
                     path!["latency", "between", index, field],
                     format!("unknown site `{name}`"),
@@ -472,6 +535,7 @@ fn validate_latency(settings: &RunSettings) -> ValidationResult {
                 );
             }
         }
+
         if between.a == between.b {
             let help = "allowed: two different sites; use `local_ms` for the latency within a site";
             return invalid(
@@ -480,10 +544,9 @@ fn validate_latency(settings: &RunSettings) -> ValidationResult {
                 help,
             );
         }
-        if !pairs.insert((
-            between.a.clone().min(between.b.clone()),
-            between.a.clone().max(between.b.clone()),
-        )) {
+
+        let is_new_pair = pairs.insert(BTreeSet::from([&between.a, &between.b]));
+        if !is_new_pair {
             let problem = format!("duplicate latency between `{}` and `{}`", between.a, between.b);
             return invalid(
                 path!["latency", "between", index],
@@ -491,17 +554,14 @@ fn validate_latency(settings: &RunSettings) -> ValidationResult {
                 "list each pair once; the latency applies in both directions",
             );
         }
-        latencies.push((path!["latency", "between", index, "ms"], between.ms));
     }
-    for (value_path, ms) in &latencies {
-        if !(1..=DAY_MS).contains(ms) {
-            let help = format!("allowed: 1 to {DAY_MS}; messages cannot be delivered instantly");
-            return invalid(
-                value_path.clone(),
-                format!("a latency of {ms} ms is out of range"),
-                help,
-            );
-        }
+    Ok(())
+}
+
+fn validate_latency_range(path: Vec<PathSegment>, ms: u64) -> ValidationResult {
+    if !(1..=DAY_MS).contains(&ms) {
+        let help = format!("allowed: 1 to {DAY_MS}; messages cannot be delivered instantly");
+        return invalid(path, format!("a latency of {ms} ms is out of range"), help);
     }
     Ok(())
 }
@@ -529,18 +589,21 @@ fn validate_keys(keys: u32, settings: &RunSettings) -> ValidationResult {
         );
     }
 
-    for (field, names) in [("clients", &settings.names.clients), ("keys", &settings.names.keys)] {
-        let max = if field == "keys" { u64::from(keys) } else { clients };
-        if names.len() as u64 > max {
-            let problem = format!("too many names ({}) for {max} {field}", names.len());
-            return invalid(path!["names", field], problem, format!("allowed: up to {max}"));
-        }
-        let is_bad =
-            |name: &String| name.trim().is_empty() || name.chars().count() > size_limits::MAX_DISPLAY_NAME_CHARS;
-        if let Some(index) = names.iter().position(is_bad) {
-            let help = format!("allowed: 1 to {} characters", size_limits::MAX_DISPLAY_NAME_CHARS);
-            return invalid(path!["names", field, index], "display name is empty or too long", help);
-        }
+    validate_display_names("clients", &settings.names.clients, clients)?;
+    validate_display_names("keys", &settings.names.keys, keys.into())
+}
+
+/// Validates the list `field` of the table `names`, which may have up to `max` entries.
+fn validate_display_names(field: &'static str, names: &[String], max: u64) -> ValidationResult {
+    if names.len() as u64 > max {
+        let problem = format!("too many names ({}) for {max} {field}", names.len());
+        return invalid(path!["names", field], problem, format!("allowed: up to {max}"));
+    }
+
+    let is_bad = |name: &String| name.trim().is_empty() || name.chars().count() > size_limits::MAX_DISPLAY_NAME_CHARS;
+    if let Some(index) = names.iter().position(is_bad) {
+        let help = format!("allowed: 1 to {} characters", size_limits::MAX_DISPLAY_NAME_CHARS);
+        return invalid(path!["names", field, index], "display name is empty or too long", help);
     }
     Ok(())
 }
@@ -563,6 +626,7 @@ fn validate_workload(scenario: &Scenario) -> ValidationResult {
         let help = "give at least one of `get`, `put`, `delete`, `cas` a weight above 0";
         return invalid(path!["workload"], "all operation weights are zero", help);
     }
+
     if workload.start_ms >= scenario.settings.timing.duration_ms {
         let help = format!(
             "allowed: below `timing.duration_ms`, which is {}",
@@ -588,6 +652,7 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             "allowed: 1 to 1000; omit `[nemesis]` to generate no faults",
         );
     }
+
     if nemesis
         .patterns
         .iter()
@@ -599,6 +664,18 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             "add nodes, or remove `patterns`",
         );
     }
+
+    validate_nemesis_times(nemesis, duration_ms)?;
+    validate_percentage(field_path("triggered_percent"), nemesis.triggered_percent)?;
+    validate_percentage(field_path("correlated_percent"), nemesis.correlated_percent)?;
+    validate_percentage(field_path("torn_percent"), nemesis.torn_percent)?;
+    validate_nemesis_kinds(nemesis, topology)
+}
+
+/// Checks that the faults of `nemesis` fit into its window, and that the window fits into the run.
+fn validate_nemesis_times(nemesis: &Nemesis, duration_ms: u64) -> ValidationResult {
+    let field_path = |field| path!["nemesis", field];
+
     if nemesis.until_ms > duration_ms {
         let help = format!("allowed: up to `timing.duration_ms`, which is {duration_ms}");
         return invalid(
@@ -607,6 +684,7 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             help,
         );
     }
+
     if nemesis.failover_ms > duration_ms - nemesis.until_ms {
         let help = format!(
             "allowed: up to `timing.duration_ms` - `until_ms`, which is {}",
@@ -618,6 +696,7 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             help,
         );
     }
+
     if nemesis.min_ms == 0 || nemesis.min_ms > nemesis.max_ms {
         let help = format!("allowed: 1 to `max_ms`, which is {}", nemesis.max_ms);
         return invalid(
@@ -626,6 +705,7 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             help,
         );
     }
+
     let window = nemesis.until_ms.saturating_sub(nemesis.start_ms);
     if nemesis.max_ms > window {
         let problem = format!(
@@ -638,22 +718,15 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             format!("allowed: up to `until_ms` - `start_ms`, which is {window}"),
         );
     }
+
     if let Err(error) = nemesis.ranges.validate(window) {
         return invalid(path!["nemesis", "ranges", error.field], error.problem, error.help);
     }
-    for (field, percent) in [
-        ("triggered_percent", nemesis.triggered_percent),
-        ("correlated_percent", nemesis.correlated_percent),
-        ("torn_percent", nemesis.torn_percent),
-    ] {
-        if percent > 100 {
-            return invalid(
-                field_path(field),
-                format!("percentage ({percent}) is out of range"),
-                "allowed: 0 to 100",
-            );
-        }
-    }
+    Ok(())
+}
+
+/// Checks that the faults of `nemesis` can be generated for `topology`.
+fn validate_nemesis_kinds(nemesis: &Nemesis, topology: &Topology) -> ValidationResult {
     let possible = Nemesis::possible_kinds(topology);
     for (index, kind) in nemesis.kinds.iter().enumerate() {
         if !possible.contains(kind) {
@@ -662,6 +735,7 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
             return invalid(path!["nemesis", "kinds", index], problem, help);
         }
     }
+
     if topology.node_count == 1 && nemesis.faults > 0 {
         return invalid(
             path!["nemesis"],
@@ -680,55 +754,55 @@ pub(crate) fn validate_expectation(
 ) -> ValidationResult {
     if let Some(tolerance) = &expectation.tolerate {
         let field_path = |field: &'static str| path!["expect", system.to_string(), "tolerate", field];
-        let percentages = [
-            ("unavailable_percent", tolerance.unavailable_percent),
-            ("inconclusive_percent", tolerance.inconclusive_percent),
-        ];
-        if let Some((field, percent)) = percentages.into_iter().find(|(_, percent)| *percent > 100) {
-            return invalid(
-                field_path(field),
-                format!("percentage ({percent}) is out of range"),
-                "allowed: 0 to 100",
-            );
-        }
+        validate_percentage(field_path("unavailable_percent"), tolerance.unavailable_percent)?;
+        validate_percentage(field_path("inconclusive_percent"), tolerance.inconclusive_percent)?;
     }
+
     for (index, bound) in expectation.availability.iter().enumerate() {
         let field_path = |field: &'static str| path!["expect", system.to_string(), "availability", index, field];
-        let client_sites: Vec<&str> = sites
-            .into_iter()
-            .flatten()
-            .filter(|site| site.clients > 0)
-            .map(|site| site.name.as_str())
-            .collect();
-        if sites.is_some() && !client_sites.contains(&bound.site.as_str()) {
-            let problem = format!("site `{}` does not exist or has no clients", bound.site);
-            return invalid(
-                field_path("site"),
-                problem,
-                allowed_names_help(&bound.site, client_sites),
-            );
+        if let Some(sites) = sites {
+            validate_client_site(field_path("site"), &bound.site, sites)?;
         }
-        for (field, fraction) in [("at_least", bound.at_least), ("at_most", bound.at_most)] {
-            if fraction.is_some_and(|fraction| !(0.0..=1.0).contains(&fraction)) {
-                return invalid(field_path(field), "availability is out of range", "allowed: 0.0 to 1.0");
-            }
-        }
-        match (bound.at_least, bound.at_most) {
-            (None, None) => {
-                return invalid(
-                    field_path("site"),
-                    "availability bound has neither a minimum nor a maximum",
-                    "set `at_least`, `at_most` or both",
-                );
-            }
-            (Some(min), Some(max)) if min > max => {
-                let help = format!("allowed: {min} (`at_least`) to 1.0");
-                return invalid(field_path("at_most"), "`at_most` is less than `at_least`", help);
-            }
-            _ => {}
-        }
+        validate_availability(field_path, bound)?;
     }
     Ok(())
+}
+
+fn validate_client_site(path: Vec<PathSegment>, name: &str, sites: &[SiteConfig]) -> ValidationResult {
+    let client_sites: Vec<&str> = sites
+        .iter()
+        .filter(|site| site.clients > 0)
+        .map(|site| site.name.as_str())
+        .collect();
+    if !client_sites.contains(&name) {
+        let problem = format!("site `{name}` does not exist or has no clients");
+        return invalid(path, problem, allowed_names_help(name, client_sites));
+    }
+    Ok(())
+}
+
+fn validate_availability(
+    field_path: impl Fn(&'static str) -> Vec<PathSegment>,
+    bound: &AvailabilityBound,
+) -> ValidationResult {
+    for (field, fraction) in [("at_least", bound.at_least), ("at_most", bound.at_most)] {
+        if fraction.is_some_and(|fraction| !(0.0..=1.0).contains(&fraction)) {
+            return invalid(field_path(field), "availability is out of range", "allowed: 0.0 to 1.0");
+        }
+    }
+
+    match (bound.at_least, bound.at_most) {
+        (None, None) => invalid(
+            field_path("site"),
+            "availability bound has neither a minimum nor a maximum",
+            "set `at_least`, `at_most` or both",
+        ),
+        (Some(min), Some(max)) if min > max => {
+            let help = format!("allowed: {min} (`at_least`) to 1.0");
+            invalid(field_path("at_most"), "`at_most` is less than `at_least`", help)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Validates a run. The paths of errors are those of a recording.
@@ -747,24 +821,12 @@ fn validate_spec(spec: &RunSpec) -> ValidationResult {
             error.help,
         )
     })?;
-    let sizes = [
-        ("script", spec.script.len(), size_limits::MAX_OPERATIONS as usize),
-        (
-            "message_faults",
-            spec.message_faults.as_ref().map_or(0, Vec::len),
-            size_limits::MAX_MESSAGE_FAULTS,
-        ),
-    ];
-    for (field, size, max) in sizes {
-        if size > max {
-            return invalid(
-                path!["explicit", field],
-                format!("too many rows ({size})"),
-                format!("allowed: {max}"),
-            );
-        }
-    }
-    for (index, fault) in spec.message_faults.iter().flatten().enumerate() {
+
+    let message_faults = spec.message_faults.as_deref().unwrap_or_default();
+    validate_row_count("script", spec.script.len(), size_limits::MAX_OPERATIONS as usize)?;
+    validate_row_count("message_faults", message_faults.len(), size_limits::MAX_MESSAGE_FAULTS)?;
+
+    for (index, fault) in message_faults.iter().enumerate() {
         validate_at_most(
             path!["explicit", "message_faults", index],
             "delay in microseconds",
@@ -773,6 +835,17 @@ fn validate_spec(spec: &RunSpec) -> ValidationResult {
         )?;
     }
     validate_script(&spec.script, &spec.settings, "explicit")
+}
+
+fn validate_row_count(field: &'static str, size: usize, max: usize) -> ValidationResult {
+    if size > max {
+        return invalid(
+            path!["explicit", field],
+            format!("too many rows ({size})"),
+            format!("allowed: {max}"),
+        );
+    }
+    Ok(())
 }
 
 /// Validates `workload.script` and `workload.clients`.
@@ -784,6 +857,7 @@ fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
         workload.clients.quiet_ms,
         DAY_MS,
     )?;
+
     if workload.clients.cold_keys >= workload.keys {
         let help = format!("allowed: 0 to {}; or raise `workload.keys`", workload.keys - 1);
         return invalid(
@@ -792,6 +866,7 @@ fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
             help,
         );
     }
+
     let mut script = Vec::new();
     for (index, listed) in workload.script.iter().enumerate() {
         let op = listed.to_scripted(index).or_else(|field| {
@@ -803,6 +878,7 @@ fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
                 help,
             )
         })?;
+
         if op.op.key().0 >= workload.keys {
             let help = format!("allowed: k0 to k{}; or raise `workload.keys`", workload.keys - 1);
             return invalid(
@@ -818,51 +894,81 @@ fn validate_listed_operations(scenario: &Scenario) -> ValidationResult {
 
 /// Validates the operations in the field `script` of `table`.
 fn validate_script(script: &[ScriptedOp], settings: &RunSettings, table: &'static str) -> ValidationResult {
-    let (nodes, clients) = (settings.topology().node_count, settings.client_sites().len());
+    let nodes = settings.topology().node_count;
+    let clients = settings.client_sites().len();
+    let end_us = settings.timing.duration_ms * 1000;
+
     let mut written = BTreeSet::new();
-    let mut last = None;
+    let mut previous: Option<&ScriptedOp> = None;
     for (index, op) in script.iter().enumerate() {
         let row_path = || path![table, "script", index];
-        validate_at_most(row_path(), "operation ID", op.id.into(), MAX_COUNT)?;
-        validate_at_most(row_path(), "key", op.op.key().0.into(), size_limits::MAX_KEYS.into())?;
-        if op.client as usize >= clients {
-            let problem = format!("unknown client {}", op.client);
-            return invalid(row_path(), problem, format!("allowed: 0 to {}", clients - 1));
-        }
-        if let Some(node) = op.node.filter(|node| !(1..=nodes).contains(&node.index())) {
-            return invalid(
-                row_path(),
-                format!("unknown node `n{}`", node.0),
-                format!("allowed: n1 to n{nodes}"),
-            );
-        }
-        if op.at_us >= settings.timing.duration_ms * 1000 {
-            let help = format!("allowed: below {} microseconds", settings.timing.duration_ms * 1000);
+        validate_identifiers(row_path, op, nodes, clients)?;
+
+        if op.at_us >= end_us {
+            let help = format!("allowed: below {end_us} microseconds");
             return invalid(row_path(), "operation is scheduled after the end of the run", help);
         }
-        if last.is_some_and(|(id, at_us)| op.id <= id || op.at_us < at_us) {
+        if previous.is_some_and(|previous| op.id <= previous.id || op.at_us < previous.at_us) {
             return invalid(
                 row_path(),
                 "operation is out of order",
                 "IDs must increase and times must not decrease",
             );
         }
-        last = Some((op.id, op.at_us));
-        if let Some(value) = op
-            .op
-            .written_value()
-            .filter(|value| !(1..SCRIPT_VALUES_END).contains(value))
-        {
-            let help = format!(
-                "allowed: 1 to {}; larger values are reserved for probes",
-                SCRIPT_VALUES_END - 1
-            );
-            return invalid(row_path(), format!("the value {value} is out of range"), help);
+        previous = Some(op);
+
+        if let Some(value) = op.op.written_value() {
+            validate_written_value(row_path, value, &mut written)?;
         }
-        if let Some(value) = op.op.written_value().filter(|value| !written.insert(*value)) {
-            let help = "written values must be unique so that each read identifies the write that it observed";
-            return invalid(row_path(), format!("the value {value} is written twice"), help);
-        }
+    }
+    Ok(())
+}
+
+/// Checks that the ID, the key, the client and the node of `op` are in range.
+fn validate_identifiers(
+    row_path: impl Fn() -> Vec<PathSegment>,
+    op: &ScriptedOp,
+    nodes: usize,
+    clients: usize,
+) -> ValidationResult {
+    validate_at_most(row_path(), "operation ID", op.id.into(), MAX_COUNT)?;
+    validate_at_most(row_path(), "key", op.op.key().0.into(), size_limits::MAX_KEYS.into())?;
+
+    if op.client as usize >= clients {
+        let problem = format!("unknown client {}", op.client);
+        return invalid(row_path(), problem, format!("allowed: 0 to {}", clients - 1));
+    }
+
+    if let Some(node) = op.node
+        && !(1..=nodes).contains(&node.index())
+    {
+        return invalid(
+            row_path(),
+            format!("unknown node `n{}`", node.0),
+            format!("allowed: n1 to n{nodes}"),
+        );
+    }
+    Ok(())
+}
+
+/// Checks that a script may write `value`, and adds it to the values that are `written`.
+fn validate_written_value(
+    row_path: impl Fn() -> Vec<PathSegment>,
+    value: u64,
+    written: &mut BTreeSet<u64>,
+) -> ValidationResult {
+    if !(1..SCRIPT_VALUES_END).contains(&value) {
+        let help = format!(
+            "allowed: 1 to {}; larger values are reserved for probes",
+            SCRIPT_VALUES_END - 1
+        );
+        return invalid(row_path(), format!("the value {value} is out of range"), help);
+    }
+
+    let is_new = written.insert(value);
+    if !is_new {
+        let help = "written values must be unique so that each read identifies the write that it observed";
+        return invalid(row_path(), format!("the value {value} is written twice"), help);
     }
     Ok(())
 }

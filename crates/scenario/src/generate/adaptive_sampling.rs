@@ -8,7 +8,7 @@ use super::materialize::materialize;
 use super::seed_configuration::{AS_WRITTEN_INTERVAL, SeedConfiguration, Setting};
 use super::swarm_testing::sample_shape;
 use crate::client_script::COLD_INTERVAL;
-use crate::{ClientBehaviour, RunSpec, Scenario, ScenarioError, SwarmConfig, SystemProfile};
+use crate::{ClientBehaviour, RunSpec, Scenario, ScenarioError, SwarmConfig, SystemProfile, WorkloadConfig};
 use schism_sim::fault::kinds::{
     Clock, CorruptFile, Crash, FaultKind, FaultKindId, Isolate, Latency, Membership, Pause, SlowDisk, Wipe,
 };
@@ -31,8 +31,6 @@ const MIN_FAILOVER_LATENCIES: u64 = 16;
 const RESTART_FAILOVERS: u64 = 3;
 /// The longest attempt and the longest fault, in failover times.
 const MAX_FAILOVERS: u64 = 4;
-/// The shortest attempt, as a multiple of the system's latency.
-pub(super) const MIN_TIMEOUT_LATENCIES: u64 = 8;
 /// The time after which a refusal is late, as a multiple of the system's latency.
 const LATE_REFUSAL_LATENCIES: u64 = 2;
 /// The smallest number of operations on each cold key.
@@ -82,21 +80,20 @@ fn sample(base: &Scenario, swarm: &SwarmConfig, profile: &SystemProfile, seed: u
     if base.is_run_as_written(seed, profile) {
         return scenario;
     }
-    let (topology, ranges, configuration) = (
-        base.settings.topology(),
-        NemesisRanges::default(),
-        profile.configuration(seed),
-    );
+
+    let topology = base.settings.topology();
+    let ranges = NemesisRanges::default();
     let sampler = FaultParameterSampler::with_stream_name("adaptive", &topology, &ranges, seed);
     let mut adaptive = AdaptiveSampler {
         scenario,
         swarm,
         profile,
-        configuration,
+        configuration: profile.configuration(seed),
         sampler,
         failover_ms: 0,
         outage_end_ms: 0,
     };
+
     adaptive.sample_cluster();
     adaptive.sample_timing();
     if profile.has_long_outage(seed) {
@@ -112,8 +109,16 @@ fn background_fault(at_ms: u64, for_ms: u64, kind: impl Into<FaultKind>) -> Faul
     Fault::new(at_ms, Some(for_ms), kind).with_origin(Origin::Background)
 }
 
-/// Returns the fault of one of [`SystemProfile::outage_kinds`]. `from_clients` applies to an isolation.
-pub(super) fn outage(kind: FaultKindId, target: Target, from_clients: bool) -> FaultKind {
+/// The hosts from which an isolation separates its target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum IsolationScope {
+    Peers,
+    PeersAndClients,
+}
+
+/// Returns the fault of one of [`SystemProfile::outage_kinds`]. `scope` applies to an isolation.
+pub(super) fn outage(kind: FaultKindId, target: Target, scope: IsolationScope) -> FaultKind {
+    let from_clients = scope == IsolationScope::PeersAndClients;
     match kind {
         FaultKindId::Isolate => Isolate { target, from_clients }.into(),
         FaultKindId::Pause => Pause { target }.into(),
@@ -127,11 +132,18 @@ impl Scenario {
     /// Seed 0 is, unless the system is too slow for it. A sampled run has time for only some patterns, so a system that
     /// is as fast as the scenario assumes gets all of them regularly.
     fn is_run_as_written(&self, seed: u64, profile: &SystemProfile) -> bool {
-        let (timing, failover_ms) = (&self.settings.timing, profile.failover_ms.or(profile.election_ms));
-        let fits = usize::from(profile.usual_nodes()) == self.settings.topology().node_count
-            && MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0) <= 2 * timing.attempt_timeout_ms
-            && failover_ms.max(profile.restart_ms).unwrap_or(0) <= MAX_FAILOVERS * timing.election_max_ms;
-        fits && (seed == 0 || self.suits_elections_of(profile) && seed.is_multiple_of(AS_WRITTEN_INTERVAL))
+        let timing = &self.settings.timing;
+        let failover_ms = profile.failover_ms.or(profile.election_ms).unwrap_or(0);
+        let recovery_ms = failover_ms.max(profile.restart_ms.unwrap_or(0));
+
+        let has_usual_size = usize::from(profile.usual_nodes()) == self.settings.topology().node_count;
+        let responds_in_time = profile.min_timeout_ms() <= 2 * timing.attempt_timeout_ms;
+        let recovers_in_time = recovery_ms <= MAX_FAILOVERS * timing.election_max_ms;
+        if !(has_usual_size && responds_in_time && recovers_in_time) {
+            return false;
+        }
+
+        seed == 0 || (self.suits_elections_of(profile) && seed.is_multiple_of(AS_WRITTEN_INTERVAL))
     }
 
     fn suits_elections_of(&self, profile: &SystemProfile) -> bool {
@@ -142,147 +154,260 @@ impl Scenario {
 }
 
 impl AdaptiveSampler<'_> {
+    /// Samples the numbers of clients and keys, and distributes the clients and the configuration's nodes over sites.
     fn sample_cluster(&mut self) {
-        let (nodes, swarm, sampler) = (
-            self.profile.nodes_of(&self.configuration),
-            self.swarm,
-            &mut self.sampler,
-        );
-        let clients = sampler.log_uniform_in(swarm.clients.map(u64::from)) as u16;
-        let fewest_keys = if self.configuration.has(Setting::BurstsOnManyKeys) {
-            swarm.keys[1] / 4
-        } else {
-            0
-        };
-        let keys = sampler.log_uniform_in([swarm.keys[0].max(fewest_keys), swarm.keys[1]].map(u64::from)) as u32;
+        let nodes = self.profile.nodes_of(&self.configuration);
+        let clients = self.sampler.log_uniform_in(self.swarm.clients.map(u64::from)) as u16;
+
+        let [mut min_keys, max_keys] = self.swarm.keys;
+        if self.configuration.has(Setting::BurstsOnManyKeys) {
+            min_keys = min_keys.max(max_keys / 4);
+        }
+        let keys = self.sampler.log_uniform_in([min_keys.into(), max_keys.into()]) as u32;
+
         let shape = SwarmConfig {
             nodes: [nodes; 2],
             clients: [clients; 2],
             keys: [keys; 2],
-            ..swarm.clone()
+            ..self.swarm.clone()
         };
-        sample_shape(&mut self.scenario, &shape, sampler);
+        sample_shape(&mut self.scenario, &shape, &mut self.sampler);
+    }
+
+    fn node_count(&self) -> usize {
+        self.scenario.settings.topology().node_count
+    }
+
+    fn client_count(&self) -> u64 {
+        self.scenario.settings.client_sites().len() as u64
+    }
+
+    /// Returns the failover time that the system's elections and restarts need.
+    fn measured_failover_ms(&self) -> u64 {
+        let election_ms = if self.node_count() > 1 {
+            self.profile.failover_ms.or(self.profile.election_ms).unwrap_or(0)
+        } else {
+            0
+        };
+        election_ms.max(self.profile.restart_ms.unwrap_or(0) / RESTART_FAILOVERS)
+    }
+
+    /// Returns the lower bound of the failover time. A single measurement can be much shorter than usual, and a system
+    /// without a leader has no election at all.
+    fn min_failover_ms(&self) -> u64 {
+        let election_ms = self.scenario.settings.timing.election_max_ms;
+        let latency_ms = self.profile.latency_ms.unwrap_or(0);
+        (election_ms / 2).max(MIN_FAILOVER_LATENCIES * latency_ms)
     }
 
     fn sample_timing(&mut self) {
-        let has_peers = self.scenario.settings.topology().node_count > 1;
-        let (timing, profile) = (&mut self.scenario.settings.timing, self.profile);
-        let (latency_ms, has_long_timeouts) = (
-            profile.latency_ms.unwrap_or(0),
-            self.configuration.has(Setting::LongTimeouts),
-        );
-        let election_ms = profile
-            .failover_ms
-            .or(profile.election_ms)
-            .filter(|_| has_peers)
-            .unwrap_or(0);
-        let outage_ms = election_ms.max(profile.restart_ms.unwrap_or(0) / RESTART_FAILOVERS);
-        // A single measurement can be much shorter than usual, and a system without a leader has no election at all.
-        let shortest_ms = (timing.election_max_ms / 2).max(MIN_FAILOVER_LATENCIES * latency_ms);
-        let (is_instant, is_quick) = (outage_ms < shortest_ms, outage_ms <= 2 * shortest_ms);
+        self.failover_ms = self.sample_failover_ms();
+        let duration_ms = self.sample_duration_ms();
+        let attempt_timeout_ms = self.sample_attempt_timeout_ms();
+        let latency_ms = self.profile.latency_ms;
+
+        let timing = &mut self.scenario.settings.timing;
+        timing.failover_ms = Some(self.failover_ms);
+        timing.response_ms = latency_ms;
+        timing.duration_ms = duration_ms;
+        timing.attempt_timeout_ms = attempt_timeout_ms;
+        timing.operation_timeout_ms = (MAX_FAILOVERS * self.failover_ms).max(2 * attempt_timeout_ms);
+        timing.late_refusal_ms = latency_ms.map(|ms| (LATE_REFUSAL_LATENCIES * ms).max(timing.heartbeat_ms));
+    }
+
+    fn sample_failover_ms(&mut self) -> u64 {
+        let measured_ms = self.measured_failover_ms();
+        let min_ms = self.min_failover_ms();
+        if measured_ms >= min_ms {
+            return measured_ms;
+        }
+
         // A system that never seems to wait may still have timeouts, which no measurement shows.
-        let stretch = if is_instant && has_peers && has_long_timeouts {
-            self.sampler.uniform_between(2, 4)
-        } else {
-            1
-        };
-        self.failover_ms = outage_ms.max(shortest_ms) * stretch;
-        (timing.failover_ms, timing.response_ms) = (Some(self.failover_ms), profile.latency_ms);
-        let failovers = if is_quick {
+        if self.node_count() > 1 && self.configuration.has(Setting::LongTimeouts) {
+            return min_ms * self.sampler.uniform_between(2, 4);
+        }
+        min_ms
+    }
+
+    fn sample_duration_ms(&mut self) -> u64 {
+        let is_quick = self.measured_failover_ms() <= 2 * self.min_failover_ms();
+        let [min_failovers, max_failovers] = if is_quick {
             QUICK_DURATION_FAILOVERS
         } else {
             DURATION_FAILOVERS
         };
-        let [min_ms, max_ms] = failovers.map(|count| count * self.failover_ms);
-        timing.duration_ms = self
-            .sampler
-            .log_uniform_in([min_ms, max_ms.min(LONG_RUN_MS).max(min_ms)]);
-        let usual_ms = timing.attempt_timeout_ms.max(MIN_TIMEOUT_LATENCIES * latency_ms);
-        timing.attempt_timeout_ms = match has_long_timeouts {
-            true => self
-                .sampler
-                .log_uniform_in([usual_ms, usual_ms.max(MAX_FAILOVERS * self.failover_ms)]),
-            false => self
-                .sampler
-                .choose(&[usual_ms.div_ceil(2), usual_ms])
-                .max(MIN_TIMEOUT_LATENCIES * latency_ms),
-        };
-        timing.operation_timeout_ms = (MAX_FAILOVERS * self.failover_ms).max(2 * timing.attempt_timeout_ms);
-        timing.late_refusal_ms = profile
-            .latency_ms
-            .map(|ms| (LATE_REFUSAL_LATENCIES * ms).max(timing.heartbeat_ms));
+
+        let min_ms = min_failovers * self.failover_ms;
+        let max_ms = (max_failovers * self.failover_ms).min(LONG_RUN_MS).max(min_ms);
+        self.sampler.log_uniform_in([min_ms, max_ms])
+    }
+
+    fn sample_attempt_timeout_ms(&mut self) -> u64 {
+        let min_ms = self.profile.min_timeout_ms();
+        let usual_ms = self.scenario.settings.timing.attempt_timeout_ms.max(min_ms);
+
+        if self.configuration.has(Setting::LongTimeouts) {
+            let max_ms = usual_ms.max(MAX_FAILOVERS * self.failover_ms);
+            self.sampler.log_uniform_in([usual_ms, max_ms])
+        } else {
+            self.sampler.choose(&[usual_ms.div_ceil(2), usual_ms]).max(min_ms)
+        }
     }
 
     /// Starts the run with an outage after which the other nodes must have served again.
     fn sample_long_outage(&mut self) {
-        let kinds = self.profile.outage_kinds();
-        // The first seed with an outage must require a failover, so the leader cannot even serve clients.
-        let (sampler, nodes) = (&mut self.sampler, self.scenario.settings.topology().node_count);
-        let kind = match nodes == usize::from(self.profile.usual_nodes()) {
-            true => outage(kinds[0], FaultParameterSampler::leader_target(), true),
-            false => outage(sampler.choose(&kinds), sampler.random_node_or_role(), sampler.one_in(2)),
-        };
-        let start_ms = self.failover_ms.max(2 * self.scenario.settings.timing.election_max_ms);
-        let for_ms =
-            self.scenario.settings.majority_limit_ms(self.profile.election_ms) + MAX_FAILOVERS * self.failover_ms;
+        let kind = self.sample_long_outage_kind();
+        let settings = &mut self.scenario.settings;
+        let start_ms = self.failover_ms.max(2 * settings.timing.election_max_ms);
+        let for_ms = settings.majority_limit_ms(self.profile.election_ms) + MAX_FAILOVERS * self.failover_ms;
         self.scenario.faults.push(background_fault(start_ms, for_ms, kind));
+
         self.outage_end_ms = start_ms + for_ms;
-        self.scenario.settings.timing.duration_ms = self.outage_end_ms + self.scenario.settings.timing.duration_ms / 2;
+        settings.timing.duration_ms = self.outage_end_ms + settings.timing.duration_ms / 2;
+    }
+
+    fn sample_long_outage_kind(&mut self) -> FaultKind {
+        let kinds = self.profile.outage_kinds();
+
+        // The first seed with an outage must require a failover, so the leader cannot even serve clients.
+        if self.node_count() == usize::from(self.profile.usual_nodes()) {
+            let leader = FaultParameterSampler::leader_target();
+            return outage(kinds[0], leader, IsolationScope::PeersAndClients);
+        }
+
+        let kind = self.sampler.choose(&kinds);
+        let target = self.sampler.random_node_or_role();
+        let scope = if self.sampler.one_in(2) {
+            IsolationScope::PeersAndClients
+        } else {
+            IsolationScope::Peers
+        };
+        outage(kind, target, scope)
+    }
+
+    fn has_long_outage(&self) -> bool {
+        self.outage_end_ms > 0
     }
 
     fn sample_workload(&mut self) {
-        let (clients, timing) = (
-            self.scenario.settings.client_sites().len() as u64,
-            &self.scenario.settings.timing,
-        );
-        let (workload, sampler, configuration) = (&mut self.scenario.workload, &mut self.sampler, &self.configuration);
-        let (operations, duration_ms) = (u64::from(workload.operations), timing.duration_ms);
-        let usual_ms = DURATION_FAILOVERS[1] * self.failover_ms;
-        let operations =
-            sampler.log_uniform_in([operations.div_ceil(3), operations * 2]) * duration_ms.max(usual_ms) / usual_ms;
-        // A slow server may handle one request at a time.
-        let capacity = self
-            .profile
-            .latency_ms
-            .filter(|_| timing.time_scale() > 1)
-            .map(|ms| duration_ms / ms);
-        workload.operations = operations.min(capacity.unwrap_or(u64::MAX)) as u32;
-        workload.start_ms = workload.start_ms.min(duration_ms / 8);
-        let (has_outage, has_cold_keys) = (self.outage_end_ms > 0, configuration.has(Setting::ColdKeys));
-        workload.get *= if has_outage { 1 } else { sampler.choose(&[1, 1, 2, 4]) };
-        workload.delete *= u32::from(has_cold_keys);
-        workload.cas *= sampler.choose(&[0, 1, 1, 4]);
+        self.scenario.workload.operations = self.sample_operation_count() as u32;
+        self.sample_operation_weights();
+        self.scenario.workload.clients = self.sample_client_behaviour();
+
+        let workload = &mut self.scenario.workload;
+        workload.start_ms = workload.start_ms.min(self.scenario.settings.timing.duration_ms / 8);
         workload.reads_at_leaders = self.profile.records_log;
-        let (has_readers, has_pauses) = (sampler.one_in(3), sampler.one_in(4) && !has_outage);
-        let mut sample_if = |is_enabled: bool, range: [u64; 2]| if is_enabled { sampler.uniform_in(range) } else { 0 };
-        workload.clients = ClientBehaviour {
-            read_only: sample_if(has_readers, [0, clients / 3]) as u32,
-            pinned: sample_if(
-                configuration.has(Setting::PinnedClients),
-                [clients.div_ceil(2), clients],
-            ) as u32,
-            burst: sample_if(!configuration.has(Setting::SteadyLoad), [2, clients.clamp(2, 8)]) as u32,
-            spread_bursts: configuration.has(Setting::BurstsOnManyKeys),
-            quiet_ms: sample_if(has_pauses, [self.failover_ms, duration_ms / 2]),
-            chained_cas: !sampler.one_in(3),
-            cold_keys: 0,
-        };
+
         // The replicas of a system that records its log are compared directly, so clients need not read a wrong value.
-        if has_cold_keys && !self.profile.records_log {
-            workload.operations += workload.operations / (COLD_INTERVAL - 1);
-            workload.clients.cold_keys =
-                (workload.operations / COLD_INTERVAL / OPERATIONS_PER_COLD_KEY).min(MAX_COLD_KEYS);
-            workload.keys += workload.clients.cold_keys;
+        if self.configuration.has(Setting::ColdKeys) && !self.profile.records_log {
+            add_cold_keys(workload);
         }
     }
 
+    /// Samples a number around the scenario's, and raises it in proportion if the run is longer than usual.
+    fn sample_operation_count(&mut self) -> u64 {
+        let written = u64::from(self.scenario.workload.operations);
+        let sampled = self.sampler.log_uniform_in([written.div_ceil(3), written * 2]);
+
+        let timing = &self.scenario.settings.timing;
+        let usual_ms = DURATION_FAILOVERS[1] * self.failover_ms;
+        let operations = sampled * timing.duration_ms.max(usual_ms) / usual_ms;
+
+        match self.profile.latency_ms {
+            // A slow server may handle one request at a time.
+            Some(latency_ms) if timing.time_scale() > 1 => operations.min(timing.duration_ms / latency_ms),
+            _ => operations,
+        }
+    }
+
+    fn sample_operation_weights(&mut self) {
+        if !self.has_long_outage() {
+            self.scenario.workload.get *= self.sampler.choose(&[1, 1, 2, 4]);
+        }
+        if !self.configuration.has(Setting::ColdKeys) {
+            self.scenario.workload.delete = 0;
+        }
+        self.scenario.workload.cas *= self.sampler.choose(&[0, 1, 1, 4]);
+    }
+
+    /// Samples the behaviour of the clients within the seed's configuration. The result has no cold keys.
+    fn sample_client_behaviour(&mut self) -> ClientBehaviour {
+        let clients = self.client_count();
+        let duration_ms = self.scenario.settings.timing.duration_ms;
+        let has_readers = self.sampler.one_in(3);
+        let has_quiet_periods = self.sampler.one_in(4) && !self.has_long_outage();
+
+        let mut behaviour = ClientBehaviour::default();
+        if has_readers {
+            behaviour.read_only = self.sampler.uniform_in([0, clients / 3]) as u32;
+        }
+        if self.configuration.has(Setting::PinnedClients) {
+            behaviour.pinned = self.sampler.uniform_in([clients.div_ceil(2), clients]) as u32;
+        }
+        if !self.configuration.has(Setting::SteadyLoad) {
+            behaviour.burst = self.sampler.uniform_in([2, clients.clamp(2, 8)]) as u32;
+        }
+        if has_quiet_periods {
+            behaviour.quiet_ms = self.sampler.uniform_in([self.failover_ms, duration_ms / 2]);
+        }
+
+        behaviour.spread_bursts = self.configuration.has(Setting::BurstsOnManyKeys);
+        behaviour.chained_cas = !self.sampler.one_in(3);
+        behaviour
+    }
+
     fn sample_faults(&mut self) {
-        let (topology, duration_ms) = (
-            self.scenario.settings.topology(),
-            self.scenario.settings.timing.duration_ms - self.outage_end_ms,
-        );
+        let mut nemesis = self.sample_kinds_and_intensities();
+        nemesis.faults = self.sample_timed_fault_count();
+        nemesis.correlated_percent = self.sampler.choose(&[0, 50]);
+        nemesis.torn_percent = self.sampler.choose(&[0, 50]);
+        nemesis.patterns = self.sample_patterns(nemesis.patterns);
+        self.add_declared_patterns(&mut nemesis.patterns);
+
+        self.sample_message_faults();
+        self.sample_slow_disks(nemesis.until_ms);
+        self.sample_corruption(nemesis.until_ms);
+        self.sample_clocks(nemesis.until_ms);
+        self.sample_links(nemesis.until_ms);
+        self.sample_replacement(nemesis.until_ms);
+        self.scenario.nemesis = Some(nemesis);
+    }
+
+    /// Takes the scenario's nemesis, fits it to the system and the run, and samples a variant of it.
+    fn sample_kinds_and_intensities(&mut self) -> Nemesis {
+        let remaining_ms = self.scenario.settings.timing.duration_ms - self.outage_end_ms;
         let base = self.scenario.nemesis.take().unwrap_or_default();
-        let is_useful = |kind: &FaultKindId| match *kind {
+        let all_kinds = Nemesis {
+            kinds: self.weighted_fault_kinds(),
+            start_ms: self.outage_end_ms + base.start_ms.min(remaining_ms / 8),
+            until_ms: self.scenario.settings.timing.duration_ms - self.failover_ms / 4,
+            faults: 1,
+            excluded_kinds: self.profile.assumptions.excluded_faults.clone(),
+            ..base
+        };
+
+        let mut bounds = self.swarm.clone();
+        bounds.max_stall_ms = MAX_FAILOVERS * self.failover_ms / 2;
+        bounds.max_fault_ms = (MAX_FAILOVERS * self.failover_ms).min(remaining_ms / 4);
+        // Triggers wait for the events of a log.
+        if !self.profile.records_log {
+            bounds.triggered_percent = 0;
+        }
+        let mut nemesis = bounds.sample_nemesis(&self.scenario, &all_kinds, &mut self.sampler);
+
+        if let Some(lease_ms) = self.profile.lease_ms
+            && self.sampler.one_in(2)
+        {
+            let around_lease = [lease_ms / 2, lease_ms * 3 / 2].map(|ms| ms.clamp(1, bounds.max_fault_ms));
+            nemesis.ranges.pause_ms = Some(around_lease);
+        }
+        nemesis
+    }
+
+    /// Returns the kinds of fault that are worth generating for the system. Those that matter most appear twice.
+    fn weighted_fault_kinds(&self) -> Vec<FaultKindId> {
+        let mut kinds = Nemesis::possible_kinds(&self.scenario.settings.topology());
+        kinds.retain(|kind| match kind {
             // The configuration sets the clocks. More faults would add up to more than the system assumes.
             FaultKindId::Clock => false,
             FaultKindId::SlowDisk | FaultKindId::DiskErrors | FaultKindId::FullDisk => self.profile.syncs,
@@ -290,70 +415,46 @@ impl AdaptiveSampler<'_> {
             // Only a system's own command shows that it supports this, and a pattern runs that.
             FaultKindId::LeadershipTransfer => false,
             _ => true,
-        };
-        let mut kinds = Nemesis::possible_kinds(&topology);
-        kinds.retain(is_useful);
+        });
+
         // Most bugs involve a restart or the loss of a leader.
-        kinds.extend(
-            [FaultKindId::Crash, FaultKindId::PowerLoss, FaultKindId::Isolate]
-                .into_iter()
-                .filter(|kind| kinds.contains(kind))
-                .collect::<Vec<_>>(),
-        );
-        let all_kinds = Nemesis {
-            kinds,
-            start_ms: self.outage_end_ms + base.start_ms.min(duration_ms / 8),
-            until_ms: self.scenario.settings.timing.duration_ms - self.failover_ms / 4,
-            faults: 1,
-            excluded_kinds: self.profile.assumptions.excluded_faults.clone(),
-            ..base
-        };
-        let bounds = SwarmConfig {
-            max_stall_ms: MAX_FAILOVERS * self.failover_ms / 2,
-            max_fault_ms: (MAX_FAILOVERS * self.failover_ms).min(duration_ms / 4),
-            triggered_percent: if self.profile.records_log {
-                self.swarm.triggered_percent
-            } else {
-                0
-            },
-            ..self.swarm.clone()
-        };
-        let mut nemesis = bounds.sample_nemesis(&self.scenario, &all_kinds, &mut self.sampler);
-        if let Some(lease_ms) = self.profile.lease_ms.filter(|_| self.sampler.one_in(2)) {
-            let around_lease = [lease_ms / 2, lease_ms * 3 / 2].map(|ms| ms.clamp(1, bounds.max_fault_ms));
-            nemesis.ranges.pause_ms = Some(around_lease);
+        for kind in [FaultKindId::Crash, FaultKindId::PowerLoss, FaultKindId::Isolate] {
+            if kinds.contains(&kind) {
+                kinds.push(kind);
+            }
         }
-        let has_background_faults = topology.node_count > 1 && (self.profile.records_log || self.sampler.one_in(3));
-        let max_faults = MAX_TIMED_FAULTS << u32::from(self.profile.records_log);
-        nemesis.faults = if has_background_faults {
-            self.sampler.log_uniform_in([1, max_faults]) as u32
+        kinds
+    }
+
+    /// Samples the number of faults that are independent of the patterns.
+    fn sample_timed_fault_count(&mut self) -> u32 {
+        if self.node_count() <= 1 {
+            0
+        } else if self.profile.records_log {
+            self.sampler.log_uniform_in([1, 2 * MAX_TIMED_FAULTS]) as u32
+        } else if self.sampler.one_in(3) {
+            self.sampler.log_uniform_in([1, MAX_TIMED_FAULTS]) as u32
         } else {
             0
-        };
-        (nemesis.correlated_percent, nemesis.torn_percent) =
-            (self.sampler.choose(&[0, 50]), self.sampler.choose(&[0, 50]));
-        nemesis.patterns = self.sample_patterns(nemesis.patterns, topology.node_count);
-        self.add_declared_patterns(&mut nemesis.patterns);
-        // Systems that record a log also deduplicate requests, and their messages are not retransmitted by TCP.
-        if self.profile.records_log && self.profile.tolerates(FaultKindId::Messages) && self.sampler.one_in(3) {
-            let [loss_ppm, reorder_ppm, duplicate_ppm] =
-                [(); 3].map(|()| self.sampler.log_uniform_in(BACKGROUND_PPM) as u32);
-            let reorder_ms = self
-                .sampler
-                .log_uniform_in([1, self.scenario.settings.timing.election_min_ms]);
-            self.scenario.settings.messages = MessageChaos {
-                loss_ppm,
-                reorder_ppm,
-                reorder_ms,
-                duplicate_ppm,
-                jitter_ms: 2,
-            };
         }
-        self.sample_disks(nemesis.until_ms);
-        self.sample_clocks(nemesis.until_ms);
-        self.sample_links(nemesis.until_ms);
-        self.sample_replacement(nemesis.until_ms);
-        self.scenario.nemesis = Some(nemesis);
+    }
+
+    /// Sometimes loses, reorders and duplicates messages throughout the run.
+    fn sample_message_faults(&mut self) {
+        // Systems that record a log also deduplicate requests, and their messages are not retransmitted by TCP.
+        let applies = self.profile.records_log && self.profile.tolerates(FaultKindId::Messages);
+        if !applies || !self.sampler.one_in(3) {
+            return;
+        }
+
+        let settings = &mut self.scenario.settings;
+        settings.messages = MessageChaos {
+            loss_ppm: self.sampler.log_uniform_in(BACKGROUND_PPM) as u32,
+            reorder_ppm: self.sampler.log_uniform_in(BACKGROUND_PPM) as u32,
+            duplicate_ppm: self.sampler.log_uniform_in(BACKGROUND_PPM) as u32,
+            reorder_ms: self.sampler.log_uniform_in([1, settings.timing.election_min_ms]),
+            jitter_ms: 2,
+        };
     }
 
     /// Adds a fault that lasts from the end of the long outage to `until_ms`.
@@ -373,108 +474,117 @@ impl AdaptiveSampler<'_> {
             .collect()
     }
 
-    /// Makes all disks slow if the configuration says so, and sometimes damages a file on one node.
-    fn sample_disks(&mut self, until_ms: u64) {
-        let (nodes, clients) = (self.node_targets(), self.scenario.settings.client_sites().len() as u64);
-        if self.configuration.has(Setting::SlowDisks) {
-            // A write takes several disk operations, so the next request arrives during them, but no backlog builds up.
-            let timing = &mut self.scenario.settings.timing;
-            let interval_ms = timing.duration_ms / u64::from(self.scenario.workload.operations);
-            let max_ms = (interval_ms / 2).clamp(2, (timing.heartbeat_ms / 5 * timing.time_scale()).max(2));
-            let extra_ms = self.sampler.uniform_between(max_ms / 2, max_ms);
-            timing.attempt_timeout_ms += 2 * clients * extra_ms;
-            timing.operation_timeout_ms = timing.operation_timeout_ms.max(2 * timing.attempt_timeout_ms);
-            nodes.iter().for_each(|node| {
-                self.add_background(
-                    until_ms,
-                    SlowDisk {
-                        target: node.clone(),
-                        extra_ms,
-                    },
-                )
-            });
+    /// Makes all disks slow if the configuration says so, and extends the clients' timeouts accordingly.
+    fn sample_slow_disks(&mut self, until_ms: u64) {
+        if !self.configuration.has(Setting::SlowDisks) {
+            return;
         }
-        if self.profile.assumptions.tolerates_corruption && nodes.len() > 2 && self.sampler.one_in(2) {
-            let (sampler, window_ms) = (&mut self.sampler, until_ms - self.outage_end_ms);
-            let damage = CorruptFile {
-                target: "@leader".into(),
-                file: String::new(),
-                truncate: sampler.one_in(2),
-            };
-            let at_ms = self.outage_end_ms + sampler.uniform_between(window_ms / 4, window_ms / 2);
-            self.scenario.faults.push(background_fault(
-                at_ms,
-                sampler.log_uniform_in([1, self.failover_ms]),
-                damage,
-            ));
+        let clients = self.client_count();
+        let timing = &mut self.scenario.settings.timing;
+
+        // A write takes several disk operations, so the next request arrives during them, but no backlog builds up.
+        let interval_ms = timing.duration_ms / u64::from(self.scenario.workload.operations);
+        let limit_ms = timing.heartbeat_ms / 5 * timing.time_scale();
+        let max_ms = (interval_ms / 2).min(limit_ms).max(2);
+        let extra_ms = self.sampler.uniform_between(max_ms / 2, max_ms);
+
+        timing.attempt_timeout_ms += 2 * clients * extra_ms;
+        timing.operation_timeout_ms = timing.operation_timeout_ms.max(2 * timing.attempt_timeout_ms);
+
+        for target in self.node_targets() {
+            self.add_background(until_ms, SlowDisk { target, extra_ms });
         }
+    }
+
+    /// Sometimes damages a file of the leader, if the system tolerates that.
+    fn sample_corruption(&mut self, until_ms: u64) {
+        let applies = self.profile.assumptions.tolerates_corruption && self.node_count() > 2;
+        if !applies || !self.sampler.one_in(2) {
+            return;
+        }
+
+        let damage = CorruptFile {
+            target: "@leader".into(),
+            file: String::new(),
+            truncate: self.sampler.one_in(2),
+        };
+        let window_ms = until_ms - self.outage_end_ms;
+        let at_ms = self.outage_end_ms + self.sampler.uniform_between(window_ms / 4, window_ms / 2);
+        let for_ms = self.sampler.log_uniform_in([1, self.failover_ms]);
+        self.scenario.faults.push(background_fault(at_ms, for_ms, damage));
     }
 
     /// Sometimes replaces a node in a way that the system declares: by removing and adding it, or by erasing its disk.
     fn sample_replacement(&mut self, until_ms: u64) {
-        let (mut nodes, profile, failover_ms) = (self.node_targets(), self.profile, self.failover_ms);
-        let changes_members =
+        let profile = self.profile;
+        let can_change_members =
             profile.commands.iter().any(|name| name == ADD_MEMBER) && profile.tolerates(FaultKindId::Membership);
-        let loses_disk = profile.assumptions.tolerates_disk_loss && profile.tolerates(FaultKindId::Wipe);
-        if nodes.len() < 3 || !changes_members && !loses_disk || self.sampler.one_in(3) {
+        let can_wipe = profile.assumptions.tolerates_disk_loss && profile.tolerates(FaultKindId::Wipe);
+        let applies = self.node_count() >= 3 && (can_change_members || can_wipe);
+        if !applies || self.sampler.one_in(3) {
             return;
         }
-        let (sampler, window_ms) = (&mut self.sampler, until_ms - self.outage_end_ms);
-        let node = nodes.remove(sampler.uniform_between(0, nodes.len() as u64 - 1) as usize);
-        let at_ms = self.outage_end_ms + sampler.uniform_between(window_ms / 8, window_ms / 2);
-        if loses_disk && (!changes_members || sampler.one_in(2)) {
-            let for_ms = sampler.log_uniform_in([1, failover_ms.min(window_ms / 4)]);
-            return self
-                .scenario
+
+        let mut others = self.node_targets();
+        let index = self.sampler.uniform_between(0, others.len() as u64 - 1) as usize;
+        let target = others.remove(index);
+
+        let window_ms = until_ms - self.outage_end_ms;
+        let at_ms = self.outage_end_ms + self.sampler.uniform_between(window_ms / 8, window_ms / 2);
+
+        let wipes = can_wipe && (!can_change_members || self.sampler.one_in(2));
+        if wipes {
+            let for_ms = self.sampler.log_uniform_in([1, self.failover_ms.min(window_ms / 4)]);
+            self.scenario
                 .faults
-                .push(background_fault(at_ms, for_ms, Wipe { target: node }));
+                .push(background_fault(at_ms, for_ms, Wipe { target }));
+        } else {
+            let for_ms = self.sampler.uniform_between(window_ms / 8, window_ms / 3);
+            let removal = Membership::from_voters(others);
+            self.scenario.faults.push(background_fault(at_ms, for_ms, removal));
+            self.sample_outage_during_change(at_ms, at_ms + for_ms, window_ms / 8);
         }
-        let for_ms = sampler.uniform_between(window_ms / 8, window_ms / 3);
-        self.scenario
-            .faults
-            .push(background_fault(at_ms, for_ms, Membership::from_voters(nodes)));
-        // A node fails during the removal or during the addition.
-        let kinds = profile.outage_kinds();
-        if !kinds.is_empty() && sampler.one_in(2) {
-            let delay_ms = sampler.log_uniform_in([1, 8 * profile.latency_ms.unwrap_or(1)]);
-            let when = Some(Trigger {
-                event: TriggerEvent::CommandStarted,
-                delay_ms,
-            });
-            let kind = outage(sampler.choose(&kinds), sampler.random_node_or_role(), false);
-            let fault = background_fault(
-                at_ms + sampler.choose(&[0, for_ms]),
-                failover_ms.min(window_ms / 8),
-                kind,
-            );
-            self.scenario.faults.push(Fault { when, ..fault });
+    }
+
+    /// Sometimes makes a node fail for up to `max_ms`, during the removal or during the addition of a member.
+    fn sample_outage_during_change(&mut self, removal_ms: u64, addition_ms: u64, max_ms: u64) {
+        let kinds = self.profile.outage_kinds();
+        if kinds.is_empty() || !self.sampler.one_in(2) {
+            return;
         }
+
+        let latency_ms = self.profile.latency_ms.unwrap_or(1);
+        let delay_ms = self.sampler.log_uniform_in([1, 8 * latency_ms]);
+        let kind = self.sampler.choose(&kinds);
+        let target = self.sampler.random_node_or_role();
+        let at_ms = self.sampler.choose(&[removal_ms, addition_ms]);
+
+        let for_ms = self.failover_ms.min(max_ms);
+        let mut fault = background_fault(at_ms, for_ms, outage(kind, target, IsolationScope::Peers));
+        fault.when = Some(Trigger {
+            event: TriggerEvent::CommandStarted,
+            delay_ms,
+        });
+        self.scenario.faults.push(fault);
     }
 
     /// Gives each clock its own error within the assumptions, if the configuration says so.
     fn sample_clocks(&mut self, until_ms: u64) {
-        let periods = match self.configuration.has(Setting::JumpingClocks) {
-            true => self.sampler.uniform_between(3, 8),
-            false => u64::from(self.configuration.has(Setting::SkewedClocks)),
+        let periods = if self.configuration.has(Setting::JumpingClocks) {
+            self.sampler.uniform_between(3, 8)
+        } else if self.configuration.has(Setting::SkewedClocks) {
+            1
+        } else {
+            return;
         };
+
         for target in self.node_targets() {
-            let mut times =
-                Vec::from_iter((1..periods).map(|_| self.sampler.uniform_between(self.outage_end_ms, until_ms)));
-            times.extend([self.outage_end_ms, until_ms].into_iter().filter(|_| periods > 0));
-            times.sort_unstable();
-            times.dedup();
-            for period in times.windows(2) {
-                // Most mistakes show only near the bound.
-                let mut error = |max: u64| {
-                    let any = self.sampler.uniform_between(max.min(1), max) as i64;
-                    self.sampler.choose(&[max as i64, any]) * self.sampler.choose(&[-1, 1])
-                };
-                let assumptions = &self.profile.assumptions;
-                let (offset_ms, drift_ppm) = (error(assumptions.max_offset_ms), error(assumptions.max_drift_ppm));
+            let boundaries_ms = self.sample_period_boundaries(periods, until_ms);
+            for period in boundaries_ms.windows(2) {
                 let clock = Clock {
                     target: target.clone(),
-                    offset_ms,
-                    drift_ppm,
+                    offset_ms: self.sample_clock_error(self.profile.assumptions.max_offset_ms),
+                    drift_ppm: self.sample_clock_error(self.profile.assumptions.max_drift_ppm),
                 };
                 self.scenario
                     .faults
@@ -483,32 +593,48 @@ impl AdaptiveSampler<'_> {
         }
     }
 
+    /// Returns the ascending times that divide the time from the long outage to `until_ms` into at most `periods` parts.
+    fn sample_period_boundaries(&mut self, periods: u64, until_ms: u64) -> Vec<u64> {
+        let mut times = vec![self.outage_end_ms, until_ms];
+        for _ in 1..periods {
+            times.push(self.sampler.uniform_between(self.outage_end_ms, until_ms));
+        }
+        times.sort_unstable();
+        times.dedup();
+        times
+    }
+
+    fn sample_clock_error(&mut self, max: u64) -> i64 {
+        let any = self.sampler.uniform_between(max.min(1), max) as i64;
+        // Most mistakes show only near the bound.
+        let magnitude = self.sampler.choose(&[max as i64, any]);
+        let sign = self.sampler.choose(&[-1, 1]);
+        sign * magnitude
+    }
+
     /// Slows some links down if the configuration says so. A write then reaches some nodes well before the others.
     fn sample_links(&mut self, until_ms: u64) {
         if !self.configuration.has(Setting::UnevenLatency) {
             return;
         }
-        let (nodes, max_ms) = (
-            self.node_targets(),
-            self.scenario.settings.timing.heartbeat_ms.div_ceil(4),
-        );
+
+        let max_ms = self.scenario.settings.timing.heartbeat_ms.div_ceil(4);
         self.scenario.settings.messages.jitter_ms += max_ms / 8;
-        for (index, a) in nodes
-            .iter()
-            .enumerate()
-            .filter(|_| self.profile.tolerates(FaultKindId::Latency))
-        {
+        if !self.profile.tolerates(FaultKindId::Latency) {
+            return;
+        }
+
+        let nodes = self.node_targets();
+        for (index, a) in nodes.iter().enumerate() {
             for b in &nodes[index + 1..] {
                 let extra_ms = self.sampler.uniform_between(max_ms.div_ceil(2), max_ms);
                 if self.sampler.one_in(2) {
-                    self.add_background(
-                        until_ms,
-                        Latency {
-                            a: vec![a.clone()],
-                            b: vec![b.clone()],
-                            extra_ms,
-                        },
-                    );
+                    let latency = Latency {
+                        a: vec![a.clone()],
+                        b: vec![b.clone()],
+                        extra_ms,
+                    };
+                    self.add_background(until_ms, latency);
                 }
             }
         }
@@ -516,57 +642,83 @@ impl AdaptiveSampler<'_> {
 
     /// Adds the patterns for the system's commands and named processes, so that each makes up none, a part or most of a run.
     fn add_declared_patterns(&mut self, patterns: &mut Vec<FaultPattern>) {
-        let (profile, count) = (self.profile, patterns.len());
+        let profile = self.profile;
+        let possible_copies = [0, patterns.len().div_ceil(2), 4 * patterns.len()];
+
         let has_commands = profile
             .commands
             .iter()
-            .any(|name| name != ADD_MEMBER && name != REMOVE_MEMBER)
-            && (profile.tolerates(FaultKindId::Command) || profile.tolerates(FaultKindId::LeadershipTransfer));
-        let has_processes = profile.has_named_processes
-            && (profile.tolerates(FaultKindId::CrashProcess) || profile.tolerates(FaultKindId::PauseProcess));
-        for (applies, pattern) in [
-            (has_commands, FaultPattern::FaultDuringCommand),
-            (has_processes, FaultPattern::ProcessOutage),
-        ] {
-            if applies {
-                patterns.extend(vec![pattern; self.sampler.choose(&[0, count.div_ceil(2), 4 * count])]);
-            }
+            .any(|name| name != ADD_MEMBER && name != REMOVE_MEMBER);
+        let tolerates_commands =
+            profile.tolerates(FaultKindId::Command) || profile.tolerates(FaultKindId::LeadershipTransfer);
+        if has_commands && tolerates_commands {
+            let copies = self.sampler.choose(&possible_copies);
+            patterns.extend(vec![FaultPattern::FaultDuringCommand; copies]);
+        }
+
+        let tolerates_process_faults =
+            profile.tolerates(FaultKindId::CrashProcess) || profile.tolerates(FaultKindId::PauseProcess);
+        if profile.has_named_processes && tolerates_process_faults {
+            let copies = self.sampler.choose(&possible_copies);
+            patterns.extend(vec![FaultPattern::ProcessOutage; copies]);
         }
     }
 
-    /// Samples some of the scenario's `patterns` and the general ones.
-    fn sample_patterns(&mut self, mut patterns: Vec<FaultPattern>, nodes: usize) -> Vec<FaultPattern> {
+    /// Samples some of the scenario's `own` patterns and the general ones, random sequences, or both.
+    fn sample_patterns(&mut self, own: Vec<FaultPattern>) -> Vec<FaultPattern> {
+        let nodes = self.node_count();
+
         // The general patterns are slow. A system that elects leaders quickly gets many more elections without them.
         let keeps_own = self.configuration.has(Setting::Patterns) && self.scenario.suits_elections_of(self.profile);
-        if keeps_own && nodes > 2 && !patterns.is_empty() {
-            return patterns;
+        if keeps_own && nodes > 2 && !own.is_empty() {
+            return own;
         }
-        patterns.extend([FaultPattern::LateMessages, FaultPattern::LongAbsence]);
-        // Systems that record a log redirect their clients instead of forwarding requests.
-        patterns.extend((!self.profile.records_log).then_some(FaultPattern::LostPeerResponses));
-        patterns.extend(self.profile.syncs.then_some(FaultPattern::PowerLossAfterDiskFault));
-        let has_elections = self.profile.failover_ms.is_some();
-        patterns.retain(|pattern| pattern.min_nodes() <= nodes && (has_elections || !pattern.needs_election()));
+
+        let mut patterns = self.candidate_patterns(own);
         self.sampler.shuffle(&mut patterns);
-        let count = self
-            .sampler
-            .uniform_between(patterns.len().div_ceil(3) as u64, patterns.len() as u64) as usize;
-        let sequences = if self.configuration.has(Setting::Patterns) {
-            0
-        } else {
-            count.div_ceil(2)
-        };
-        patterns.truncate(if self.configuration.has(Setting::Sequences) {
-            0
-        } else {
-            count
-        });
-        patterns.extend(vec![
-            FaultPattern::RandomSequence;
-            sequences.max(usize::from(patterns.is_empty() || nodes == 1))
-        ]);
+        let candidates = patterns.len() as u64;
+        let count = self.sampler.uniform_between(candidates.div_ceil(3), candidates) as usize;
+        patterns.truncate(count);
+
+        let mut sequences = count.div_ceil(2);
+        if self.configuration.has(Setting::Patterns) {
+            sequences = 0;
+        } else if self.configuration.has(Setting::Sequences) {
+            patterns.clear();
+        }
+        if patterns.is_empty() || nodes == 1 {
+            sequences = sequences.max(1);
+        }
+
+        patterns.extend(vec![FaultPattern::RandomSequence; sequences]);
         patterns
     }
+
+    /// Adds the general patterns to `patterns`, and returns those that apply to the system and the cluster.
+    fn candidate_patterns(&self, mut patterns: Vec<FaultPattern>) -> Vec<FaultPattern> {
+        patterns.extend([FaultPattern::LateMessages, FaultPattern::LongAbsence]);
+        // Systems that record a log redirect their clients instead of forwarding requests.
+        if !self.profile.records_log {
+            patterns.push(FaultPattern::LostPeerResponses);
+        }
+        if self.profile.syncs {
+            patterns.push(FaultPattern::PowerLossAfterDiskFault);
+        }
+
+        let nodes = self.node_count();
+        let has_elections = self.profile.failover_ms.is_some();
+        patterns.retain(|pattern| pattern.min_nodes() <= nodes && (has_elections || !pattern.needs_election()));
+        patterns
+    }
+}
+
+/// Adds cold keys, and so many operations that the other keys keep theirs.
+fn add_cold_keys(workload: &mut WorkloadConfig) {
+    workload.operations += workload.operations / (COLD_INTERVAL - 1);
+
+    let cold_operations = workload.operations / COLD_INTERVAL;
+    workload.clients.cold_keys = (cold_operations / OPERATIONS_PER_COLD_KEY).min(MAX_COLD_KEYS);
+    workload.keys += workload.clients.cold_keys;
 }
 
 #[cfg(test)]
@@ -601,27 +753,30 @@ mod tests {
     #[test]
     fn samples_are_valid_varied_and_scaled_to_the_system() {
         for failover_ms in [20, 1500, 30_000] {
-            let samples = samples(
-                FaultAssumptions {
-                    nodes: vec![3, 1, 4, 5],
-                    ..FaultAssumptions::default()
-                },
-                failover_ms,
-            );
+            let assumptions = FaultAssumptions {
+                nodes: vec![3, 1, 4, 5],
+                ..FaultAssumptions::default()
+            };
+            let samples = samples(assumptions, failover_ms);
+
             let sizes: BTreeSet<usize> = samples
                 .iter()
                 .map(|sample| sample.settings.topology().node_count)
                 .collect();
             assert_eq!(sizes, [1, 3, 4, 5].into());
+
             let clusters = || {
                 samples[1..]
                     .iter()
                     .filter(|sample| sample.settings.topology().node_count > 1)
             };
             assert!(clusters().all(|sample| sample.settings.timing.duration_ms >= 8 * failover_ms));
-            assert!(samples[1].faults[0].for_ms > Some(samples[1].settings.majority_limit_ms(None)));
             assert!(clusters().any(|sample| sample.settings.timing.attempt_timeout_ms > failover_ms));
             assert!(clusters().any(|sample| sample.workload.clients.cold_keys > 0));
+
+            let long_outage = &samples[1].faults[0];
+            assert!(long_outage.for_ms > Some(samples[1].settings.majority_limit_ms(None)));
+
             let kinds: BTreeSet<&FaultKindId> = samples
                 .iter()
                 .flat_map(|sample| &sample.nemesis.as_ref().unwrap().kinds)
@@ -630,58 +785,47 @@ mod tests {
         }
     }
 
+    /// Returns which of the faults and patterns that a system must declare are sampled for three nodes of `profile`.
+    fn sampled_features(mut profile: SystemProfile) -> Vec<&'static str> {
+        profile.assumptions.nodes = vec![3];
+        let samples = sample_service(&profile, 40);
+
+        let faults = samples.iter().flat_map(|sample| &sample.faults);
+        let kinds: Vec<FaultKindId> = faults.map(|fault| fault.kind.id()).collect();
+        let nemeses = samples.iter().flat_map(|sample| &sample.nemesis);
+        let patterns: Vec<FaultPattern> = nemeses.flat_map(|nemesis| nemesis.patterns.clone()).collect();
+
+        let features = [
+            ("membership", kinds.contains(&FaultKindId::Membership)),
+            ("wipe", kinds.contains(&FaultKindId::Wipe)),
+            ("command", patterns.contains(&FaultPattern::FaultDuringCommand)),
+            ("process outage", patterns.contains(&FaultPattern::ProcessOutage)),
+        ];
+        features
+            .into_iter()
+            .filter_map(|(name, is_sampled)| is_sampled.then_some(name))
+            .collect()
+    }
+
     #[test]
     fn only_declared_replacements_and_patterns_are_sampled() {
-        let declared = |profile: SystemProfile| {
-            let assumptions = FaultAssumptions {
-                nodes: vec![3],
-                ..profile.assumptions
-            };
-            let samples = sample_service(&SystemProfile { assumptions, ..profile }, 40);
-            let has_fault = |name| {
-                samples
-                    .iter()
-                    .flat_map(|sample| &sample.faults)
-                    .any(|fault| fault.kind.id() == name)
-            };
-            let has_pattern = |pattern| {
-                samples
-                    .iter()
-                    .flat_map(|sample| &sample.nemesis)
-                    .any(|nemesis| nemesis.patterns.contains(&pattern))
-            };
-            let [command, outage] = [FaultPattern::FaultDuringCommand, FaultPattern::ProcessOutage].map(has_pattern);
-            [
-                has_fault(FaultKindId::Membership),
-                has_fault(FaultKindId::Wipe),
-                command,
-                outage,
-            ]
-        };
         let with_command = |name: &str| SystemProfile {
             commands: vec![name.to_owned()],
             ..SystemProfile::default()
         };
-        let assumptions = FaultAssumptions {
-            tolerates_disk_loss: true,
-            ..FaultAssumptions::default()
+
+        assert!(sampled_features(SystemProfile::default()).is_empty());
+        assert_eq!(sampled_features(with_command(ADD_MEMBER)), ["membership"]);
+
+        let mut with_disk_loss = with_command("compact");
+        with_disk_loss.assumptions.tolerates_disk_loss = true;
+        assert_eq!(sampled_features(with_disk_loss), ["wipe", "command"]);
+
+        let with_processes = SystemProfile {
+            has_named_processes: true,
+            ..SystemProfile::default()
         };
-        assert_eq!(declared(SystemProfile::default()), [false; 4]);
-        assert_eq!(declared(with_command(ADD_MEMBER)), [true, false, false, false]);
-        assert_eq!(
-            declared(SystemProfile {
-                assumptions,
-                ..with_command("compact")
-            }),
-            [false, true, true, false]
-        );
-        assert_eq!(
-            declared(SystemProfile {
-                has_named_processes: true,
-                ..SystemProfile::default()
-            }),
-            [false, false, false, true]
-        );
+        assert_eq!(sampled_features(with_processes), ["process outage"]);
     }
 
     #[test]
@@ -694,24 +838,20 @@ mod tests {
             max_offset_ms: 0,
             ..FaultAssumptions::default()
         };
+        let forbidden = [FaultKindId::PowerLoss, FaultKindId::SlowDisk, FaultKindId::CorruptFile];
+
         for (seed, sample) in (0..).zip(samples(assumptions.clone(), 1000)) {
-            let (nemesis, faults) = (
-                sample.nemesis.as_ref().unwrap(),
-                materialize(&sample, seed).unwrap().faults,
-            );
-            assert_eq!(
-                (sample.settings.topology().node_count, &nemesis.excluded_kinds),
-                (5, &assumptions.excluded_faults)
-            );
-            let is_excessive = |clock: &Clock| clock.drift_ppm.abs() > 70 || clock.offset_ms != 0;
-            assert!(
-                !faults
-                    .iter()
-                    .any(|fault| matches!(&fault.kind, FaultKind::Clock(clock) if is_excessive(clock)))
-            );
-            assert!(faults.iter().all(|fault| {
-                ![FaultKindId::PowerLoss, FaultKindId::SlowDisk, FaultKindId::CorruptFile].contains(&fault.kind.id())
-            }));
+            let nemesis = sample.nemesis.as_ref().unwrap();
+            assert_eq!(nemesis.excluded_kinds, assumptions.excluded_faults);
+            assert_eq!(sample.settings.topology().node_count, 5);
+
+            for fault in materialize(&sample, seed).unwrap().faults {
+                assert!(!forbidden.contains(&fault.kind.id()));
+                if let FaultKind::Clock(clock) = fault.kind {
+                    assert!(clock.drift_ppm.abs() <= 70);
+                    assert_eq!(clock.offset_ms, 0);
+                }
+            }
         }
     }
 }

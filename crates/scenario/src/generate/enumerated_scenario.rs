@@ -1,6 +1,5 @@
 //! The cluster, times and workload with which the schedules of a [`ScheduleBound`] run.
 
-use super::adaptive_sampling::MIN_TIMEOUT_LATENCIES;
 use super::materialize::materialize;
 use crate::size_limits::MAX_FAULTS;
 use crate::{
@@ -74,18 +73,23 @@ fn fit_to_bound(base: &Scenario, bound: &ScheduleBound, profile: &SystemProfile)
     let timing = &mut scenario.settings.timing;
     // A follower may wait for its leader's lease to expire, and then for its own election timeout.
     let configured_ms = timing.failover_ms.unwrap_or(2 * timing.election_max_ms);
-    let failover_ms = configured_ms.max(profile.failover_ms.max(profile.restart_ms).unwrap_or(0));
+    let measured_ms = profile.failover_ms.max(profile.restart_ms).unwrap_or(0);
+    let failover_ms = configured_ms.max(measured_ms);
+    // One failover time precedes the first phase.
     let failovers = 1 + bound.phases * bound.length;
-    (timing.failover_ms, timing.duration_ms) = (Some(failover_ms), failovers as u64 * failover_ms);
-    timing.attempt_timeout_ms = timing
-        .attempt_timeout_ms
-        .max(MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0));
+
+    timing.failover_ms = Some(failover_ms);
+    timing.duration_ms = failovers as u64 * failover_ms;
+    timing.attempt_timeout_ms = timing.attempt_timeout_ms.max(profile.min_timeout_ms());
     timing.operation_timeout_ms = timing.operation_timeout_ms.max(timing.attempt_timeout_ms);
 
     let workload = &mut scenario.workload;
     workload.operations = (OPERATIONS_PER_FAILOVER * bound.nodes * failovers) as u32;
     // With one key, any two operations can conflict.
-    (workload.start_ms, workload.keys, workload.sale) = (0, 1, false);
-    (workload.script, workload.clients) = (Vec::new(), ClientBehaviour::default());
+    workload.keys = 1;
+    workload.start_ms = 0;
+    workload.sale = false;
+    workload.script.clear();
+    workload.clients = ClientBehaviour::default();
     scenario
 }

@@ -13,11 +13,11 @@ pub(super) fn materialize(scenario: &Scenario, seed: u64) -> Result<RunSpec, Sce
     scenario.validate()?;
 
     let script = script(scenario, seed);
-    let patterns = scenario
-        .nemesis
-        .as_ref()
-        .map(|nemesis| patterns(nemesis, &scenario.settings, script.len()));
-    let may_affect_disks = scenario.may_react_with_disk_faults();
+    let mut reactions = match &scenario.nemesis {
+        Some(nemesis) => patterns(nemesis, &scenario.settings, script.len()),
+        None => PatternSchedule::default(),
+    };
+    reactions.may_affect_disks = scenario.may_react_with_disk_faults();
 
     Ok(RunSpec {
         seed,
@@ -25,10 +25,7 @@ pub(super) fn materialize(scenario: &Scenario, seed: u64) -> Result<RunSpec, Sce
         workload: scenario.workload.to_settings(),
         script,
         faults: faults(scenario, seed),
-        reactions: PatternSchedule {
-            may_affect_disks,
-            ..patterns.unwrap_or_default()
-        },
+        reactions,
         skipped_faults: Vec::new(),
         message_faults: None,
         requirements: Requirements::for_scenario(scenario),
@@ -39,16 +36,14 @@ pub(super) fn materialize(scenario: &Scenario, seed: u64) -> Result<RunSpec, Sce
 /// Returns the listed faults and those of the nemesis, ordered by start time.
 fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
     let mut faults = scenario.faults.clone();
-    for mut fault in scenario
-        .nemesis
-        .iter()
-        .flat_map(|nemesis| nemesis.generate(&scenario.settings.topology(), seed))
-    {
-        // A nemesis does not know the length of the run, which no valid delay exceeds.
-        if let Some(trigger) = &mut fault.when {
-            trigger.delay_ms = trigger.delay_ms.min(scenario.settings.timing.duration_ms);
+    if let Some(nemesis) = &scenario.nemesis {
+        for mut fault in nemesis.generate(&scenario.settings.topology(), seed) {
+            // A nemesis does not know the length of the run, which no valid delay exceeds.
+            if let Some(trigger) = &mut fault.when {
+                trigger.delay_ms = trigger.delay_ms.min(scenario.settings.timing.duration_ms);
+            }
+            faults.push(fault);
         }
-        faults.push(fault);
     }
 
     // The sort is stable, so faults with the same start time keep their original order.
@@ -82,7 +77,7 @@ fn patterns(nemesis: &Nemesis, settings: &RunSettings, operations: usize) -> Pat
 
 /// Returns the operations that `scenario` lists, or else generates them.
 fn script(scenario: &Scenario, seed: u64) -> Vec<ScriptedOp> {
-    let (workload, client_sites) = (&scenario.workload, scenario.settings.client_sites());
+    let workload = &scenario.workload;
     if !workload.script.is_empty() {
         return workload
             .script
@@ -91,12 +86,11 @@ fn script(scenario: &Scenario, seed: u64) -> Vec<ScriptedOp> {
             .filter_map(|(index, op)| op.to_scripted(index).ok())
             .collect();
     }
+
+    let client_sites = scenario.settings.client_sites();
+    let nodes = scenario.settings.topology().node_count as u32;
     let mut script =
         client_script::generate_script(workload, &client_sites, scenario.settings.timing.duration_ms, seed);
-    let counts = [
-        scenario.settings.topology().node_count as u32,
-        client_sites.len() as u32,
-    ];
-    client_script::apply_behaviour(&mut script, workload, counts, seed);
+    client_script::apply_behaviour(&mut script, workload, nodes, client_sites.len() as u32, seed);
     script
 }

@@ -78,6 +78,7 @@ fn declared_profile(
         return Err(ScenarioError::without_location(&scenario.settings.name, problem, help));
     }
 
+    // The usual size is the one that is closest to the scenario's. It comes first, and is always kept.
     let written = scenario.settings.topology().node_count as u16;
     sizes.sort_by_key(|nodes| (nodes.abs_diff(written), *nodes));
     sizes.dedup();
@@ -150,20 +151,23 @@ impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
         // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
         let is_promised = self.system.assumptions.nodes != FaultAssumptions::default().nodes;
         let is_supported = |measured: &Measurement| match measured.violation {
-            Some(_) => is_promised || measured.has_served && measured.is_unsafe,
+            Some(_) => is_promised || (measured.has_served && measured.is_unsafe),
             None => measured.has_served,
         };
 
         let run = MeasurementRun::Size(nodes);
         let problem = match self.run(run) {
-            Ok(measurement) if is_supported(&measurement) => return self.record_violation(run, &measurement),
+            Ok(measurement) if is_supported(&measurement) => {
+                self.record_violation(run, &measurement);
+                return;
+            }
             Ok(measurement) => measurement
                 .violation
                 .unwrap_or_else(|| "no write was acknowledged".into()),
             Err(error) => error.to_string(),
         };
-        self.profile
-            .skipped_sizes
-            .push((nodes, problem.lines().next().unwrap_or_default().to_owned()));
+
+        let first_line = problem.lines().next().unwrap_or_default();
+        self.profile.skipped_sizes.push((nodes, first_line.to_owned()));
     }
 }

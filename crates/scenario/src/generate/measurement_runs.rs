@@ -3,9 +3,9 @@
 //! Each has a reserved seed of the adaptive scenario, so that a violation in it is logged, recorded and reproduced like
 //! any other.
 
-use super::adaptive_sampling::{MIN_TIMEOUT_LATENCIES, outage};
+use super::adaptive_sampling::{IsolationScope, outage};
 use super::materialize::materialize;
-use crate::{ClientBehaviour, DisplayNames, RunSpec, Scenario, ScenarioError, SiteConfig, SystemProfile};
+use crate::{ClientBehaviour, DisplayNames, RunSpec, Scenario, ScenarioError, SiteConfig, SystemProfile, TimingConfig};
 use schism_sim::fault::kinds::{Crash, FaultKindId};
 use schism_sim::fault::sampler::FaultParameterSampler;
 use schism_sim::fault::schedule::Fault;
@@ -42,12 +42,12 @@ impl MeasurementRun {
 
     /// Returns the seed that stands for this run.
     pub fn seed(self) -> u64 {
-        FIRST_SEED
-            + match self {
-                MeasurementRun::Latency => 0,
-                MeasurementRun::Size(nodes) => nodes.into(),
-                MeasurementRun::Failover(number) => FAILOVER_OFFSET + u64::from(number),
-            }
+        let offset = match self {
+            MeasurementRun::Latency => 0,
+            MeasurementRun::Size(nodes) => nodes.into(),
+            MeasurementRun::Failover(number) => FAILOVER_OFFSET + u64::from(number),
+        };
+        FIRST_SEED + offset
     }
 
     /// Returns the run that `seed` stands for, if any.
@@ -64,84 +64,125 @@ impl MeasurementRun {
         let MeasurementRun::Failover(number) = self else {
             return None;
         };
-        let shortest_ms = MIN_ISOLATION_MS.max(5 * MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0));
-        let count = MeasurementRun::FAILOVERS.len() as u32 - u32::from(!profile.promises_failover);
-        let (grown_ms, declared_ms) = (
-            shortest_ms * ISOLATION_GROWTH.pow(number),
-            2 * profile.election_ms.unwrap_or(0),
-        );
-        let is_new = number == 0 || number < count && grown_ms > declared_ms;
-        let applies = is_new && profile.usual_nodes() > 1 && !profile.outage_kinds().is_empty();
-        applies.then_some(grown_ms.max(declared_ms))
+
+        let shortest_ms = MIN_ISOLATION_MS.max(5 * profile.min_timeout_ms());
+        let grown_ms = shortest_ms * ISOLATION_GROWTH.pow(number);
+        let declared_ms = 2 * profile.election_ms.unwrap_or(0);
+
+        let mut runs = MeasurementRun::FAILOVERS.len() as u32;
+        if !profile.promises_failover {
+            runs -= 1;
+        }
+        // The first run already lasts for the declared time, so a later one is useful only if it is longer.
+        let is_useful = number == 0 || (number < runs && grown_ms > declared_ms);
+        if !is_useful || profile.usual_nodes() <= 1 || profile.outage_kinds().is_empty() {
+            return None;
+        }
+
+        Some(grown_ms.max(declared_ms))
     }
 
     /// Returns this run, with the timeouts and the kinds of operation of `base`.
     pub(super) fn generate(self, base: &Scenario, profile: &SystemProfile) -> Result<RunSpec, ScenarioError> {
-        let mut scenario = Scenario::new(base.settings.clone(), base.workload.clone());
-        scenario.settings.names = DisplayNames::default();
-        scenario.settings.expect.clear();
-
-        let nodes = if let MeasurementRun::Size(nodes) = self {
-            nodes
-        } else {
-            profile.usual_nodes()
+        let nodes = match self {
+            MeasurementRun::Size(nodes) => nodes,
+            _ => profile.usual_nodes(),
         };
-        let (clients, has_faults) = (2 * nodes.max(2), matches!(self, MeasurementRun::Failover(_)));
-        scenario.settings.sites = vec![SiteConfig {
-            nodes,
-            clients,
-            witness: false,
-            standby: false,
-            ..base.settings.sites[0].clone()
-        }];
-        scenario.settings.latency.between.clear();
+        let isolation_ms = self.isolation_ms(profile).unwrap_or(0);
+
+        let mut scenario = single_site_scenario(base, nodes);
+        self.extend_timeouts(&mut scenario.settings.timing, profile);
+        let calm_ms = self.calm_ms(&scenario.settings.timing, isolation_ms);
 
         let timing = &mut scenario.settings.timing;
-        timing.attempt_timeout_ms = timing.attempt_timeout_ms.max(match self {
-            MeasurementRun::Latency => FIRST_TIMEOUT_MS,
-            _ => MIN_TIMEOUT_LATENCIES * profile.latency_ms.unwrap_or(0),
-        });
-        timing.operation_timeout_ms = timing.operation_timeout_ms.max(2 * timing.attempt_timeout_ms);
-        // A system without a warm-up elects its first leader in this time.
-        let calm_ms = 2 * timing.election_max_ms;
-        let isolation_ms = self.isolation_ms(profile).unwrap_or(0);
-        let calm_ms = if has_faults {
-            calm_ms.max(timing.attempt_timeout_ms).max(isolation_ms / 8)
-        } else {
-            calm_ms
-        };
         timing.duration_ms = calm_ms + isolation_ms + RESTART_MS;
         // The isolation must not outlast the limit of `connected_majority`, which is what this run determines.
-        timing.failover_ms = Some(if has_faults {
+        timing.failover_ms = Some(if self.has_faults() {
             MIN_ISOLATION_MS.max(isolation_ms / 4)
         } else {
             calm_ms
         });
 
-        let workload = &mut scenario.workload;
-        workload.operations = if isolation_ms > 0 { OPERATIONS } else { OPERATIONS / 4 };
-        (workload.start_ms, workload.keys, workload.script) = (calm_ms / 4, 3, Vec::new());
-        workload.clients = ClientBehaviour {
-            pinned: clients.into(),
-            ..ClientBehaviour::default()
-        };
-        if isolation_ms > 0 {
-            let kind = outage(profile.outage_kinds()[0], FaultParameterSampler::leader_target(), false);
-            scenario.faults.push(Fault::new(calm_ms, Some(isolation_ms), kind));
-        }
-        for node in (1..=nodes).filter(|_| has_faults && profile.tolerates(FaultKindId::Crash)) {
-            let crash = Crash {
-                target: format!("n{node}").as_str().into(),
-            };
-            scenario
-                .faults
-                .push(Fault::new(calm_ms + isolation_ms, Some(RESTART_MS), crash));
+        scenario.workload.operations = if isolation_ms > 0 { OPERATIONS } else { OPERATIONS / 4 };
+        scenario.workload.start_ms = calm_ms / 4;
+        if self.has_faults() {
+            scenario.faults = failover_faults(profile, calm_ms, isolation_ms);
         }
 
         // The times are measured even if the faults expose a bug.
         Ok(RunSpec {
-            ends_on_failure: !has_faults,
+            ends_on_failure: !self.has_faults(),
             ..materialize(&scenario, self.seed())?
         })
     }
+
+    fn has_faults(self) -> bool {
+        matches!(self, MeasurementRun::Failover(_))
+    }
+
+    /// Makes the clients wait long enough for the system's responses.
+    fn extend_timeouts(self, timing: &mut TimingConfig, profile: &SystemProfile) {
+        let min_timeout_ms = match self {
+            MeasurementRun::Latency => FIRST_TIMEOUT_MS,
+            _ => profile.min_timeout_ms(),
+        };
+        timing.attempt_timeout_ms = timing.attempt_timeout_ms.max(min_timeout_ms);
+        timing.operation_timeout_ms = timing.operation_timeout_ms.max(2 * timing.attempt_timeout_ms);
+    }
+
+    /// Returns the time without faults at the start of the run.
+    fn calm_ms(self, timing: &TimingConfig, isolation_ms: u64) -> u64 {
+        // A system without a warm-up elects its first leader in this time.
+        let first_election_ms = 2 * timing.election_max_ms;
+        if !self.has_faults() {
+            return first_election_ms;
+        }
+        first_election_ms.max(timing.attempt_timeout_ms).max(isolation_ms / 8)
+    }
+}
+
+/// Returns `base` without its faults, with `nodes` nodes at one site, and with clients that are pinned to them.
+fn single_site_scenario(base: &Scenario, nodes: u16) -> Scenario {
+    let mut scenario = Scenario::new(base.settings.clone(), base.workload.clone());
+    scenario.settings.names = DisplayNames::default();
+    scenario.settings.expect.clear();
+
+    let clients = 2 * nodes.max(2);
+    scenario.settings.sites = vec![SiteConfig {
+        nodes,
+        clients,
+        witness: false,
+        standby: false,
+        ..base.settings.sites[0].clone()
+    }];
+    scenario.settings.latency.between.clear();
+
+    let workload = &mut scenario.workload;
+    workload.keys = 3;
+    workload.script.clear();
+    workload.clients = ClientBehaviour {
+        pinned: clients.into(),
+        ..ClientBehaviour::default()
+    };
+    scenario
+}
+
+/// Returns an outage of the leader, unless `isolation_ms` is 0, and then a restart of all nodes, if that is tolerated.
+fn failover_faults(profile: &SystemProfile, start_ms: u64, isolation_ms: u64) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    if isolation_ms > 0 {
+        let leader = FaultParameterSampler::leader_target();
+        let kind = outage(profile.outage_kinds()[0], leader, IsolationScope::Peers);
+        faults.push(Fault::new(start_ms, Some(isolation_ms), kind));
+    }
+
+    if profile.tolerates(FaultKindId::Crash) {
+        for node in 1..=profile.usual_nodes() {
+            let crash = Crash {
+                target: format!("n{node}").as_str().into(),
+            };
+            faults.push(Fault::new(start_ms + isolation_ms, Some(RESTART_MS), crash));
+        }
+    }
+    faults
 }

@@ -82,6 +82,7 @@ impl Generator {
             });
         };
 
+        // The system and the nemesis both get the kinds that either excludes.
         let excluded = &mut system.assumptions.excluded_faults;
         if let Some(nemesis) = &mut scenario.nemesis {
             excluded.append(&mut nemesis.excluded_kinds);
@@ -201,13 +202,15 @@ impl Scenario {
     /// Returns `true` if it depends on the course of a run whether a disk fault starts.
     pub(crate) fn may_react_with_disk_faults(&self) -> bool {
         let topology = self.settings.topology();
-        self.nemesis
+        let nemesis_may = self
+            .nemesis
+            .as_ref()
+            .is_some_and(|nemesis| nemesis.may_react_with_disk_faults(&topology));
+        let has_triggered_disk_fault = self
+            .faults
             .iter()
-            .any(|nemesis| nemesis.may_react_with_disk_faults(&topology))
-            || self
-                .faults
-                .iter()
-                .any(|fault| fault.when.is_some() && fault.kind.is_disk_fault())
+            .any(|fault| fault.when.is_some() && fault.kind.is_disk_fault());
+        nemesis_may || has_triggered_disk_fault
     }
 }
 

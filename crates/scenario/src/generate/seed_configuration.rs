@@ -16,6 +16,14 @@ const BLOCK_SEEDS: u64 = 20;
 pub(super) const AS_WRITTEN_INTERVAL: u64 = 10;
 /// The number of changes after which the construction accepts an incomplete array.
 const MAX_REPAIRS: usize = 2000;
+/// The number of random changes among which a repair chooses. Considering only some keeps the search from undoing its
+/// last change forever.
+const CHANGES_PER_REPAIR: usize = 4;
+
+// Indices in `SystemProfile::dimensions`.
+const SIZE_DIMENSION: usize = 0;
+const ROUTING_DIMENSION: usize = 3;
+const TIMEOUT_DIMENSION: usize = 4;
 
 /// A value of one dimension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
@@ -80,23 +88,31 @@ impl SystemProfile {
     /// Returns the settings of each dimension that applies to the system. Repeated settings are more frequent.
     fn dimensions(&self) -> Vec<Vec<Setting>> {
         use Setting::*;
+
         let sizes = self.assumptions.nodes.iter().copied().chain([self.usual_nodes(); 2]);
+        let mut fault_sources = vec![Patterns, Sequences, PatternsAndSequences];
+        if self.failover_ms.is_some() {
+            fault_sources.push(Patterns);
+        }
+
         let mut dimensions = vec![
             sizes.map(Nodes).collect(),
-            [Patterns, Sequences, PatternsAndSequences]
-                .into_iter()
-                .chain(self.failover_ms.map(|_| Patterns))
-                .collect(),
+            fault_sources,
             vec![SteadyLoad, BurstsOnOneKey, BurstsOnManyKeys],
             vec![RoamingClients, PinnedClients],
             vec![ShortTimeouts, LongTimeouts],
             vec![EvenLatency, UnevenLatency],
             vec![HotKeys, ColdKeys],
         ];
+
         let has_skew =
             self.tolerates(FaultKindId::Clock) && self.assumptions.max_drift_ppm + self.assumptions.max_offset_ms > 0;
-        dimensions.extend(has_skew.then(|| vec![EqualClocks, SkewedClocks, JumpingClocks]));
-        dimensions.extend((self.syncs && self.tolerates(FaultKindId::SlowDisk)).then(|| vec![FastDisks, SlowDisks]));
+        if has_skew {
+            dimensions.push(vec![EqualClocks, SkewedClocks, JumpingClocks]);
+        }
+        if self.syncs && self.tolerates(FaultKindId::SlowDisk) {
+            dimensions.push(vec![FastDisks, SlowDisks]);
+        }
         dimensions
     }
 
@@ -114,129 +130,174 @@ impl SystemProfile {
     }
 
     pub(super) fn nodes_of(&self, configuration: &SeedConfiguration) -> u16 {
-        match configuration.settings[0] {
+        match configuration.settings[SIZE_DIMENSION] {
             Setting::Nodes(nodes) if self.works_with(nodes) => nodes,
             _ => self.usual_nodes(),
         }
     }
 
+    /// Builds the covering array of the block that contains `seed`, with one row for each seed, and returns its row.
     pub(super) fn configuration(&self, seed: u64) -> SeedConfiguration {
         let dimensions = self.dimensions();
         let mut stream = rng::stream(seed / BLOCK_SEEDS, "configurations");
-        let mut rows = vec![Vec::new(); BLOCK_SEEDS as usize];
-        for settings in &dimensions {
-            let mut column = Vec::from_iter(settings.iter().cycle().take(rows.len()));
-            column.shuffle(&mut stream);
-            rows.iter_mut()
-                .zip(column)
-                .for_each(|(row, setting)| row.push(*setting));
-        }
-        // A long outage is costly, and clients must reach the majority throughout it.
-        let largest = *self.assumptions.nodes.iter().max().expect("a size is permitted");
-        let fixed = |row: u64| match self.has_long_outage(row) {
-            true => {
-                let nodes = if row < AS_WRITTEN_INTERVAL {
-                    self.usual_nodes()
-                } else {
-                    largest
-                };
-                vec![
-                    (0, Setting::Nodes(nodes)),
-                    (3, Setting::RoamingClients),
-                    (4, Setting::ShortTimeouts),
-                ]
+        let mut rows = random_rows(&dimensions, &mut stream);
+
+        let mut array = CoveringArray::default();
+        for (number, row) in (0..BLOCK_SEEDS).zip(&mut rows) {
+            if number.is_multiple_of(AS_WRITTEN_INTERVAL) {
+                // This seed may run the scenario as it is written, so it does not count towards the coverage.
+                row[SIZE_DIMENSION] = Setting::Nodes(self.usual_nodes());
+            } else {
+                array.add_row(row, &self.fixed_cells(number));
             }
-            false => Vec::new(),
-        };
-        rows.iter_mut()
-            .step_by(AS_WRITTEN_INTERVAL as usize)
-            .for_each(|row| row[0] = Setting::Nodes(self.usual_nodes()));
-        let mut array = CoveringArray {
-            rows: Vec::new(),
-            fixed: Vec::new(),
-        };
-        for (number, row) in (0..)
-            .zip(&mut rows)
-            .filter(|(number, _)| number % AS_WRITTEN_INTERVAL != 0)
-        {
-            fixed(number)
-                .into_iter()
-                .for_each(|(dimension, setting)| row[dimension] = setting);
-            array.fixed.extend(
-                fixed(number)
-                    .into_iter()
-                    .map(|(dimension, _)| (array.rows.len(), dimension)),
-            );
-            array.rows.push(row);
         }
         array.repair(&dimensions, &mut stream);
+
         SeedConfiguration {
             settings: rows.swap_remove((seed % BLOCK_SEEDS) as usize),
         }
     }
+
+    /// Returns the settings that the row `number` of each block must have.
+    fn fixed_cells(&self, number: u64) -> Vec<Cell> {
+        if !self.has_long_outage(number) {
+            return Vec::new();
+        }
+
+        let nodes = if number < AS_WRITTEN_INTERVAL {
+            self.usual_nodes()
+        } else {
+            *self.assumptions.nodes.iter().max().expect("a size is permitted")
+        };
+        // A long outage is costly, and clients must reach the majority throughout it.
+        vec![
+            Cell::new(SIZE_DIMENSION, Setting::Nodes(nodes)),
+            Cell::new(ROUTING_DIMENSION, Setting::RoamingClients),
+            Cell::new(TIMEOUT_DIMENSION, Setting::ShortTimeouts),
+        ]
+    }
 }
 
-/// Returns each pair of settings of different dimensions, with the indices of those dimensions.
-fn all_pairs(dimensions: &[Vec<Setting>]) -> Vec<[(usize, Setting); 2]> {
-    let cells = dimensions
-        .iter()
-        .enumerate()
-        .flat_map(|(index, all)| all.iter().map(move |setting| (index, *setting)));
-    let cells = BTreeSet::from_iter(cells);
-    cells
-        .iter()
-        .flat_map(|a| cells.iter().filter(move |b| a.0 < b.0).map(move |b| [*a, *b]))
-        .collect()
+/// Returns the rows of a block, in which the entries of each dimension occur equally often and in random order.
+fn random_rows(dimensions: &[Vec<Setting>], stream: &mut RngStream) -> Vec<Vec<Setting>> {
+    let mut rows = vec![Vec::new(); BLOCK_SEEDS as usize];
+    for settings in dimensions {
+        let mut column: Vec<Setting> = settings.iter().copied().cycle().take(rows.len()).collect();
+        column.shuffle(stream);
+
+        for (row, setting) in rows.iter_mut().zip(column) {
+            row.push(setting);
+        }
+    }
+    rows
+}
+
+/// A setting, with the index of its dimension.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Cell {
+    dimension: usize,
+    setting: Setting,
+}
+
+impl Cell {
+    fn new(dimension: usize, setting: Setting) -> Cell {
+        Cell { dimension, setting }
+    }
+
+    fn is_in(self, row: &[Setting]) -> bool {
+        row[self.dimension] == self.setting
+    }
+}
+
+/// Returns each pair of settings of different dimensions.
+fn all_pairs(dimensions: &[Vec<Setting>]) -> Vec<[Cell; 2]> {
+    let mut cells = BTreeSet::new();
+    for (dimension, settings) in dimensions.iter().enumerate() {
+        cells.extend(settings.iter().map(|setting| Cell::new(dimension, *setting)));
+    }
+
+    let mut pairs = Vec::new();
+    for first in &cells {
+        for second in cells.iter().filter(|second| first.dimension < second.dimension) {
+            pairs.push([*first, *second]);
+        }
+    }
+    pairs
+}
+
+fn covers(row: &[Setting], [first, second]: [Cell; 2]) -> bool {
+    first.is_in(row) && second.is_in(row)
 }
 
 /// Rows with one setting for each dimension.
+#[derive(Default)]
 struct CoveringArray<'a> {
     rows: Vec<&'a mut Vec<Setting>>,
     /// The cells that must not change, as (row, dimension).
     fixed: Vec<(usize, usize)>,
 }
 
-impl CoveringArray<'_> {
+impl<'a> CoveringArray<'a> {
+    /// Adds `row`, and gives it the `fixed` settings, which no repair changes.
+    fn add_row(&mut self, row: &'a mut Vec<Setting>, fixed: &[Cell]) {
+        for cell in fixed {
+            row[cell.dimension] = cell.setting;
+            self.fixed.push((self.rows.len(), cell.dimension));
+        }
+        self.rows.push(row);
+    }
+
     /// Changes one cell at a time until all pairs are covered. Each change covers a missing pair, and uncovers as few
     /// others as possible (Minton et al., "Minimizing Conflicts", Artificial Intelligence 58, 1992).
     fn repair(&mut self, dimensions: &[Vec<Setting>], stream: &mut RngStream) {
         let mut missing = all_pairs(dimensions);
-        missing.retain(|pair| {
-            !self
-                .rows
-                .iter()
-                .any(|row| pair.iter().all(|(index, setting)| row[*index] == *setting))
-        });
+        missing.retain(|pair| !self.rows.iter().any(|row| covers(row, *pair)));
+
         for _ in 0..MAX_REPAIRS {
-            let Some(&[a, b]) = missing.choose(stream) else { return };
-            let changes = (0..self.rows.len()).flat_map(|row| [(row, a, b), (row, b, a)]);
-            let mut changes = Vec::from_iter(changes.filter(|(row, kept, (changed, _))| {
-                self.rows[*row][kept.0] == kept.1 && !self.fixed.contains(&(*row, *changed))
-            }));
+            let Some(&pair) = missing.choose(stream) else { return };
+
+            let mut changes = self.changes_that_cover(pair);
             changes.shuffle(stream);
-            // Considering only some changes keeps the search from undoing its last one forever.
+            changes.truncate(CHANGES_PER_REPAIR);
             let best = changes
                 .into_iter()
-                .take(4)
-                .min_by_key(|(row, _, new)| self.unique_pairs(*row, new.0).len());
-            let Some((row, _, (dimension, setting))) = best else {
+                .min_by_key(|(row, cell)| self.unique_pairs(*row, cell.dimension).len());
+            let Some((row, cell)) = best else {
                 continue;
             };
-            missing.extend(self.unique_pairs(row, dimension));
-            self.rows[row][dimension] = setting;
-            missing.retain(|pair| pair.iter().any(|(index, setting)| self.rows[row][*index] != *setting));
+
+            missing.extend(self.unique_pairs(row, cell.dimension));
+            self.rows[row][cell.dimension] = cell.setting;
+            missing.retain(|pair| !covers(self.rows[row], *pair));
         }
     }
 
+    /// Returns the index of each row that has one cell of a pair and may get the other, with that other cell.
+    fn changes_that_cover(&self, [first, second]: [Cell; 2]) -> Vec<(usize, Cell)> {
+        let mut changes = Vec::new();
+        for (index, row) in self.rows.iter().enumerate() {
+            for (kept, new) in [(first, second), (second, first)] {
+                if kept.is_in(row) && !self.fixed.contains(&(index, new.dimension)) {
+                    changes.push((index, new));
+                }
+            }
+        }
+        changes
+    }
+
     /// Returns the pairs with the given cell that no other row has.
-    fn unique_pairs(&self, row: usize, dimension: usize) -> Vec<[(usize, Setting); 2]> {
-        let own = &self.rows[row];
-        let similar = Vec::from_iter(self.rows.iter().filter(|other| other[dimension] == own[dimension]));
-        let is_unique = |index: &usize| similar.iter().filter(|other| other[*index] == own[*index]).count() == 1;
-        let others = (0..own.len()).filter(|index| *index != dimension).filter(is_unique);
-        others
-            .map(|index| [(dimension, own[dimension]), (index, own[index])])
-            .collect()
+    fn unique_pairs(&self, row: usize, dimension: usize) -> Vec<[Cell; 2]> {
+        let cell = Cell::new(dimension, self.rows[row][dimension]);
+        let rows_with_cell: Vec<_> = self.rows.iter().filter(|row| cell.is_in(row)).collect();
+
+        let mut pairs = Vec::new();
+        for (other_dimension, setting) in self.rows[row].iter().enumerate() {
+            let other = Cell::new(other_dimension, *setting);
+            if other != cell && rows_with_cell.iter().filter(|row| other.is_in(row)).count() == 1 {
+                pairs.push([cell, other]);
+            }
+        }
+        pairs
     }
 }
 
@@ -252,7 +313,7 @@ impl SettingCoverage {
     pub fn new(profile: &SystemProfile) -> SettingCoverage {
         let pairs = all_pairs(&profile.dimensions())
             .into_iter()
-            .map(|pair| pair.map(|(_, setting)| setting));
+            .map(|[first, second]| [first.setting, second.setting]);
         let missing = pairs.filter(|pair| !matches!(pair[0], Setting::Nodes(nodes) if !profile.works_with(nodes)));
         SettingCoverage {
             missing: missing.collect(),
@@ -275,8 +336,14 @@ impl SettingCoverage {
     /// Returns the names of the settings that no seed has had, and then of the missing pairs of the others.
     pub fn uncovered(&self) -> Vec<String> {
         let is_covered = |setting: &Setting| self.covered.contains(setting);
-        let settings = BTreeSet::from_iter(self.missing.iter().flatten().filter(|setting| !is_covered(setting)));
+        let settings: BTreeSet<&Setting> = self
+            .missing
+            .iter()
+            .flatten()
+            .filter(|setting| !is_covered(setting))
+            .collect();
         let pairs = self.missing.iter().filter(|pair| pair.iter().all(is_covered));
+
         settings
             .into_iter()
             .map(Setting::to_string)
@@ -301,11 +368,11 @@ mod tests {
             promises_failover: true,
             ..SystemProfile::default()
         };
-        let seeds = [1, 2, 11, MeasurementRun::Size(1).seed()];
-        assert_eq!(
-            seeds.map(|seed| profile.has_long_outage(seed)),
-            [true, false, true, false]
-        );
+
+        assert!(profile.has_long_outage(1));
+        assert!(!profile.has_long_outage(2));
+        assert!(profile.has_long_outage(11));
+        assert!(!profile.has_long_outage(MeasurementRun::Size(1).seed()));
     }
 
     #[test]
@@ -321,19 +388,22 @@ mod tests {
                 syncs: true,
                 ..SystemProfile::default()
             };
+
             let uncovered = |seeds: std::ops::Range<u64>| {
                 let mut coverage = SettingCoverage::new(&profile);
-                seeds.for_each(|seed| coverage.add(&profile, seed));
+                for seed in seeds {
+                    coverage.add(&profile, seed);
+                }
                 coverage.uncovered()
             };
+
             for first in [0, 20, 40, 1_000_000_000] {
                 assert_eq!(uncovered(first..first + BLOCK_SEEDS), [""; 0]);
             }
+
             let few = uncovered(0..3);
-            assert!(
-                few.iter().any(|name| name.ends_with("_clocks")) && few.last().unwrap().contains(" + "),
-                "{few:?}"
-            );
+            assert!(few.iter().any(|name| name.ends_with("_clocks")), "{few:?}");
+            assert!(few.last().unwrap().contains(" + "), "{few:?}");
         }
     }
 }

@@ -8,7 +8,7 @@
 //! and Regehr, "Swarm Testing", ISSTA 2012). Durations are sampled below, near and far above each timeout of the system
 //! under test.
 
-use crate::{Scenario, SiteConfig};
+use crate::{RunSettings, Scenario, SiteConfig};
 use schism_sim::fault::definition::NemesisPolicy;
 use schism_sim::fault::kinds::FaultKindId;
 use schism_sim::fault::nemesis::Nemesis;
@@ -16,6 +16,7 @@ use schism_sim::fault::nemesis_ranges::NemesisRanges;
 use schism_sim::fault::sampler::FaultParameterSampler;
 use schism_sim::fault::schedule::MessageChaos;
 use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
 
 /// The ranges from which each seed samples its scenario. Ranges are `[min, max]`, inclusive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,36 +67,56 @@ impl Default for SwarmConfig {
     }
 }
 
+/// A range of a [`SwarmConfig`] that is reversed or exceeds its limits.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid range {min} to {max}")]
+pub(crate) struct SwarmRangeError {
+    pub(crate) field: &'static str,
+    min: u64,
+    max: u64,
+    allowed: RangeInclusive<u64>,
+}
+
+impl SwarmRangeError {
+    pub(crate) fn help(&self) -> String {
+        format!(
+            "allowed: {} to {}, with the minimum first",
+            self.allowed.start(),
+            self.allowed.end()
+        )
+    }
+}
+
+fn validate_range(
+    field: &'static str,
+    [min, max]: [u64; 2],
+    allowed: RangeInclusive<u64>,
+) -> Result<(), SwarmRangeError> {
+    if min <= max && allowed.contains(&min) && allowed.contains(&max) {
+        return Ok(());
+    }
+    Err(SwarmRangeError {
+        field,
+        min,
+        max,
+        allowed,
+    })
+}
+
 impl SwarmConfig {
-    /// Validates the ranges.
-    ///
-    /// # Errors
-    /// Returns the field name, error message and help text for the first invalid range.
-    pub fn validate(&self) -> Result<(), (&'static str, String, String)> {
-        let ranges = [
-            (
-                "nodes",
-                self.nodes.map(u64::from),
-                if self.adaptive { 1 } else { 3 },
-                15,
-            ),
-            ("sites", self.sites.map(u64::from), 1, 15),
-            ("clients", self.clients.map(u64::from), 1, 100),
-            ("keys", self.keys.map(u64::from), 1, 1000),
-            ("snapshot_entries", self.snapshot_entries, 1, 1_000_000),
-            ("triggered_percent", [0, self.triggered_percent], 0, 100),
-            ("max_drift_ppm", [0, self.max_drift_ppm], 0, 900_000),
-            ("max_offset_ms", [1, self.max_offset_ms], 1, 86_400_000),
-            ("max_stall_ms", [1, self.max_stall_ms], 1, 3_600_000),
-            ("max_fault_ms", [1, self.max_fault_ms], 1, 3_600_000),
-        ];
-        for (field, [min, max], from, to) in ranges {
-            if min > max || min < from || max > to {
-                let help = format!("allowed: {from} to {to}, with the minimum first");
-                return Err((field, format!("invalid range {min} to {max}"), help));
-            }
-        }
-        Ok(())
+    /// Returns an error for the first invalid range.
+    pub(crate) fn validate(&self) -> Result<(), SwarmRangeError> {
+        let min_nodes = if self.adaptive { 1 } else { 3 };
+        validate_range("nodes", self.nodes.map(u64::from), min_nodes..=15)?;
+        validate_range("sites", self.sites.map(u64::from), 1..=15)?;
+        validate_range("clients", self.clients.map(u64::from), 1..=100)?;
+        validate_range("keys", self.keys.map(u64::from), 1..=1000)?;
+        validate_range("snapshot_entries", self.snapshot_entries, 1..=1_000_000)?;
+        validate_range("triggered_percent", [0, self.triggered_percent], 0..=100)?;
+        validate_range("max_drift_ppm", [0, self.max_drift_ppm], 0..=900_000)?;
+        validate_range("max_offset_ms", [1, self.max_offset_ms], 1..=86_400_000)?;
+        validate_range("max_stall_ms", [1, self.max_stall_ms], 1..=3_600_000)?;
+        validate_range("max_fault_ms", [1, self.max_fault_ms], 1..=3_600_000)
     }
 
     /// Returns a variant of `nemesis` with randomly chosen fault kinds and intensities.
@@ -105,64 +126,16 @@ impl SwarmConfig {
         nemesis: &Nemesis,
         sampler: &mut FaultParameterSampler,
     ) -> Nemesis {
-        let mut kinds = nemesis.enabled_kinds(&scenario.settings.topology());
-        sampler.shuffle(&mut kinds);
-        let mut enabled = kinds
-            .len()
-            .min(sampler.uniform_between(1, kinds.len().max(1) as u64) as usize);
-        // Some services have no disk or membership changes, so enable at least one kind that affects every service.
-        let is_universal = |kind: &FaultKindId| kind.descriptor().nemesis_policy == NemesisPolicy::ByDefault;
-        if !kinds[..enabled].iter().any(is_universal)
-            && let Some(index) = kinds.iter().position(is_universal)
-        {
-            kinds.swap(enabled, index);
-            enabled += 1;
-        }
-        kinds.truncate(enabled);
-        kinds.sort_unstable();
-        let window = nemesis.until_ms - nemesis.start_ms;
+        let kinds = sample_kinds(nemesis.enabled_kinds(&scenario.settings.topology()), sampler);
+
+        let window_ms = nemesis.until_ms - nemesis.start_ms;
         let thresholds = scenario.settings.timing_thresholds_ms();
-        let sample_duration = |max: u64, sampler: &mut FaultParameterSampler| {
-            sample_near_threshold(&thresholds, max.min(window), sampler)
-        };
-        let sample_range = |max: u64, sampler: &mut FaultParameterSampler| {
-            let first = sample_duration(max, sampler);
-            // Make half of the ranges a single value. Otherwise, the upper bound would be the larger of two samples and
-            // would rarely be small.
-            let second = if sampler.one_in(2) {
-                first
-            } else {
-                sample_duration(max, sampler)
-            };
-            [first.min(second), first.max(second)]
-        };
-        let [min_ms, max_ms] = sample_range(self.max_fault_ms, sampler);
-        let ppm = |sampler: &mut FaultParameterSampler| {
-            let max = sampler.log_uniform_in([1000, 600_000]);
-            [max / 4 + 1, max]
-        };
-        let ranges = NemesisRanges {
-            drift_ppm: if self.max_drift_ppm == 0 {
-                0
-            } else {
-                sampler.log_uniform_in([1.min(self.max_drift_ppm), self.max_drift_ppm])
-            },
-            offset_ms: sampler.log_uniform_in([1, self.max_offset_ms]),
-            latency_ms: sample_range(self.max_stall_ms, sampler),
-            flap_ms: sample_range(self.max_stall_ms, sampler),
-            pause_ms: Some(sample_range(self.max_fault_ms, sampler)),
-            restart_ms: None,
-            slow_disk_ms: sample_range(self.max_stall_ms, sampler),
-            loss_ppm: ppm(sampler),
-            reorder_ppm: ppm(sampler),
-            reorder_ms: sample_range(self.max_stall_ms, sampler),
-            duplicate_ppm: ppm(sampler),
-            jitter_ms: [0, sampler.uniform_between(0, thresholds[0])],
-            trigger_delay_ms: [0, sample_duration(self.max_stall_ms, sampler)],
-        };
-        let min = u64::from(nemesis.faults).div_ceil(4);
+        let [min_ms, max_ms] = sample_duration_range(&thresholds, self.max_fault_ms.min(window_ms), sampler);
+        let ranges = self.sample_ranges(&thresholds, window_ms, sampler);
+
+        let max_faults = u64::from(nemesis.faults);
         Nemesis {
-            faults: sampler.uniform_between(min, u64::from(nemesis.faults)) as u32,
+            faults: sampler.uniform_between(max_faults.div_ceil(4), max_faults) as u32,
             min_ms,
             max_ms,
             kinds,
@@ -171,6 +144,71 @@ impl SwarmConfig {
             ..nemesis.clone()
         }
     }
+
+    /// Samples the intensity of each kind of fault. Durations relate to the system's `thresholds`, which are in ascending
+    /// order, and do not exceed `window_ms`.
+    fn sample_ranges(&self, thresholds: &[u64], window_ms: u64, sampler: &mut FaultParameterSampler) -> NemesisRanges {
+        let max_stall_ms = self.max_stall_ms.min(window_ms);
+        let max_fault_ms = self.max_fault_ms.min(window_ms);
+
+        NemesisRanges {
+            drift_ppm: if self.max_drift_ppm == 0 {
+                0
+            } else {
+                sampler.log_uniform_in([1, self.max_drift_ppm])
+            },
+            offset_ms: sampler.log_uniform_in([1, self.max_offset_ms]),
+            latency_ms: sample_duration_range(thresholds, max_stall_ms, sampler),
+            flap_ms: sample_duration_range(thresholds, max_stall_ms, sampler),
+            pause_ms: Some(sample_duration_range(thresholds, max_fault_ms, sampler)),
+            restart_ms: None,
+            slow_disk_ms: sample_duration_range(thresholds, max_stall_ms, sampler),
+            loss_ppm: sample_ppm_range(sampler),
+            reorder_ppm: sample_ppm_range(sampler),
+            reorder_ms: sample_duration_range(thresholds, max_stall_ms, sampler),
+            duplicate_ppm: sample_ppm_range(sampler),
+            jitter_ms: [0, sampler.uniform_between(0, thresholds[0])],
+            trigger_delay_ms: [0, sample_near_threshold(thresholds, max_stall_ms, sampler)],
+        }
+    }
+}
+
+/// Returns a random subset of `kinds`, in order.
+fn sample_kinds(mut kinds: Vec<FaultKindId>, sampler: &mut FaultParameterSampler) -> Vec<FaultKindId> {
+    sampler.shuffle(&mut kinds);
+    let count = sampler.uniform_between(1, kinds.len().max(1) as u64) as usize;
+
+    // Some services have no disk or membership changes, so enable at least one kind that affects every service.
+    let is_universal = |kind: &FaultKindId| kind.descriptor().nemesis_policy == NemesisPolicy::ByDefault;
+    let first_universal = kinds.iter().copied().find(is_universal);
+    kinds.truncate(count);
+    if let Some(kind) = first_universal
+        && !kinds.contains(&kind)
+    {
+        kinds.push(kind);
+    }
+
+    kinds.sort_unstable();
+    kinds
+}
+
+/// Samples a range whose bounds come from [`sample_near_threshold`].
+fn sample_duration_range(thresholds: &[u64], max: u64, sampler: &mut FaultParameterSampler) -> [u64; 2] {
+    let first = sample_near_threshold(thresholds, max, sampler);
+
+    // Make half of the ranges a single value. Otherwise, the upper bound would be the larger of two samples and
+    // would rarely be small.
+    if sampler.one_in(2) {
+        return [first, first];
+    }
+
+    let second = sample_near_threshold(thresholds, max, sampler);
+    [first.min(second), first.max(second)]
+}
+
+fn sample_ppm_range(sampler: &mut FaultParameterSampler) -> [u64; 2] {
+    let max = sampler.log_uniform_in([1000, 600_000]);
+    [max / 4 + 1, max]
 }
 
 impl Scenario {
@@ -179,11 +217,13 @@ impl Scenario {
         let topology = self.settings.topology();
         let ranges = NemesisRanges::default();
         let mut sampler = FaultParameterSampler::with_stream_name("swarm", &topology, &ranges, seed);
+
         let mut sampled = Scenario {
             swarm: None,
             ..self.clone()
         };
         sample_shape(&mut sampled, swarm, &mut sampler);
+
         // Disable background message faults in half of the seeds, because some bugs appear only on a reliable network.
         if sampler.one_in(2) {
             sampled.settings.messages = MessageChaos::NONE;
@@ -197,48 +237,66 @@ impl Scenario {
 
 /// Samples the sites, nodes, clients, keys and snapshot policy.
 pub(super) fn sample_shape(sampled: &mut Scenario, swarm: &SwarmConfig, sampler: &mut FaultParameterSampler) {
-    let mut within = |[min, max]: [u16; 2]| sampler.uniform_between(u64::from(min), u64::from(max)) as u16;
-    let nodes = within(swarm.nodes);
-    let sites = within(swarm.sites).min(nodes);
-    let clients = within(swarm.clients).max(1);
+    let nodes = sample_count(swarm.nodes, sampler);
+    let sites = sample_count(swarm.sites, sampler).min(nodes);
+    let clients = sample_count(swarm.clients, sampler).max(1);
+    sampled.settings.sites = even_sites(&sampled.settings.sites, sites, nodes, clients);
 
-    let mut names: Vec<String> = sampled.settings.sites.iter().map(|site| site.name.clone()).collect();
+    let [min_keys, max_keys] = swarm.keys;
+    let hot_keys = sampler.uniform_between(min_keys.into(), max_keys.into()) as u32;
+    sampled.workload.keys = hot_keys + sampled.workload.clients.cold_keys;
+    sampled.settings.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
+
+    // The file may refer to clients, keys and sites that this seed does not have.
+    sampled.settings.names.clients.truncate(clients.into());
+    sampled.settings.names.keys.truncate(sampled.workload.keys as usize);
+    remove_references_to_missing_sites(&mut sampled.settings);
+}
+
+fn sample_count([min, max]: [u16; 2], sampler: &mut FaultParameterSampler) -> u16 {
+    sampler.uniform_between(min.into(), max.into()) as u16
+}
+
+/// Spreads `nodes` and `clients` evenly over `sites` sites, which reuse the names of the `written` ones.
+fn even_sites(written: &[SiteConfig], sites: u16, nodes: u16, clients: u16) -> Vec<SiteConfig> {
+    let mut names: Vec<String> = written.iter().map(|site| site.name.clone()).collect();
     for name in (1..=sites).map(|number| format!("site-{number}")) {
         if !names.contains(&name) {
             names.push(name);
         }
     }
 
-    let per_site = |all: u16, site: u16| all / sites + u16::from(site < all % sites);
-    let site = |(index, name): (u16, &String)| SiteConfig {
-        name: name.clone(),
-        nodes: per_site(nodes, index),
-        clients: per_site(clients, index),
-        witness: false,
-        standby: false,
+    // The first sites get the remainder.
+    let share = |total: u16, index: u16| {
+        if index < total % sites {
+            total / sites + 1
+        } else {
+            total / sites
+        }
     };
-    sampled.settings.sites = (0..sites).zip(&names).map(site).collect();
-    let has = |name: &String| sampled.settings.sites.iter().any(|site| site.name == *name);
-    sampled
-        .settings
+    (0..sites)
+        .zip(names)
+        .map(|(index, name)| SiteConfig {
+            name,
+            nodes: share(nodes, index),
+            clients: share(clients, index),
+            witness: false,
+            standby: false,
+        })
+        .collect()
+}
+
+fn remove_references_to_missing_sites(settings: &mut RunSettings) {
+    let sites = &settings.sites;
+
+    let exists = |name: &str| sites.iter().any(|site| site.name == name);
+    settings
         .latency
         .between
-        .retain(|between| has(&between.a) && has(&between.b));
-    let [min, max] = swarm.keys.map(u64::from);
-    sampled.workload.keys = sampler.uniform_between(min, max) as u32 + sampled.workload.clients.cold_keys;
-    sampled.settings.snapshot_entries = Some(sampler.log_uniform_in(swarm.snapshot_entries));
+        .retain(|pair| exists(&pair.a) && exists(&pair.b));
 
-    // The file may refer to clients, keys and sites that this seed does not have.
-    sampled.settings.names.clients.truncate(clients.into());
-    sampled.settings.names.keys.truncate(sampled.workload.keys as usize);
-    let has_clients = |name: &String| {
-        sampled
-            .settings
-            .sites
-            .iter()
-            .any(|site| site.name == *name && site.clients > 0)
-    };
-    for expectation in sampled.settings.expect.values_mut() {
+    let has_clients = |name: &str| sites.iter().any(|site| site.name == name && site.clients > 0);
+    for expectation in settings.expect.values_mut() {
         expectation.availability.retain(|bound| has_clients(&bound.site));
     }
 }
@@ -275,19 +333,23 @@ mod tests {
     fn every_seed_samples_a_valid_scenario() {
         let swarm = swarm_scenario();
         let mut shapes = BTreeSet::new();
+
         for seed in 0..300 {
             let sampled = sample(&swarm, seed);
             sampled.validate().unwrap();
             assert_eq!(sampled, sample(&swarm, seed));
             shapes.insert((sampled.settings.topology().node_count, sampled.settings.sites.len()));
+
             let faults = swarm.generate(seed).unwrap().faults;
-            assert!(!faults.is_empty() && faults.iter().all(|fault| fault.for_ms.is_some()));
+            assert!(!faults.is_empty());
+            assert!(faults.iter().all(|fault| fault.for_ms.is_some()));
             validate_schedule(
                 &faults,
                 &sampled.settings.topology(),
                 sampled.settings.timing.duration_ms,
             )
             .unwrap();
+
             let kinds = sampled.nemesis.as_ref().unwrap().kinds.iter();
             let optional_kinds = [
                 FaultKindId::SlowDisk,
@@ -302,10 +364,12 @@ mod tests {
                 "none of {kinds:?} affects every service"
             );
         }
-        assert!(
-            (3..=7).all(|nodes| (1..=3).all(|sites| shapes.contains(&(nodes, sites)))),
-            "{shapes:?}"
-        );
+
+        for nodes in 3..=7 {
+            for sites in 1..=3 {
+                assert!(shapes.contains(&(nodes, sites)), "{shapes:?}");
+            }
+        }
     }
 
     /// Stalls must sometimes outlast an election timeout. With fixed ranges they never did, which was the main cause of
@@ -323,21 +387,20 @@ mod tests {
             ("flap", |nemesis| nemesis.ranges.flap_ms[1]),
         ];
         let sampled: Vec<Nemesis> = (0..400).map(|seed| sample(&swarm, seed).nemesis.unwrap()).collect();
+
         for (name, magnitude) in magnitudes {
+            let durations_ms: Vec<u64> = sampled.iter().map(magnitude).collect();
             for threshold in swarm.settings.timing_thresholds_ms() {
-                let count = |is: &dyn Fn(u64) -> bool| sampled.iter().filter(|nemesis| is(magnitude(nemesis))).count();
-                assert!(
-                    count(&|ms| ms * 10 < threshold * 9) > 3,
-                    "{name} is never below {threshold} ms"
-                );
-                assert!(
-                    count(&|ms| ms * 10 >= threshold * 9 && ms * 4 <= threshold * 5) > 3,
-                    "{name} is never near {threshold} ms"
-                );
-                assert!(
-                    count(&|ms| ms > threshold * 3 / 2) > 3,
-                    "{name} is never far above {threshold} ms"
-                );
+                let below = durations_ms.iter().filter(|&ms| ms * 10 < threshold * 9);
+                assert!(below.count() > 3, "{name} is never below {threshold} ms");
+
+                let near = durations_ms
+                    .iter()
+                    .filter(|&ms| ms * 10 >= threshold * 9 && ms * 4 <= threshold * 5);
+                assert!(near.count() > 3, "{name} is never near {threshold} ms");
+
+                let far_above = durations_ms.iter().filter(|&&ms| ms > threshold * 3 / 2);
+                assert!(far_above.count() > 3, "{name} is never far above {threshold} ms");
             }
         }
     }
@@ -352,15 +415,20 @@ mod tests {
             ..SwarmConfig::default()
         };
         swarm.swarm = Some(bounds);
+
         for seed in 0..200 {
             let Nemesis { ranges, max_ms, .. } = sample(&swarm, seed).nemesis.unwrap();
-            assert!(ranges.drift_ppm <= 900 && ranges.slow_disk_ms[1] <= 40 && ranges.reorder_ms[1] <= 40);
-            assert!(max_ms <= 700 && ranges.pause_ms.unwrap()[1] <= 700);
+            assert!(ranges.drift_ppm <= 900);
+            assert!(ranges.slow_disk_ms[1] <= 40);
+            assert!(ranges.reorder_ms[1] <= 40);
+            assert!(max_ms <= 700);
+            assert!(ranges.pause_ms.unwrap()[1] <= 700);
         }
+
         let invalid_field = |change: fn(&mut SwarmConfig)| {
             let mut swarm = SwarmConfig::default();
             change(&mut swarm);
-            swarm.validate().unwrap_err().0
+            swarm.validate().unwrap_err().field
         };
         assert_eq!(invalid_field(|swarm| swarm.nodes = [5, 3]), "nodes");
         assert_eq!(invalid_field(|swarm| swarm.max_drift_ppm = 900_001), "max_drift_ppm");

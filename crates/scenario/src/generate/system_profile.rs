@@ -6,6 +6,9 @@ use schism_sim::fault::kinds::FaultKindId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
+/// The shortest attempt, as a multiple of the system's latency.
+const MIN_TIMEOUT_LATENCIES: u64 = 8;
+
 /// The behaviour of a system, as declared and as measured in a few short runs. Times are in milliseconds, and are `None`
 /// if the event did not occur.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +52,11 @@ impl SystemProfile {
         self.assumptions.nodes[0]
     }
 
+    /// Returns the shortest time that a client should wait for a response, or 0 if the latency is unknown.
+    pub(super) fn min_timeout_ms(&self) -> u64 {
+        MIN_TIMEOUT_LATENCIES * self.latency_ms.unwrap_or(0)
+    }
+
     /// Returns the kinds of fault that take one node out of the cluster and that the system tolerates, best first.
     pub(super) fn outage_kinds(&self) -> Vec<FaultKindId> {
         [FaultKindId::Isolate, FaultKindId::Pause, FaultKindId::Crash]
@@ -69,28 +77,33 @@ impl SystemProfile {
 
     /// Describes each size that was left out, each time that could not be measured, and each violation.
     pub fn notes(&self) -> Vec<String> {
-        let sizes = self.skipped_sizes.iter().map(|(nodes, problem)| {
-            format!("a cluster of {nodes} is left out, because it does not work without faults: {problem}")
-        });
-        let declared = self
-            .election_ms
-            .map_or("the scenario's".to_owned(), |ms| format!("the declared {ms} ms as"));
-        let failover = self.isolation_ms.filter(|_| self.failover_ms.is_none()).map(|ms| {
-            format!(
+        let mut notes = Vec::new();
+        for (nodes, problem) in &self.skipped_sizes {
+            notes.push(format!(
+                "a cluster of {nodes} is left out, because it does not work without faults: {problem}"
+            ));
+        }
+
+        if let Some(isolation_ms) = self.isolation_ms
+            && self.failover_ms.is_none()
+        {
+            let declared = match self.election_ms {
+                Some(ms) => format!("the declared {ms} ms as"),
+                None => "the scenario's".to_owned(),
+            };
+            notes.push(format!(
                 "no node took over within {} s of an isolation; using {declared} election timeout",
-                ms / 1000
-            )
-        });
-        let latency = "no latency could be measured; using the scenario's timeouts".to_owned();
-        let failures = self
-            .failed_measurements
-            .iter()
-            .map(|seed| format!("a measurement failed; it is seed {seed}"));
-        sizes
-            .chain(failover)
-            .chain(self.latency_ms.is_none().then_some(latency))
-            .chain(failures)
-            .collect()
+                isolation_ms / 1000
+            ));
+        }
+
+        if self.latency_ms.is_none() {
+            notes.push("no latency could be measured; using the scenario's timeouts".to_owned());
+        }
+        for seed in &self.failed_measurements {
+            notes.push(format!("a measurement failed; it is seed {seed}"));
+        }
+        notes
     }
 
     pub(super) fn works_with(&self, nodes: u16) -> bool {
@@ -107,11 +120,17 @@ impl fmt::Display for SystemProfile {
             ("restart", self.restart_ms),
         ];
         for (name, time) in times {
-            time.map_or_else(|| Ok(()), |ms| write!(f, "{name} {ms} ms, "))?;
+            if let Some(ms) = time {
+                write!(f, "{name} {ms} ms, ")?;
+            }
         }
-        let mut sizes = Vec::from_iter(self.assumptions.nodes.iter().filter(|nodes| self.works_with(**nodes)));
+
+        let mut sizes = self.assumptions.nodes.clone();
+        sizes.retain(|nodes| self.works_with(*nodes));
         sizes.sort_unstable();
-        let sizes = Vec::from_iter(sizes.into_iter().map(u16::to_string)).join("/");
-        write!(f, "{sizes} {}", if sizes == "1" { "node" } else { "nodes" })
+
+        let noun = if sizes == [1] { "node" } else { "nodes" };
+        let sizes: Vec<String> = sizes.iter().map(u16::to_string).collect();
+        write!(f, "{} {noun}", sizes.join("/"))
     }
 }

@@ -34,6 +34,21 @@ struct CachedTrial {
     is_charged: bool,
 }
 
+/// A run that may replace the best one.
+struct Candidate {
+    /// The position among the candidates of one step.
+    index: usize,
+    spec: RunSpec,
+    cache_key: u64,
+}
+
+impl Candidate {
+    fn new(index: usize, spec: RunSpec) -> Candidate {
+        let cache_key = cache_key(&spec);
+        Candidate { index, spec, cache_key }
+    }
+}
+
 impl<'a> ShrinkSearch<'a> {
     /// Replays `recorded`, and starts the search from that run, including the message faults that occurred.
     pub(super) fn new(
@@ -49,12 +64,13 @@ impl<'a> ShrinkSearch<'a> {
                 verdict: trial.verdict,
             });
         }
+
         let best = trial.recording.clone().unwrap_or_else(|| recorded.clone());
         let spent_ms = trial.simulated_ms;
         let cites_operations = !trial.cited_operations(check).is_empty();
         let requires_scripted_evidence =
             !oracle.is_slow() && cites_operations && cites_no_probe(&trial, check, &recorded.spec);
-        let cache = BTreeMap::new();
+
         Ok(ShrinkSearch {
             oracle,
             check,
@@ -63,7 +79,7 @@ impl<'a> ShrinkSearch<'a> {
             limits: *limits,
             best,
             trial,
-            cache,
+            cache: BTreeMap::new(),
             spent_ms,
             trials: 1,
             accepted: 0,
@@ -98,8 +114,11 @@ impl<'a> ShrinkSearch<'a> {
     /// Returns `true` if the budget is exhausted or the search is cancelled. Only half of the budget is available
     /// while the search requires scripted operations to expose the failure.
     pub(super) fn is_exhausted(&self) -> bool {
-        self.is_cancelled()
-            || self.spent_ms >= self.limits.simulated_ms / if self.requires_scripted_evidence { 2 } else { 1 }
+        let mut available_ms = self.limits.simulated_ms;
+        if self.requires_scripted_evidence {
+            available_ms /= 2;
+        }
+        self.is_cancelled() || self.spent_ms >= available_ms
     }
 
     /// Returns `true` if no more candidates may run, not even those that ignore the budget.
@@ -123,10 +142,14 @@ impl<'a> ShrinkSearch<'a> {
         if self.is_slow() { 1000 } else { 50 }
     }
 
-    /// Allows the failure to be exposed by the unscripted operations that end every run. Returns `true` if this was not
-    /// allowed before.
-    pub(super) fn allow_unscripted_evidence(&mut self) -> bool {
-        std::mem::replace(&mut self.requires_scripted_evidence, false)
+    /// Returns `true` if only scripted operations may expose the failure.
+    pub(super) fn requires_scripted_evidence(&self) -> bool {
+        self.requires_scripted_evidence
+    }
+
+    /// Allows the failure to be exposed by the unscripted operations that end every run.
+    pub(super) fn allow_unscripted_evidence(&mut self) {
+        self.requires_scripted_evidence = false;
     }
 
     /// Accepts only candidates from now on whose certificate cites nothing but scripted operations.
@@ -145,43 +168,48 @@ impl<'a> ShrinkSearch<'a> {
     pub(super) fn try_candidates(&mut self, candidates: impl IntoIterator<Item = Option<RunSpec>>) -> Option<usize> {
         let mut candidates = candidates.into_iter().enumerate();
         let jobs = self.limits.jobs.max(1);
+
         loop {
-            let mut batch: Vec<(usize, RunSpec, u64)> = Vec::new();
-            while batch.len() < jobs {
-                let Some((index, candidate)) = candidates.next() else {
-                    break;
-                };
-                let valid = candidate.filter(|candidate| self.is_eligible(candidate));
-                if let Some(candidate) = valid {
-                    let key = cache_key(&candidate);
-                    // Skip candidates that are known to pass, so that they do not occupy a thread.
-                    if self
-                        .cache
-                        .get(&key)
-                        .is_some_and(|known| known.is_charged && !self.reproduces_failure(&known.trial, &candidate))
-                    {
-                        continue;
-                    }
-                    batch.push((index, candidate, key));
-                }
-            }
-            if batch.is_empty() {
+            let batch: Vec<Candidate> = candidates
+                .by_ref()
+                .filter_map(|(index, spec)| self.promising_candidate(index, spec?))
+                .take(jobs)
+                .collect();
+            if batch.is_empty() || self.is_exhausted() {
                 return None;
             }
-            if self.is_exhausted() {
-                return None;
-            }
+
             self.run(&batch);
-            for (index, candidate, key) in batch {
+            for candidate in batch {
                 if self.is_exhausted() {
                     return None;
                 }
-                self.charge(key);
-                if self.accept_if_failing(candidate, key) {
+
+                self.charge(&candidate);
+                if self.still_fails(&candidate) {
+                    let index = candidate.index;
+                    self.accept(candidate);
                     return Some(index);
                 }
             }
         }
+    }
+
+    /// Returns `spec` as a candidate, unless it is not eligible or is known to pass. It would then only occupy a thread.
+    fn promising_candidate(&self, index: usize, spec: RunSpec) -> Option<Candidate> {
+        if !self.is_eligible(&spec) {
+            return None;
+        }
+
+        let candidate = Candidate::new(index, spec);
+        let is_charged = self
+            .cache
+            .get(&candidate.cache_key)
+            .is_some_and(|known| known.is_charged);
+        if is_charged && !self.still_fails(&candidate) {
+            return None;
+        }
+        Some(candidate)
     }
 
     /// Accepts `candidate` if it reproduces the failure, even if the budget is exhausted. Returns whether it was
@@ -190,10 +218,16 @@ impl<'a> ShrinkSearch<'a> {
         if self.is_cancelled() || !self.is_eligible(&candidate) {
             return false;
         }
-        let key = cache_key(&candidate);
-        self.run(&[(0, candidate.clone(), key)]);
-        self.charge(key);
-        self.accept_if_failing(candidate, key)
+
+        let candidate = Candidate::new(0, candidate);
+        self.run(std::slice::from_ref(&candidate));
+        self.charge(&candidate);
+
+        let still_fails = self.still_fails(&candidate);
+        if still_fails {
+            self.accept(candidate);
+        }
+        still_fails
     }
 
     /// Returns `true` if `candidate` is worth running.
@@ -209,105 +243,110 @@ impl<'a> ShrinkSearch<'a> {
         !disturbs_start_up && *candidate != self.best.spec && candidate.validate().is_ok()
     }
 
-    /// Makes an already executed candidate the best one if it reproduces the failure.
-    fn accept_if_failing(&mut self, candidate: RunSpec, key: u64) -> bool {
-        if !self
+    /// Makes an already executed candidate the best one.
+    fn accept(&mut self, candidate: Candidate) {
+        let known = self
             .cache
-            .get(&key)
-            .is_some_and(|known| self.reproduces_failure(&known.trial, &candidate))
-        {
-            return false;
-        }
-        let known = self.cache.remove(&key).expect("the cache entry was checked above");
-        self.best = known
-            .trial
-            .recording
-            .clone()
-            .unwrap_or_else(|| Recording::without_result(candidate, &self.best.system));
+            .remove(&candidate.cache_key)
+            .expect("a candidate should be run before it is accepted");
+        self.best = match &known.trial.recording {
+            Some(recording) => recording.clone(),
+            None => Recording::without_result(candidate.spec, &self.best.system),
+        };
         self.trial = known.trial;
         self.accepted += 1;
+
         self.oracle.save_progress(&self.best);
-        true
     }
 
     /// Runs `candidates` without accepting any, even if the budget is exhausted. Use sparingly.
     pub(super) fn run_all(&mut self, candidates: Vec<RunSpec>) -> Vec<&TrialResult> {
         let mut batch = Vec::new();
-        for (index, candidate) in candidates.into_iter().enumerate() {
-            let key = cache_key(&candidate);
-            batch.push((index, candidate, key));
+        for (index, spec) in candidates.into_iter().enumerate() {
+            batch.push(Candidate::new(index, spec));
         }
 
         for chunk in batch.chunks(self.limits.jobs.max(1)) {
             self.run(chunk);
         }
-        for (_, _, key) in &batch {
-            self.charge(*key);
+        for candidate in &batch {
+            self.charge(candidate);
         }
-        batch.iter().map(|(_, _, key)| &self.cache[key].trial).collect()
+        batch
+            .iter()
+            .map(|candidate| &self.cache[&candidate.cache_key].trial)
+            .collect()
     }
 
-    /// Returns `true` if a candidate reproduces the failure.
+    /// Returns `true` if an already executed candidate reproduces the failure.
     ///
     /// Every run ends with unscripted operations that can also expose the failure. However, a violation is easier to
     /// understand if scripted operations expose it. While `requires_scripted_evidence` is set, a candidate therefore
     /// counts only if its scripted operations expose the failure.
-    fn reproduces_failure(&self, trial: &TrialResult, candidate: &RunSpec) -> bool {
+    fn still_fails(&self, candidate: &Candidate) -> bool {
+        let trial = &self.cache[&candidate.cache_key].trial;
         if self.must_fail_first && !trial.fails_first(self.check) {
             return false;
         }
-        if self.requires_scripted_evidence && !cites_no_probe(trial, self.check, candidate) {
+        if self.requires_scripted_evidence && !cites_no_probe(trial, self.check, &candidate.spec) {
             return false;
         }
         trial.failure(self.check).is_some()
     }
 
-    fn charge(&mut self, key: u64) {
+    /// Counts the run of `candidate` against the budget, unless it has been counted before.
+    fn charge(&mut self, candidate: &Candidate) {
         let known = self
             .cache
-            .get_mut(&key)
+            .get_mut(&candidate.cache_key)
             .expect("a candidate should be run before it is charged");
-        if !std::mem::replace(&mut known.is_charged, true) {
+        if !known.is_charged {
+            known.is_charged = true;
             self.spent_ms = self.spent_ms.saturating_add(known.trial.simulated_ms);
             self.trials += 1;
         }
     }
 
-    /// Runs the uncached candidates of a batch, each on its own thread.
-    fn run(&mut self, batch: &[(usize, RunSpec, u64)]) {
-        let unknown: Vec<_> = batch
+    /// Runs the uncached candidates of a batch, and caches their results.
+    fn run(&mut self, batch: &[Candidate]) {
+        let uncached: Vec<&Candidate> = batch
             .iter()
-            .filter(|(_, _, key)| !self.cache.contains_key(key))
+            .filter(|candidate| !self.cache.contains_key(&candidate.cache_key))
             .collect();
-        let (oracle, check) = (self.oracle, self.check);
-        let trials: Vec<(u64, TrialResult)> = match unknown.as_slice() {
-            [(_, candidate, key)] => vec![(*key, oracle.run(candidate))],
-            several => std::thread::scope(|scope| {
-                let running: Vec<_> = several
-                    .iter()
-                    .map(|(_, candidate, key)| (*key, scope.spawn(move || oracle.run(candidate))))
-                    .collect();
-                let join = |(key, thread): (u64, std::thread::ScopedJoinHandle<'_, TrialResult>)| {
-                    (key, thread.join().expect("the oracle should not panic"))
-                };
-                running.into_iter().map(join).collect()
-            }),
-        };
-        for (key, mut trial) in trials {
-            if trial.failure(check).is_none() {
+        let trials = run_in_parallel(self.oracle, &uncached);
+
+        for (candidate, mut trial) in uncached.into_iter().zip(trials) {
+            if trial.failure(self.check).is_none() {
                 // Only the verdict is needed, and the script is large.
                 trial.recording = None;
                 trial.probes = Vec::new();
             }
-            self.cache.insert(
-                key,
-                CachedTrial {
-                    trial,
-                    is_charged: false,
-                },
-            );
+
+            let cached = CachedTrial {
+                trial,
+                is_charged: false,
+            };
+            self.cache.insert(candidate.cache_key, cached);
         }
     }
+}
+
+/// Runs each candidate on its own thread, or a single one on this thread.
+fn run_in_parallel(oracle: &dyn ShrinkOracle, candidates: &[&Candidate]) -> Vec<TrialResult> {
+    if let [only] = candidates {
+        return vec![oracle.run(&only.spec)];
+    }
+
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for candidate in candidates {
+            threads.push(scope.spawn(move || oracle.run(&candidate.spec)));
+        }
+        threads
+            .into_iter()
+            .map(|thread| thread.join().expect("the oracle should not panic"))
+            .collect()
+    })
 }
 
 /// Returns a copy of `base` with `change` applied to it.

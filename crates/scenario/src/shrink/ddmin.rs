@@ -15,29 +15,42 @@ pub(super) fn ddmin(
 ) {
     let mut chunk_size = items(search.best());
     while chunk_size >= min_chunk.max(1) {
-        let mut removed = false;
-        let mut offset = 0;
-        loop {
-            let base = search.best().clone();
-            let (count, base, without) = (items(&base), &base, &without);
-            let starts = (offset..count).step_by(chunk_size);
-            let candidates = starts.map(|start| without(base, start, (start + chunk_size).min(count)));
-            match search.try_candidates(candidates) {
-                // The items after the removed chunk have shifted down.
-                Some(index) => offset += index * chunk_size,
-                None => break,
-            }
-            removed = true;
-        }
+        let has_removed_any = remove_chunks(search, chunk_size, &items, &without);
         if search.is_exhausted() {
             break;
         }
+
         let count = items(search.best());
         chunk_size = match chunk_size {
             // Repeat, because an item that was needed earlier may no longer be.
-            1 if removed => 1,
-            1 => 0,
-            chunk_size => (chunk_size.min(count.max(1)) / 2).max(1),
+            1 if has_removed_any => 1,
+            1 => break,
+            _ => (chunk_size.min(count) / 2).max(1),
         };
+    }
+}
+
+/// Makes one pass over the items, and removes each chunk that the failure does not need. Returns `true` if there was one.
+fn remove_chunks(
+    search: &mut ShrinkSearch<'_>,
+    chunk_size: usize,
+    items: impl Fn(&RunSpec) -> usize,
+    without: impl Fn(&RunSpec, usize, usize) -> Option<RunSpec>,
+) -> bool {
+    let mut has_removed_any = false;
+    let mut offset = 0;
+
+    loop {
+        let base = search.best().clone();
+        let count = items(&base);
+        let starts = (offset..count).step_by(chunk_size);
+        let candidates = starts.map(|start| without(&base, start, (start + chunk_size).min(count)));
+        let Some(accepted) = search.try_candidates(candidates) else {
+            return has_removed_any;
+        };
+
+        // Continue where the removed chunk was, because the later items have shifted down.
+        offset += accepted * chunk_size;
+        has_removed_any = true;
     }
 }

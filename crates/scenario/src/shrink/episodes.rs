@@ -16,44 +16,53 @@ const MAX_GAP_MS: u64 = 100;
 const MARGIN_MS: u64 = 500;
 /// The number of episodes that are tried as the last one.
 const MAX_LAST_EPISODES: usize = 3;
+/// The largest number of consecutive episodes in a candidate.
+const MAX_KEPT_EPISODES: usize = 3;
 
-/// Returns candidates of one to three episodes. `evidence` holds the operations in the certificate of the violation, and
-/// `at_ms` is the time at which it became certain.
+/// Returns a candidate without episodes, and then candidates with more and more of them. `evidence` holds the operations
+/// in the certificate of the violation, and `at_ms` is the time at which it became certain.
 pub(super) fn candidates(base: &RunSpec, evidence: &[u32], at_ms: u64) -> Vec<Option<RunSpec>> {
     let duration_ms = base.settings.timing.duration_ms;
     let episodes = episodes(&base.faults, duration_ms);
-    let times = base
-        .script
-        .iter()
-        .filter(|op| evidence.contains(&op.id))
-        .map(|op| op.at_us / 1000);
-    // A write is usually lost in the episode that follows it, and a wrong response follows its cause.
-    let following = times
-        .rev()
-        .filter_map(|ms| episodes.iter().position(|episode| episode.end >= ms));
-    let mut lasts = Vec::new();
-    for last in episodes
-        .iter()
-        .rposition(|episode| episode.start <= at_ms)
-        .into_iter()
-        .chain(following)
-    {
-        if !lasts.contains(&last) && lasts.len() < MAX_LAST_EPISODES {
-            lasts.push(last);
+    let last_episodes = likely_last_episodes(base, &episodes, evidence, at_ms);
+    let nodes = base.settings.topology().node_count as u16;
+
+    let violation_ms = at_ms.min(duration_ms);
+    let mut candidates = vec![cut(base, violation_ms..violation_ms, evidence)];
+
+    for earlier_episodes in 0..MAX_KEPT_EPISODES {
+        for &last in &last_episodes {
+            let Some(first) = last.checked_sub(earlier_episodes) else {
+                continue;
+            };
+            if let Some(shorter) = cut(base, episodes[first].start..episodes[last].end, evidence) {
+                candidates.extend((0..nodes).map(|by| Some(rotate_nodes(&shorter, by, nodes))));
+            }
         }
     }
-    let ranges = (0..3).flat_map(|earlier| {
-        lasts
-            .iter()
-            .filter_map(move |last| Some((last.checked_sub(earlier)?, *last)))
-    });
-    let cuts = ranges.filter_map(|(first, last)| cut(base, episodes[first].start..episodes[last].end, evidence));
-    let nodes = base.settings.topology().node_count as u16;
-    let rotations = cuts.flat_map(|cut| (0..nodes).map(move |by| Some(rotate_nodes(&cut, by, nodes))));
-    [cut(base, at_ms.min(duration_ms)..at_ms.min(duration_ms), evidence)]
-        .into_iter()
-        .chain(rotations)
-        .collect()
+    candidates
+}
+
+/// Returns the indices of the episodes that may be the last one that the violation at `at_ms` needs, most likely first.
+fn likely_last_episodes(base: &RunSpec, episodes: &[Range<u64>], evidence: &[u32], at_ms: u64) -> Vec<usize> {
+    let mut indices = Vec::new();
+
+    // A wrong response follows its cause.
+    if let Some(preceding) = episodes.iter().rposition(|episode| episode.start <= at_ms) {
+        indices.push(preceding);
+    }
+
+    // A write is usually lost in the episode that follows it.
+    for op in base.script.iter().rev().filter(|op| evidence.contains(&op.id)) {
+        if let Some(following) = episodes.iter().position(|episode| episode.end >= op.at_us / 1000)
+            && !indices.contains(&following)
+        {
+            indices.push(following);
+        }
+    }
+
+    indices.truncate(MAX_LAST_EPISODES);
+    indices
 }
 
 /// Returns the time spans of the episodes, in milliseconds.
@@ -77,7 +86,9 @@ fn spans_run(fault: &Fault, duration_ms: u64) -> bool {
 
 /// Keeps the faults that start in `span`, and the operations that are near it or in `evidence`.
 fn cut(base: &RunSpec, span: Range<u64>, evidence: &[u32]) -> Option<RunSpec> {
-    let (from_ms, until_ms) = (span.start.saturating_sub(MARGIN_MS), span.end + MARGIN_MS);
+    let from_ms = span.start.saturating_sub(MARGIN_MS);
+    let until_ms = span.end + MARGIN_MS;
+
     let kept = edited(base, |spec| {
         spec.faults
             .retain(|fault| span.contains(&fault.at_ms) || spans_run(fault, base.settings.timing.duration_ms));
@@ -86,6 +97,7 @@ fn cut(base: &RunSpec, span: Range<u64>, evidence: &[u32]) -> Option<RunSpec> {
         // Message faults are identified by their position on a link.
         spec.message_faults = None;
     });
+
     let kept = truncate(&kept, until_ms).unwrap_or(kept);
     if from_ms == 0 {
         Some(kept)
@@ -96,19 +108,21 @@ fn cut(base: &RunSpec, span: Range<u64>, evidence: &[u32]) -> Option<RunSpec> {
 
 /// Replaces each node in the faults and the script by the one `by` places after it.
 fn rotate_nodes(base: &RunSpec, by: u16, nodes: u16) -> RunSpec {
-    let (topology, rotate) = (base.settings.topology(), |node: HostId| {
-        HostId((node.0 - 1 + by) % nodes + 1)
-    });
+    let topology = base.settings.topology();
+    let rotate = |node: HostId| HostId((node.0 - 1 + by) % nodes + 1);
     let rename = |name: &str| {
         topology
             .host_by_name(name)
             .filter(|host| (1..=nodes).contains(&host.0))
             .map(|node| rotate(node).to_string())
     };
+
     edited(base, |spec| {
-        spec.faults
-            .iter_mut()
-            .for_each(|fault| fault.kind = fault.kind.with_renamed_targets(&rename));
-        spec.script.iter_mut().for_each(|op| op.node = op.node.map(rotate));
+        for fault in &mut spec.faults {
+            fault.kind = fault.kind.with_renamed_targets(&rename);
+        }
+        for op in &mut spec.script {
+            op.node = op.node.map(rotate);
+        }
     })
 }

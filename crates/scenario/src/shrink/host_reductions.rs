@@ -1,7 +1,6 @@
 //! Reductions that remove nodes, sites and clients, and renumber references to the remaining ones.
 
-use crate::RunSpec;
-use crate::{ScriptedOp, SiteConfig};
+use crate::{RunSpec, ScriptedOp};
 use schism_sim::fault::message_chaos::MessageFault;
 use schism_sim::fault::schedule::{Fault, Target};
 use schism_sim::fault::target_remapping::RemainingHosts;
@@ -50,80 +49,54 @@ pub(super) fn without_idle_clients(base: &RunSpec) -> Option<RunSpec> {
 /// Reassigns the operations of client `removed` to client `into`, and removes client `removed`.
 pub(super) fn merge_clients(base: &RunSpec, removed: usize, into: usize) -> Option<RunSpec> {
     let moved = super::candidate_search::edited(base, |spec| {
-        let script = spec.script.iter_mut();
-        script
-            .filter(|op| op.client as usize == removed)
-            .for_each(|op| op.client = into as u32);
+        for op in &mut spec.script {
+            if op.client as usize == removed {
+                op.client = into as u32;
+            }
+        }
     });
     without_clients(&moved, removed, removed + 1)
 }
 
 /// Retains the nodes (0-based) and clients that match the predicates. A site left without nodes is removed along with
 /// its clients. Returns `None` if no node or no client would remain.
-fn retain_hosts(base: &RunSpec, node: impl Fn(usize) -> bool, client: impl Fn(usize) -> bool) -> Option<RunSpec> {
+fn retain_hosts(
+    base: &RunSpec,
+    keeps_node: impl Fn(usize) -> bool,
+    keeps_client: impl Fn(usize) -> bool,
+) -> Option<RunSpec> {
     let old = base.settings.topology();
-    let client_sites = base.settings.client_sites();
-    let retained_nodes = |site: usize| {
-        old.sites[site]
+    let mut smaller = base.clone();
+    let sites = &mut smaller.settings.sites;
+
+    for (site, old_site) in sites.iter_mut().zip(&old.sites) {
+        site.nodes = old_site
             .nodes
             .iter()
-            .filter(|host| node(host.index() - 1))
-            .count() as u16
-    };
-    let is_retained = |index: usize| client(index) && retained_nodes(client_sites[index]) > 0;
-    let resize = |(index, site): (usize, &SiteConfig)| {
-        let clients = (0..client_sites.len())
-            .filter(|client| client_sites[*client] == index && is_retained(*client))
-            .count();
-        SiteConfig {
-            nodes: retained_nodes(index),
-            clients: clients as u16,
-            ..site.clone()
+            .filter(|node| keeps_node(node.index() - 1))
+            .count() as u16;
+    }
+
+    let mut kept_clients = Vec::new();
+    for (client, site) in base.settings.client_sites().into_iter().enumerate() {
+        if keeps_client(client) && sites[site].nodes > 0 {
+            kept_clients.push(client as u32);
+        } else {
+            sites[site].clients -= 1;
         }
-    };
-    let mut smaller = base.clone();
-    smaller.settings.sites = base
-        .settings
-        .sites
-        .iter()
-        .enumerate()
-        .map(resize)
-        .filter(|site| site.nodes > 0)
-        .collect();
-    let has_clients = smaller.settings.sites.iter().any(|site| site.clients > 0);
-    if !has_clients || smaller.settings.sites.iter().all(|site| site.witness) {
+    }
+
+    sites.retain(|site| site.nodes > 0);
+    if kept_clients.is_empty() || sites.iter().all(|site| site.witness) {
         return None;
     }
-    let named = |name: &String| smaller.settings.sites.iter().any(|site| site.name == *name);
-    smaller
-        .settings
-        .latency
-        .between
-        .retain(|between| named(&between.a) && named(&between.b));
+
+    let exists = |name: &str| sites.iter().any(|site| site.name == name);
+    let latencies = &mut smaller.settings.latency.between;
+    latencies.retain(|pair| exists(&pair.a) && exists(&pair.b));
 
     let new = smaller.settings.topology();
-    let mapping = HostMapping::new(&old, &new, &node);
-    let new_client = |index: u32| (0..index as usize).filter(|client| is_retained(*client)).count() as u32;
-    smaller.faults = smaller
-        .faults
-        .iter()
-        .filter_map(|fault| mapping.map_fault(fault))
-        .collect();
-    let script = smaller.script.iter().filter(|op| is_retained(op.client as usize));
-    let new_node = |op: &ScriptedOp| mapping.hosts[op.node?.index()];
-    smaller.script = script
-        .map(|op| ScriptedOp {
-            client: new_client(op.client),
-            node: new_node(op),
-            ..*op
-        })
-        .collect();
-    if let Some(message_faults) = &mut smaller.message_faults {
-        *message_faults = message_faults
-            .iter()
-            .filter_map(|message_fault| mapping.map_message_fault(message_fault))
-            .collect();
-    }
+    HostMapping::new(&old, &new, keeps_node, kept_clients).apply(&mut smaller);
     Some(smaller)
 }
 
@@ -131,29 +104,68 @@ fn retain_hosts(base: &RunSpec, node: impl Fn(usize) -> bool, client: impl Fn(us
 struct HostMapping<'a> {
     /// The new ID of each host, indexed by its old ID.
     hosts: Vec<Option<HostId>>,
+    /// The old numbers of the remaining clients, in ascending order. The index is the new number.
+    clients: Vec<u32>,
     old: &'a Topology,
     new: &'a Topology,
 }
 
 impl<'a> HostMapping<'a> {
-    fn new(old: &'a Topology, new: &'a Topology, is_retained: impl Fn(usize) -> bool) -> HostMapping<'a> {
-        let mut next = 0;
+    fn new(
+        old: &'a Topology,
+        new: &'a Topology,
+        keeps_node: impl Fn(usize) -> bool,
+        clients: Vec<u32>,
+    ) -> HostMapping<'a> {
         let mut hosts = vec![Some(HostId::WORLD)];
+
+        let mut kept_nodes = 0;
         for node in 0..old.node_count {
-            next += u16::from(is_retained(node));
-            hosts.push(is_retained(node).then_some(HostId(next)));
+            if keeps_node(node) {
+                kept_nodes += 1;
+                hosts.push(Some(HostId(kept_nodes)));
+            } else {
+                hosts.push(None);
+            }
         }
-        hosts.extend(
-            old.client_hosts()
-                .map(|(_, host)| new.host_by_name(old.host_name(host))),
-        );
-        HostMapping { hosts, old, new }
+        for (_, host) in old.client_hosts() {
+            hosts.push(new.host_by_name(old.host_name(host)));
+        }
+
+        HostMapping {
+            hosts,
+            clients,
+            old,
+            new,
+        }
+    }
+
+    /// Renumbers the hosts and clients in the faults and the script, and removes what needs one that no longer exists.
+    fn apply(&self, spec: &mut RunSpec) {
+        spec.faults = spec.faults.iter().filter_map(|fault| self.map_fault(fault)).collect();
+        spec.script = spec.script.iter().filter_map(|op| self.map_operation(op)).collect();
+        if let Some(faults) = &mut spec.message_faults {
+            *faults = faults
+                .iter()
+                .filter_map(|fault| self.map_message_fault(fault))
+                .collect();
+        }
+    }
+
+    fn map_host(&self, host: HostId) -> Option<HostId> {
+        self.hosts.get(host.index()).copied().flatten()
+    }
+
+    fn map_operation(&self, op: &ScriptedOp) -> Option<ScriptedOp> {
+        let client = self.clients.binary_search(&op.client).ok()? as u32;
+        let node = op.node.and_then(|node| self.map_host(node));
+        Some(ScriptedOp { client, node, ..*op })
     }
 
     fn map_message_fault(&self, message_fault: &MessageFault) -> Option<MessageFault> {
         let mut message_fault = *message_fault;
-        message_fault.key.from = *self.hosts.get(message_fault.key.from.index())?.as_ref()?;
-        message_fault.key.to = *self.hosts.get(message_fault.key.to.index())?.as_ref()?;
+        message_fault.key.from = self.map_host(message_fault.key.from)?;
+        message_fault.key.to = self.map_host(message_fault.key.to)?;
         Some(message_fault)
     }
 

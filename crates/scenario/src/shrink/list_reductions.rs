@@ -1,8 +1,8 @@
 //! Reductions that remove unused fields, message faults, faults, operations and keys.
 
 use super::candidate_search::edited;
-use crate::RunSpec;
 use crate::size_limits::MAX_TITLE_CHARS;
+use crate::{RunSpec, ScriptedOp};
 use schism_sim::fault::definition::FaultFamily;
 use schism_sim::fault::pattern::PatternSchedule;
 use schism_sim::fault::schedule::MessageChaos;
@@ -36,27 +36,26 @@ pub(super) fn without_message_faults(base: &RunSpec) -> RunSpec {
 /// Removes the message faults with indices in `from..to`.
 pub(super) fn without_message_fault_range(base: &RunSpec, from: usize, to: usize) -> RunSpec {
     edited(base, |spec| {
-        drop(
-            spec.message_faults
-                .as_mut()
-                .map(|message_faults| message_faults.drain(from..to)),
-        )
+        if let Some(message_faults) = &mut spec.message_faults {
+            message_faults.drain(from..to);
+        }
     })
 }
 
 /// Removes the background jitter.
 pub(super) fn without_jitter(base: &RunSpec) -> RunSpec {
-    let messages = if base.message_faults.is_some() {
-        MessageChaos::default()
-    } else {
-        base.settings.messages
-    };
     edited(base, |spec| {
-        spec.settings.messages = MessageChaos {
-            jitter_ms: 0,
-            ..messages
+        // A list of message faults overrides the probabilities.
+        if spec.message_faults.is_some() {
+            spec.settings.messages = MessageChaos::default();
         }
+        spec.settings.messages.jitter_ms = 0;
     })
+}
+
+/// Removes the jitter and all message faults.
+pub(super) fn with_reliable_network(base: &RunSpec) -> RunSpec {
+    without_message_faults(&without_jitter(base))
 }
 
 /// Removes the scheduled faults that affect only individual messages.
@@ -83,42 +82,41 @@ pub(super) fn related_operations(base: &RunSpec, evidence: &[u32]) -> Vec<RunSpe
     let in_evidence = || script.iter().filter(|op| evidence.contains(&op.id));
     let keys: BTreeSet<Key> = in_evidence().map(|op| op.op.key()).collect();
     let clients: BTreeSet<u32> = in_evidence().map(|op| op.client).collect();
-    let retain_where = |keep: &dyn Fn(u32, u32, Key) -> bool| {
-        edited(base, |spec| {
-            spec.script.retain(|op| keep(op.id, op.client, op.op.key()))
-        })
-    };
+
     let mut selections = vec![
-        retain_where(&|_, _, _| false),
-        retain_where(&|id, _, _| evidence.contains(&id)),
-        retain_where(&|_, client, key| keys.contains(&key) && clients.contains(&client)),
-        retain_where(&|_, client, _| clients.contains(&client)),
-        retain_where(&|_, _, key| keys.contains(&key)),
+        retain_operations(base, |_| false),
+        retain_operations(base, |op| evidence.contains(&op.id)),
+        retain_operations(base, |op| keys.contains(&op.op.key()) && clients.contains(&op.client)),
+        retain_operations(base, |op| clients.contains(&op.client)),
+        retain_operations(base, |op| keys.contains(&op.op.key())),
     ];
     selections.sort_by_key(|selection| selection.script.len());
     selections
+}
+
+fn retain_operations(base: &RunSpec, keeps: impl Fn(&ScriptedOp) -> bool) -> RunSpec {
+    edited(base, |spec| spec.script.retain(keeps))
 }
 
 /// Returns candidates with fewer keys. The first candidate renumbers the used keys consecutively. The others remove
 /// some of the highest unused keys. Unused keys affect the run because every key is read at the end.
 pub(super) fn fewer_keys(base: &RunSpec) -> Vec<RunSpec> {
     let used: BTreeSet<Key> = base.script.iter().map(|op| op.op.key()).collect();
-    let used: Vec<Key> = used.into_iter().collect();
-    let mut compact = edited(base, |spec| {
-        for scripted in &mut spec.script {
-            let key = Key(used.iter().position(|key| *key == scripted.op.key()).unwrap_or(0) as u32);
-            scripted.op = scripted.op.with_key(key);
-        }
-    });
+
+    let mut compact = base.clone();
+    for scripted in &mut compact.script {
+        let rank = used.range(..scripted.op.key()).count();
+        scripted.op = scripted.op.with_key(Key(rank as u32));
+    }
     compact.workload.keys = (used.len() as u32).max(1);
-    let min = used.last().map_or(1, |last| last.0 + 1);
-    let doubled = std::iter::successors(Some(min), |keys| keys.checked_mul(2));
-    let lowered = doubled.take_while(|keys| *keys < base.workload.keys).map(|keys| {
-        let mut lowered = base.clone();
-        lowered.workload.keys = keys;
-        lowered
-    });
-    std::iter::once(compact).chain(lowered).collect()
+
+    let mut candidates = vec![compact];
+    let mut keys = used.last().map_or(1, |highest| highest.0 + 1);
+    while keys < base.workload.keys {
+        candidates.push(edited(base, |spec| spec.workload.keys = keys));
+        keys = keys.saturating_mul(2);
+    }
+    candidates
 }
 
 /// Replaces the CAS at position `index` of the script with a put of the same value.

@@ -34,6 +34,7 @@ use crate::{Recording, RunSpec};
 use candidate_search::{ShrinkSearch, edited};
 use ddmin::ddmin;
 use schism_trace::rng;
+use time_reductions::Half;
 
 /// Resource limits for the shrinker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,16 +140,20 @@ pub fn shrink(
         "{check} under {}, shrunk from a run of {}",
         recorded.system, recorded.spec.settings.name
     );
+
     reduce_initially(&mut search, &title);
     if search.is_slow() {
         reduce_to_episode(&mut search, check);
     }
     reduce_to_fixed_point(&mut search);
+
     // The budget may be too small to find a failure that scripted operations expose. In that case, also accept a
     // failure that is exposed by the unscripted operations at the end of the run.
-    if search.is_exhausted() && search.allow_unscripted_evidence() {
+    if search.is_exhausted() && search.requires_scripted_evidence() {
+        search.allow_unscripted_evidence();
         reduce_to_fixed_point(&mut search);
     }
+
     let finished = !search.is_exhausted();
     if !finished && can_test_each_fault(&search) {
         remove_unnecessary_faults(&mut search);
@@ -161,32 +166,36 @@ pub fn shrink(
 /// ignores the budget.
 fn make_script_readable(search: &mut ShrinkSearch<'_>, check: Failure) {
     search.require_scripted_evidence();
-    if !search.cites_no_probe() && !list_cited_probes(search, check) {
-        // Some failures show only in probes, such as those in the final reads of an eventually consistent service.
-        search.allow_unscripted_evidence();
+    if !search.cites_no_probe() {
+        list_cited_probes(search, check);
     }
 
     search.try_ignoring_budget(script_rewrites::with_small_values(search.best()));
     search.try_ignoring_budget(script_rewrites::with_small_ids(search.best()));
 }
 
-/// Adds the probes that expose the failure to the script. Returns `false` if the run then no longer fails.
-fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: Failure) -> bool {
+/// Adds the probes that expose the failure to the script, if the run then still fails.
+fn list_cited_probes(search: &mut ShrinkSearch<'_>, check: Failure) {
     let trial = search.best_trial();
     let candidates = script_rewrites::with_scripted_probes(search.best(), &trial.probes, trial.cited_operations(check));
-    if !candidates
-        .into_iter()
-        .any(|candidate| search.try_ignoring_budget(candidate))
-    {
-        return false;
+    for candidate in candidates {
+        let is_accepted = search.try_ignoring_budget(candidate);
+        if is_accepted {
+            remove_unnecessary_probes(search);
+            return;
+        }
     }
 
-    // Not every probe that was added is needed.
+    // Some failures show only in probes, such as those in the final reads of an eventually consistent service.
+    search.allow_unscripted_evidence();
+}
+
+/// Tries to remove each of the last operations, because not every probe that was added is needed.
+fn remove_unnecessary_probes(search: &mut ShrinkSearch<'_>) {
     let operations = search.best().script.len();
     for index in (0..operations).rev().take(MAX_READABLE_ITEMS) {
         search.try_ignoring_budget(list_reductions::without_operations(search.best(), index, index + 1));
     }
-    true
 }
 
 /// Rebuilds the result of [`shrink`] for an already minimized run. `before` is the size of the original run.
@@ -200,12 +209,9 @@ pub fn recheck_minimized(
     oracle: &dyn ShrinkOracle,
     limits: &ShrinkLimits,
 ) -> Result<ShrinkResult, NotReproducedError> {
-    Ok(build_result(
-        ShrinkSearch::new(minimized, check, oracle, limits)?,
-        before,
-        check,
-        true,
-    ))
+    let search = ShrinkSearch::new(minimized, check, oracle, limits)?;
+    let finished = true;
+    Ok(build_result(search, before, check, finished))
 }
 
 fn build_result(mut search: ShrinkSearch<'_>, before: RunSize, check: Failure, finished: bool) -> ShrinkResult {
@@ -214,6 +220,7 @@ fn build_result(mut search: ShrinkSearch<'_>, before: RunSize, check: Failure, f
     } else {
         Vec::new()
     };
+
     let recording = search.best_recording().clone();
     ShrinkResult {
         before,
@@ -236,15 +243,19 @@ fn can_test_each_fault(search: &ShrinkSearch<'_>) -> bool {
 
 /// Tries the large reductions that usually succeed, for runs that are too slow to find them by bisection.
 fn reduce_to_episode(search: &mut ShrinkSearch<'_>, check: Failure) {
-    let (base, trial) = (search.best().clone(), search.best_trial());
-    let evidence = trial.cited_operations(check).to_vec();
-    let at_ms = trial
-        .at_ns
-        .map_or(base.settings.timing.duration_ms, |ns| ns / 1_000_000);
-    search.try_candidates(episodes::candidates(&base, &evidence, at_ms));
+    let trial = search.best_trial();
+    let at_ms = trial.at_ms().unwrap_or(search.best().settings.timing.duration_ms);
+    let candidates = episodes::candidates(search.best(), trial.cited_operations(check), at_ms);
+    search.try_candidates(candidates);
+
+    reduce_to_related_operations(search);
+    search.try_candidates([host_reductions::without_idle_clients(search.best())]);
+}
+
+/// Tries to keep only the operations that are related to those in the certificates.
+fn reduce_to_related_operations(search: &mut ShrinkSearch<'_>) {
     let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
     search.try_candidates(selections.into_iter().map(Some));
-    search.try_candidates([host_reductions::without_idle_clients(search.best())]);
 }
 
 /// Removes unnecessary faults one at a time, even if the budget has run out. Readers assume that every fault in a
@@ -253,15 +264,15 @@ fn remove_unnecessary_faults(search: &mut ShrinkSearch<'_>) {
     for _ in 0..2 {
         let faults = search.best().faults.len();
         let before = search.accepted_count();
+
         // Iterate in reverse so that earlier indices stay valid.
         for index in (0..faults).rev() {
             let without = list_reductions::without_faults(search.best(), index, index + 1);
             search.try_ignoring_budget(without);
         }
-        for without in [list_reductions::without_message_faults, list_reductions::without_jitter] {
-            let without = without(search.best());
-            search.try_ignoring_budget(without);
-        }
+        search.try_ignoring_budget(list_reductions::without_message_faults(search.best()));
+        search.try_ignoring_budget(list_reductions::without_jitter(search.best()));
+
         if search.accepted_count() == before {
             return;
         }
@@ -271,15 +282,24 @@ fn remove_unnecessary_faults(search: &mut ShrinkSearch<'_>) {
 /// Applies all reductions repeatedly until nothing changes or the budget runs out. Coarse reductions come first,
 /// because fine ones are too expensive while runs are long.
 fn reduce_to_fixed_point(search: &mut ShrinkSearch<'_>) {
-    let mut granularity = 8;
+    const GROWTH: usize = 8;
+    const FINEST: usize = usize::MAX;
+
+    let mut granularity = GROWTH;
     loop {
         let before = search.accepted_count();
         reduce_once(search, granularity);
         let changed = search.accepted_count() != before;
-        if search.is_exhausted() || !changed && granularity == usize::MAX {
+
+        let is_minimal = !changed && granularity == FINEST;
+        if search.is_exhausted() || is_minimal {
             break;
         }
-        granularity = granularity.saturating_mul(if changed { 8 } else { usize::MAX });
+        granularity = if changed {
+            granularity.saturating_mul(GROWTH)
+        } else {
+            FINEST
+        };
     }
 }
 
@@ -288,12 +308,14 @@ fn reduce_initially(search: &mut ShrinkSearch<'_>, title: &str) {
     let bare = list_reductions::without_unused_fields(search.best(), title);
     // The expectations only decide whether liveness is required.
     let without_expectations = edited(&bare, |spec| spec.settings.expect.clear());
-    let at_ms = search.best_trial().at_ns.map(|ns| ns / 1_000_000);
+    let at_ms = search.best_trial().at_ms();
+
     for base in [without_expectations, bare] {
         let truncated = time_reductions::candidate_end_times(base.settings.timing.duration_ms, at_ms)
             .into_iter()
             .map(|end| time_reductions::truncate(&base, end));
-        if search.try_candidates(truncated.chain([Some(base.clone())])).is_some() {
+        let accepted = search.try_candidates(truncated.chain([Some(base.clone())]));
+        if accepted.is_some() {
             return;
         }
     }
@@ -305,56 +327,78 @@ const MAX_READABLE_ITEMS: usize = 8;
 /// The number of random restarts per round.
 const RESTARTS_PER_ROUND: u64 = 2;
 
+/// The largest number of clients that are merged. With more, there would be too many pairs to try, and removing
+/// operations eliminates most clients anyway.
+const MAX_CLIENTS_TO_MERGE: usize = 6;
+
 /// Applies every reduction once, splitting lists into at most `granularity` chunks.
 fn reduce_once(search: &mut ShrinkSearch<'_>, granularity: usize) {
-    let size = |search: &ShrinkSearch<'_>| RunSize::from_spec(search.best());
-    let min_chunk = |items: usize| (items / granularity).max(1);
+    remove_network_noise(search);
+    reduce_faults(search);
+    reduce_to_related_operations(search);
+    restart_randomly(search, granularity);
+    reduce_operations(search, granularity);
+    reduce_message_faults(search, granularity);
+    reduce_hosts_and_keys(search);
+    reduce_time(search, granularity);
+}
 
-    let reliable_network =
-        |base: &RunSpec| list_reductions::without_message_faults(&list_reductions::without_jitter(base));
-    for without in [
-        reliable_network,
+/// Returns the size of the smallest chunks into which a list of `items` is split.
+fn min_chunk(items: usize, granularity: usize) -> usize {
+    (items / granularity).max(1)
+}
+
+/// Tries to remove the jitter and the message faults as a whole.
+fn remove_network_noise(search: &mut ShrinkSearch<'_>) {
+    for reduction in [
+        list_reductions::with_reliable_network,
         list_reductions::without_message_faults,
         list_reductions::without_jitter,
         list_reductions::without_scheduled_message_faults,
     ] {
-        let without = without(search.best());
-        search.try_candidates([Some(without)]);
+        let candidate = reduction(search.best());
+        search.try_candidates([Some(candidate)]);
     }
+}
+
+fn reduce_faults(search: &mut ShrinkSearch<'_>) {
     ddmin(
         search,
         1,
         |spec| spec.faults.len(),
         |base, from, to| Some(list_reductions::without_faults(base, from, to)),
     );
-    let selections = list_reductions::related_operations(search.best(), &search.best_trial().certificate_operations());
-    search.try_candidates(selections.into_iter().map(Some));
-    // A run that is still large either depends on a race or is slow to shrink.
-    let can_restart = !search.is_slow() && search.can_afford(RESTARTS_PER_ROUND * random_restart::RUNS_PER_RESTART);
-    let restarts = if can_restart { RESTARTS_PER_ROUND } else { 0 };
-    for restart in 0..restarts {
-        if size(search).operations > MAX_READABLE_ITEMS || size(search).message_faults > MAX_READABLE_ITEMS {
-            let base = search.best().clone();
-            search.try_candidates(random_restart::candidates(
-                &base,
-                rng::hash(granularity as u64, &[restart]),
-            ));
-        }
-    }
-    reduce_operations(search, min_chunk(size(search).operations));
-    let message_faults = min_chunk(size(search).message_faults);
-    ddmin(
-        search,
-        message_faults,
-        |spec| RunSize::from_spec(spec).message_faults,
-        |base, from, to| Some(list_reductions::without_message_fault_range(base, from, to)),
-    );
-    reduce_hosts_and_keys(search);
-    reduce_time(search, granularity);
 }
 
-/// Removes and simplifies operations.
-fn reduce_operations(search: &mut ShrinkSearch<'_>, min_chunk: usize) {
+/// Samples small runs if the best one is still large, because it then either depends on a race or is slow to shrink.
+fn restart_randomly(search: &mut ShrinkSearch<'_>, granularity: usize) {
+    if search.is_slow() || !search.can_afford(RESTARTS_PER_ROUND * random_restart::RUNS_PER_RESTART) {
+        return;
+    }
+
+    for restart in 0..RESTARTS_PER_ROUND {
+        let size = RunSize::from_spec(search.best());
+        if size.operations <= MAX_READABLE_ITEMS && size.message_faults <= MAX_READABLE_ITEMS {
+            return;
+        }
+
+        let base = search.best().clone();
+        let round = rng::hash(granularity as u64, &[restart]);
+        search.try_candidates(random_restart::candidates(&base, round));
+    }
+}
+
+fn reduce_message_faults(search: &mut ShrinkSearch<'_>, granularity: usize) {
+    let count = |spec: &RunSpec| RunSize::from_spec(spec).message_faults;
+    let min_chunk = min_chunk(count(search.best()), granularity);
+    ddmin(search, min_chunk, count, |base, from, to| {
+        Some(list_reductions::without_message_fault_range(base, from, to))
+    });
+}
+
+/// Removes operations. Once single ones are tried, it also replaces each CAS with a put where that is possible.
+fn reduce_operations(search: &mut ShrinkSearch<'_>, granularity: usize) {
+    let min_chunk = min_chunk(search.best().script.len(), granularity);
     ddmin(
         search,
         min_chunk,
@@ -364,11 +408,12 @@ fn reduce_operations(search: &mut ShrinkSearch<'_>, min_chunk: usize) {
     if min_chunk > 1 {
         return;
     }
+
     // Operations before this index have been tried already or are no longer CAS operations.
     let mut start = 0;
     loop {
         let base = search.best().clone();
-        let simpler = (start..base.script.len()).map(|start| list_reductions::replace_cas_with_put(&base, start));
+        let simpler = (start..base.script.len()).map(|index| list_reductions::replace_cas_with_put(&base, index));
         match search.try_candidates(simpler) {
             Some(index) => start += index,
             None => return,
@@ -378,14 +423,24 @@ fn reduce_operations(search: &mut ShrinkSearch<'_>, min_chunk: usize) {
 
 /// Removes clients, sites, nodes and keys.
 fn reduce_hosts_and_keys(search: &mut ShrinkSearch<'_>) {
-    let base = search.best().clone();
-    search.try_candidates([host_reductions::without_idle_clients(&base)]);
+    search.try_candidates([host_reductions::without_idle_clients(search.best())]);
     ddmin(
         search,
         1,
         host_reductions::client_count,
         host_reductions::without_clients,
     );
+
+    reduce_sites(search);
+    ddmin(search, 1, host_reductions::node_count, host_reductions::without_nodes);
+    merge_clients(search);
+
+    let fewer_keys = list_reductions::fewer_keys(search.best());
+    search.try_candidates(fewer_keys.into_iter().map(Some));
+}
+
+/// Removes sites, one at a time.
+fn reduce_sites(search: &mut ShrinkSearch<'_>) {
     ddmin(
         search,
         1,
@@ -398,54 +453,72 @@ fn reduce_hosts_and_keys(search: &mut ShrinkSearch<'_>) {
             }
         },
     );
-    ddmin(search, 1, host_reductions::node_count, host_reductions::without_nodes);
+}
+
+/// Gives the operations of one client to another, for as long as the run still fails with some pair.
+fn merge_clients(search: &mut ShrinkSearch<'_>) {
     loop {
         let base = search.best().clone();
         let clients = host_reductions::client_count(&base);
+        if clients > MAX_CLIENTS_TO_MERGE {
+            return;
+        }
+
         let pairs = (0..clients).flat_map(|removed| (0..clients).map(move |into| (removed, into)));
-        // Do not merge clients if there are many, because there would be too many pairs to try. Removing operations
-        // eliminates most clients anyway.
-        let merged = pairs.filter(|(removed, into)| removed != into && clients <= 6);
-        if search
-            .try_candidates(merged.map(|(removed, into)| host_reductions::merge_clients(&base, removed, into)))
-            .is_none()
-        {
-            break;
+        let merged = pairs
+            .filter(|(removed, into)| removed != into)
+            .map(|(removed, into)| host_reductions::merge_clients(&base, removed, into));
+        let accepted = search.try_candidates(merged);
+        if accepted.is_none() {
+            return;
         }
     }
-    let base = search.best().clone();
-    search.try_candidates(list_reductions::fewer_keys(&base).into_iter().map(Some));
 }
 
 /// Shortens the run and its faults, and rounds their times. Time is removed from the run in intervals no shorter than
 /// about `1 / granularity` of its duration.
 fn reduce_time(search: &mut ShrinkSearch<'_>, granularity: usize) {
-    let slice_ms = search.min_interval_ms();
     let base = search.best().clone();
-    let at_ms = search.best_trial().at_ns.map(|ns| ns / 1_000_000);
+    let at_ms = search.best_trial().at_ms();
     let end_times = time_reductions::candidate_end_times(base.settings.timing.duration_ms, at_ms);
     search.try_candidates(end_times.into_iter().map(|end| time_reductions::truncate(&base, end)));
+
+    let slice_ms = search.min_interval_ms();
     let slices = |spec: &RunSpec| (spec.settings.timing.duration_ms / slice_ms) as usize;
-    let min_chunk = (slices(search.best()) / granularity).max(1);
+    let min_chunk = min_chunk(slices(search.best()), granularity);
     ddmin(search, min_chunk, slices, |base, from, to| {
         time_reductions::remove_interval(base, from as u64 * slice_ms, to as u64 * slice_ms)
     });
+
+    simplify_faults(search);
+    round_times(search);
+}
+
+/// Simplifies partitions and halves faults, for as long as the run still fails.
+fn simplify_faults(search: &mut ShrinkSearch<'_>) {
     loop {
         let base = search.best().clone();
         let faults = 0..base.faults.len();
         let shorter = faults.flat_map(|fault| {
             [
                 time_reductions::simplify_partition(&base, fault),
-                time_reductions::halve_fault(&base, fault, false),
-                time_reductions::halve_fault(&base, fault, true),
+                time_reductions::halve_fault(&base, fault, Half::First),
+                time_reductions::halve_fault(&base, fault, Half::Second),
             ]
         });
-        if search.try_candidates(shorter).is_none() {
-            break;
+
+        let accepted = search.try_candidates(shorter);
+        if accepted.is_none() {
+            return;
         }
     }
+}
+
+/// Rounds the times of the operations, and then those of the faults, to the largest unit with which the run still fails.
+fn round_times(search: &mut ShrinkSearch<'_>) {
     let base = search.best().clone();
     search.try_candidates([100, 10, 1].map(|ms| Some(time_reductions::round_operations(&base, ms))));
+
     let base = search.best().clone();
     let units = [100, 10, base.settings.timing.tick_ms];
     search.try_candidates(units.map(|ms| Some(time_reductions::round_faults(&base, ms))));

@@ -95,20 +95,22 @@ impl FailedCheck {
     /// Groups `violations` by check.
     pub fn from_violations(violations: &[Violation]) -> Vec<FailedCheck> {
         let mut failed = Vec::<FailedCheck>::new();
-        for violation @ Violation { check, certificate } in violations {
-            let index = failed
-                .iter()
-                .position(|known| known.check == Failure::Check(*check))
-                .unwrap_or_else(|| {
-                    let first = FailedCheck::new(Failure::Check(*check), certificate.to_string());
-                    failed.push(FailedCheck {
-                        symptoms: BTreeSet::new(),
-                        ..first
-                    });
-                    failed.len() - 1
-                });
-            failed[index].operations.push(certificate.operations.clone());
-            failed[index].symptoms.insert(violation.symptom());
+        for violation in violations {
+            let check = Failure::Check(violation.check);
+            let operations = violation.certificate.operations.clone();
+
+            match failed.iter_mut().find(|known| known.check == check) {
+                Some(known) => {
+                    known.operations.push(operations);
+                    known.symptoms.insert(violation.symptom());
+                }
+                None => failed.push(FailedCheck {
+                    check,
+                    explanation: violation.certificate.to_string(),
+                    operations: vec![operations],
+                    symptoms: BTreeSet::from([violation.symptom()]),
+                }),
+            }
         }
         failed
     }
@@ -135,6 +137,11 @@ pub fn join_check_names(failed: &[FailedCheck]) -> String {
 }
 
 impl TrialResult {
+    /// Returns `at_ns` in milliseconds.
+    pub(super) fn at_ms(&self) -> Option<u64> {
+        self.at_ns.map(|ns| ns / 1_000_000)
+    }
+
     /// Returns the evidence for `check`, if the run has that failure.
     pub(super) fn failure(&self, check: Failure) -> Option<&FailedCheck> {
         self.failed.iter().find(|failed| failed.check == check)
@@ -176,16 +183,17 @@ mod tests {
             };
             Violation { check, certificate }
         };
+
         let failed = FailedCheck::from_violations(&[
             violation(CheckName::LostWrite, "first", &[1, 2]),
             violation(CheckName::SplitBrain, "other", &[3]),
             violation(CheckName::LostWrite, "second", &[4]),
         ]);
+
         assert_eq!(join_check_names(&failed), "lost_write, split_brain");
-        assert_eq!(
-            (&*failed[0].explanation, &*failed[0].operations),
-            ("first", &[vec![1, 2], vec![4]][..])
-        );
+        assert_eq!(failed[0].explanation, "first");
+        assert_eq!(failed[0].operations, [vec![1, 2], vec![4]]);
+
         let trial = TrialResult {
             failed,
             ..TrialResult::default()

@@ -8,12 +8,12 @@
 //! and end a few ticks earlier or later. Each sample is derived from a hash of its index, so shrinking stays
 //! deterministic.
 
-use super::candidate_search::edited;
 use super::host_reductions::without_idle_clients;
-use super::list_reductions::{without_jitter, without_message_faults};
+use super::list_reductions::{with_reliable_network, without_message_faults};
 use crate::RunSpec;
 use schism_sim::fault::schedule::Fault;
 use schism_trace::rng;
+use std::ops::Range;
 
 /// The number of runs sampled for each script size.
 const SAMPLES_PER_SIZE: u64 = 24;
@@ -25,61 +25,108 @@ pub(super) const RUNS_PER_RESTART: u64 = SAMPLES_PER_SIZE * SCRIPT_SIZES.len() a
 
 /// Returns small runs similar to `base`, smallest first. Each `round` produces different ones.
 pub(super) fn candidates(base: &RunSpec, round: u64) -> impl Iterator<Item = Option<RunSpec>> {
-    let without_noise = without_message_faults(&without_jitter(base));
-    let with_jitter = (without_noise.settings.messages != base.settings.messages).then(|| without_message_faults(base));
-    let max = base.script.len();
-    let sizes = SCRIPT_SIZES.into_iter().filter(move |size| size * 2 <= max);
-    let bases: Vec<RunSpec> = std::iter::once(without_noise).chain(with_jitter).collect();
-    sizes.flat_map(move |size| {
-        let bases = bases.clone();
-        (0..SAMPLES_PER_SIZE).flat_map(move |number| {
-            let near = |(kind, base): (usize, &RunSpec)| Some(sample(base, size, number * 2 + kind as u64, round));
-            bases.iter().enumerate().map(near).collect::<Vec<_>>()
-        })
+    let mut variants = vec![with_reliable_network(base)];
+    let has_jitter = variants[0].settings.messages != base.settings.messages;
+    if has_jitter {
+        variants.push(without_message_faults(base));
+    }
+
+    let operations = base.script.len();
+    let sizes = SCRIPT_SIZES.into_iter().filter(move |size| size * 2 <= operations);
+    let samples = sizes.flat_map(|size| (0..2 * SAMPLES_PER_SIZE).map(move |number| (size, number)));
+
+    samples.map(move |(size, number)| {
+        // The odd numbers belong to the variant with jitter.
+        let base = variants.get(number as usize % 2)?;
+        let sample = Sample {
+            base,
+            size,
+            number,
+            round,
+        };
+        Some(sample.generate())
     })
 }
 
-fn sample(base: &RunSpec, size: usize, number: u64, round: u64) -> RunSpec {
-    let choose =
-        |salt: u64, bound: u64| rng::scale_below(rng::hash(base.seed, &[size as u64, number, round, salt]), bound);
-    let edges: Vec<u64> = base
-        .faults
-        .iter()
-        .flat_map(|fault| [Some(fault.at_ms), fault.end_ms()])
-        .flatten()
-        .collect();
-    let count = base.script.len();
-    // Half of the samples use the operations around the start or end of a fault.
-    let first = match edges.is_empty() || number % 4 < 2 {
-        true => choose(1, count.saturating_sub(size) as u64 + 1) as usize,
-        false => {
-            let edge_us = edges[choose(2, edges.len() as u64) as usize] * 1000;
-            let position = base.script.partition_point(|op| op.at_us < edge_us);
-            position
-                .saturating_sub(choose(3, size as u64 + 1) as usize)
-                .min(count.saturating_sub(size))
-        }
-    };
-    let tick_ms = base.settings.timing.tick_ms;
-    let max_shift_ms = MAX_SHIFT_TICKS[choose(4, MAX_SHIFT_TICKS.len() as u64) as usize] * tick_ms;
-    let end_ms = base.settings.timing.duration_ms;
-    let shifted = |ms: u64, salt: u64| {
-        let by_ms = choose(salt, 2 * max_shift_ms / tick_ms + 1) * tick_ms;
-        (ms + by_ms).saturating_sub(max_shift_ms)
-    };
-    let sampled = edited(base, |spec| {
-        spec.script = spec.script[first..(first + size).min(count)].to_vec();
-        for (index, fault) in (0u64..).zip(&mut spec.faults) {
-            let Fault { at_ms, .. } = *fault;
-            let until_ms = fault.end_ms();
-            fault.at_ms = shifted(at_ms, 10 + 2 * index).min(end_ms.saturating_sub(tick_ms));
-            fault.for_ms = until_ms.map(|until_ms| {
-                let until_ms = shifted(until_ms, 11 + 2 * index).min(end_ms);
-                until_ms.saturating_sub(fault.at_ms).max(1)
-            });
+/// The parameters that determine one small run.
+struct Sample<'a> {
+    base: &'a RunSpec,
+    /// The number of operations.
+    size: usize,
+    number: u64,
+    round: u64,
+}
+
+impl Sample<'_> {
+    fn generate(&self) -> RunSpec {
+        let mut spec = self.base.clone();
+        spec.script = spec.script[self.operation_range()].to_vec();
+
+        for (index, fault) in (0..).zip(&mut spec.faults) {
+            self.shift_fault(index, fault);
         }
         spec.faults.sort_by_key(|fault| fault.at_ms);
-    });
-    // Most samples do not reproduce the violation, so each must be cheap.
-    without_idle_clients(&sampled).unwrap_or(sampled)
+
+        // Most samples do not reproduce the violation, so each must be cheap.
+        without_idle_clients(&spec).unwrap_or(spec)
+    }
+
+    /// Returns a random number below `bound`. Each decision has its own `salt`.
+    fn random_below(&self, salt: u64, bound: u64) -> u64 {
+        let hash = rng::hash(self.base.seed, &[self.size as u64, self.number, self.round, salt]);
+        rng::scale_below(hash, bound)
+    }
+
+    /// Returns the indices of the adjacent operations that the sample keeps.
+    fn operation_range(&self) -> Range<usize> {
+        let script = &self.base.script;
+        let latest_first = script.len().saturating_sub(self.size);
+        let edges_ms = starts_and_ends_ms(&self.base.faults);
+
+        // Half of the samples use the operations around the start or end of a fault.
+        let is_around_edge = !edges_ms.is_empty() && self.number % 4 >= 2;
+        let first = if is_around_edge {
+            let edge_ms = edges_ms[self.random_below(2, edges_ms.len() as u64) as usize];
+            let first_after_edge = script.partition_point(|op| op.at_us < edge_ms * 1000);
+            let count_before_edge = self.random_below(3, self.size as u64 + 1) as usize;
+            first_after_edge.saturating_sub(count_before_edge).min(latest_first)
+        } else {
+            self.random_below(1, latest_first as u64 + 1) as usize
+        };
+
+        first..(first + self.size).min(script.len())
+    }
+
+    /// Moves the start and the end of the fault with the given index independently, within the run.
+    fn shift_fault(&self, index: u64, fault: &mut Fault) {
+        let timing = &self.base.settings.timing;
+        let end_ms = fault.end_ms();
+
+        let last_tick_ms = timing.duration_ms.saturating_sub(timing.tick_ms);
+        fault.at_ms = self.shifted(fault.at_ms, 10 + 2 * index).min(last_tick_ms);
+
+        if let Some(end_ms) = end_ms {
+            let end_ms = self.shifted(end_ms, 11 + 2 * index).min(timing.duration_ms);
+            fault.for_ms = Some(end_ms.saturating_sub(fault.at_ms).max(1));
+        }
+    }
+
+    /// Returns a time that is a random number of ticks before or after `ms`.
+    fn shifted(&self, ms: u64, salt: u64) -> u64 {
+        let tick_ms = self.base.settings.timing.tick_ms;
+        let max_ticks = MAX_SHIFT_TICKS[self.random_below(4, MAX_SHIFT_TICKS.len() as u64) as usize];
+        let ticks = self.random_below(salt, 2 * max_ticks + 1);
+        (ms + ticks * tick_ms).saturating_sub(max_ticks * tick_ms)
+    }
+}
+
+fn starts_and_ends_ms(faults: &[Fault]) -> Vec<u64> {
+    let mut times = Vec::new();
+    for fault in faults {
+        times.push(fault.at_ms);
+        if let Some(end_ms) = fault.end_ms() {
+            times.push(end_ms);
+        }
+    }
+    times
 }

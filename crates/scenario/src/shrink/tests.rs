@@ -21,15 +21,21 @@ impl<F: Fn(&RunSpec) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
         if let Err(error) = candidate.validate() {
             panic!("an invalid candidate was run: {}", error.to_plain_text());
         }
-        let fails = (self.0)(candidate);
-        TrialResult {
-            failed: fails.then(|| FailedCheck::new(BROKEN, "")).into_iter().collect(),
-            verdict: if fails { "broken" } else { "passes" }.to_owned(),
+
+        let mut trial = TrialResult {
+            verdict: "passes".to_owned(),
             at_ns: Some(20_000_000_000),
             simulated_ms: candidate.settings.timing.duration_ms,
-            recording: fails.then(|| Recording::without_result(candidate.clone(), "raft")),
-            probes: Vec::new(),
+            ..TrialResult::default()
+        };
+
+        let FakeOracle(fails) = self;
+        if fails(candidate) {
+            trial.failed.push(FailedCheck::new(BROKEN, ""));
+            trial.verdict = "broken".to_owned();
+            trial.recording = Some(Recording::without_result(candidate.clone(), "raft"));
         }
+        trial
     }
 }
 
@@ -87,39 +93,33 @@ fn shrinking_keeps_exactly_the_necessary_elements() {
     let oracle = FakeOracle(|spec: &RunSpec| {
         has_kind(spec, &first) && has_kind(spec, &second) && has_operation(spec, op) && delayed(spec)
     });
+
     let shrunk = shrink(&recorded, BROKEN, &oracle, &LIMITS).unwrap();
+
     assert!(shrunk.finished);
-    let RunSize {
-        faults,
-        message_faults,
-        operations,
-        clients,
-        keys,
-        ..
-    } = shrunk.after;
-    let kinds = if first.name() == second.name() { 1 } else { 2 };
-    assert_eq!(
-        (faults, message_faults, operations, clients, keys),
-        (kinds, 1, 1, 1, 1),
-        "{:?}",
-        shrunk.recording.spec
-    );
     assert_eq!(shrunk.before.operations, 200);
-    assert!(
-        shrunk
-            .necessity
-            .iter()
-            .all(|row| row.needed && row.verdict_without == "passes"),
-        "{:?}",
-        shrunk.necessity
-    );
+
+    let spec = &shrunk.recording.spec;
+    let kinds = if first.name() == second.name() { 1 } else { 2 };
+    assert_eq!(shrunk.after.faults, kinds, "{spec:?}");
+    assert_eq!(shrunk.after.message_faults, 1);
+    assert_eq!(shrunk.after.operations, 1);
+    assert_eq!(shrunk.after.clients, 1);
+    assert_eq!(shrunk.after.keys, 1);
+
+    for row in &shrunk.necessity {
+        assert!(row.needed, "{row:?}");
+        assert_eq!(row.verdict_without, "passes");
+    }
     assert_eq!(
         shrunk.necessity.len(),
         kinds + 1,
         "expected one row per fault and message fault, and none for jitter"
     );
-    assert_eq!(shrunk.recording.spec.seed, 3, "the seed should be unchanged");
-    assert!(shrunk.recording.spec.settings.expect.is_empty() && shrunk.recording.spec.reactions.is_empty());
+
+    assert_eq!(spec.seed, 3, "the seed should be unchanged");
+    assert!(spec.settings.expect.is_empty());
+    assert!(spec.reactions.is_empty());
 
     // The result round-trips through TOML.
     let text = shrunk.recording.to_toml();
@@ -137,16 +137,15 @@ fn unnecessary_faults_are_removed_when_budget_runs_out() {
         jobs: 1,
         simulated_ms: 2 * recorded.spec.settings.timing.duration_ms,
     };
+
     let shrunk = shrink(&recorded, BROKEN, &oracle, &limits).unwrap();
-    assert!(!shrunk.finished && shrunk.after.operations > 1, "{:?}", shrunk.after);
-    assert_eq!(
-        (
-            shrunk.before.faults > 1,
-            shrunk.after.faults,
-            shrunk.after.message_faults
-        ),
-        (true, 1, 0)
-    );
+
+    assert!(!shrunk.finished);
+    assert!(shrunk.after.operations > 1, "{:?}", shrunk.after);
+
+    assert!(shrunk.before.faults > 1);
+    assert_eq!(shrunk.after.faults, 1);
+    assert_eq!(shrunk.after.message_faults, 0);
     assert!(shrunk.necessity.iter().all(|row| row.needed), "{:?}", shrunk.necessity);
 }
 
@@ -167,13 +166,8 @@ impl ShrinkOracle for TwoChecksOracle {
 
 #[test]
 fn most_specific_check_stays_the_most_specific() {
-    assert_eq!(
-        shrink(&recorded(3), BROKEN, &TwoChecksOracle, &LIMITS)
-            .unwrap()
-            .after
-            .faults,
-        1
-    );
+    let shrunk = shrink(&recorded(3), BROKEN, &TwoChecksOracle, &LIMITS).unwrap();
+    assert_eq!(shrunk.after.faults, 1);
 }
 
 #[test]
@@ -216,27 +210,29 @@ fn fault_that_prevents_service_is_not_moved_into_the_start_up() {
 #[test]
 fn cancelled_search_returns_its_best_result_without_further_trials() {
     /// An oracle for which every run with a fault fails, and which counts its trials.
-    struct CancellingOracle(std::sync::Mutex<u64>);
+    #[derive(Default)]
+    struct CancellingOracle {
+        trials: AtomicU64,
+    }
 
     impl ShrinkOracle for CancellingOracle {
         fn run(&self, candidate: &RunSpec) -> TrialResult {
-            *self.0.lock().unwrap() += 1;
+            self.trials.fetch_add(1, Ordering::Relaxed);
             FakeOracle(|spec: &RunSpec| !spec.faults.is_empty()).run(candidate)
         }
 
         fn is_cancelled(&self) -> bool {
-            *self.0.lock().unwrap() >= 6
+            self.trials.load(Ordering::Relaxed) >= 6
         }
     }
 
-    let oracle = CancellingOracle(0.into());
+    let oracle = CancellingOracle::default();
     let shrunk = shrink(&recorded(3), BROKEN, &oracle, &LIMITS).unwrap();
-    assert_eq!((shrunk.finished, oracle.0.into_inner().unwrap()), (false, 6));
-    assert!(
-        shrunk.after.faults > 0 && shrunk.after.duration_ms < shrunk.before.duration_ms,
-        "{:?}",
-        shrunk.after
-    );
+
+    assert!(!shrunk.finished);
+    assert_eq!(oracle.trials.into_inner(), 6);
+    assert!(shrunk.after.faults > 0);
+    assert!(shrunk.after.duration_ms < shrunk.before.duration_ms);
 }
 
 /// Returns a failure condition derived from `seed`. The condition holds only if the run retains certain faults,
@@ -262,23 +258,25 @@ fn result_is_valid_failing_and_minimal_for_random_conditions() {
         let fails = random_condition(seed);
         let shrunk = shrink(&recorded(seed), BROKEN, &FakeOracle(&fails), &LIMITS).unwrap();
         let minimized = &shrunk.recording.spec;
-        assert!(shrunk.finished && fails(minimized), "seed {seed}: {:?}", shrunk.after);
+        assert!(shrunk.finished, "seed {seed}: {:?}", shrunk.after);
+        assert!(fails(minimized), "seed {seed}: {:?}", shrunk.after);
+
         for fault in 0..shrunk.after.faults {
-            assert!(
-                !fails(&list_reductions::without_faults(minimized, fault, fault + 1)),
-                "seed {seed}: fault {fault}"
-            );
+            let fewer = list_reductions::without_faults(minimized, fault, fault + 1);
+            assert!(!fails(&fewer), "seed {seed}: fault {fault}");
         }
+
         for op in 0..shrunk.after.operations {
-            assert!(
-                !fails(&list_reductions::without_operations(minimized, op, op + 1)),
-                "seed {seed}: operation {op}"
-            );
+            let fewer = list_reductions::without_operations(minimized, op, op + 1);
+            assert!(!fails(&fewer), "seed {seed}: operation {op}");
         }
+
         for node in 0..shrunk.after.nodes {
-            let fewer =
-                host_reductions::without_nodes(minimized, node, node + 1).filter(|fewer| fewer.validate().is_ok());
-            assert!(!fewer.is_some_and(|fewer| fails(&fewer)), "seed {seed}: node {node}");
+            if let Some(fewer) = host_reductions::without_nodes(minimized, node, node + 1)
+                && fewer.validate().is_ok()
+            {
+                assert!(!fails(&fewer), "seed {seed}: node {node}");
+            }
         }
     }
 }
@@ -295,11 +293,15 @@ fn result_is_independent_of_job_count() {
             )
             .unwrap()
         };
+
         assert_eq!(shrunk(1, u64::MAX), shrunk(4, u64::MAX));
+
         // This also holds if the budget runs out partway.
-        let (one, four) = (shrunk(1, 2_000_000), shrunk(4, 2_000_000));
+        let one = shrunk(1, 2_000_000);
+        let four = shrunk(4, 2_000_000);
         assert_eq!(one.recording, four.recording);
-        assert_eq!((one.trials, one.finished), (four.trials, four.finished));
+        assert_eq!(one.trials, four.trials);
+        assert_eq!(one.finished, four.finished);
     }
 }
 
@@ -311,23 +313,24 @@ fn result_still_fails_when_budget_runs_out() {
         cost.fetch_add(spec.settings.timing.duration_ms, Ordering::Relaxed);
         fails(spec)
     });
-    let shrunk = shrink(
-        &recorded(4),
-        BROKEN,
-        &oracle,
-        &ShrinkLimits {
-            jobs: 1,
-            simulated_ms: 100_000,
-        },
-    )
-    .unwrap();
-    assert!(!shrunk.finished && fails(&shrunk.recording.spec));
+    let limits = ShrinkLimits {
+        jobs: 1,
+        simulated_ms: 100_000,
+    };
+
+    let shrunk = shrink(&recorded(4), BROKEN, &oracle, &limits).unwrap();
+
+    assert!(!shrunk.finished);
+    assert!(fails(&shrunk.recording.spec));
+
     // The necessity table is always built, at one trial per remaining element.
     let table = shrunk.after.duration_ms * shrunk.necessity.len() as u64;
     // The shrinker removes unnecessary elements even when the budget has run out. This takes at most two passes over
     // the faults, the message faults and the jitter.
     let leftovers = shrunk.after.duration_ms * 2 * (shrunk.before.faults as u64 + 2);
-    assert!(cost.into_inner() <= 160_000 + table + leftovers);
+    // The last trial within the budget may be as long as the original run.
+    let budgeted = limits.simulated_ms + 60_000;
+    assert!(cost.into_inner() <= budgeted + table + leftovers);
 }
 
 #[test]
@@ -337,15 +340,9 @@ fn run_without_the_given_failure_is_rejected() {
         error.to_string(),
         "cannot reproduce the service failure: the run passes"
     );
-    assert!(
-        shrink(
-            &recorded(1),
-            Failure::Check(CheckName::SplitBrain),
-            &FakeOracle(|_: &RunSpec| true),
-            &LIMITS
-        )
-        .is_err()
-    );
+
+    let other_failure = Failure::Check(CheckName::SplitBrain);
+    assert!(shrink(&recorded(1), other_failure, &FakeOracle(|_: &RunSpec| true), &LIMITS).is_err());
 }
 
 #[test]
@@ -353,11 +350,10 @@ fn panic_is_shrunk_without_a_recording() {
     struct Panics;
     impl ShrinkOracle for Panics {
         fn run(&self, candidate: &RunSpec) -> TrialResult {
-            let panics = has_operation(candidate, 5);
-            let failed = panics
-                .then(|| FailedCheck::new(Failure::Aborted, ""))
-                .into_iter()
-                .collect();
+            let mut failed = Vec::new();
+            if has_operation(candidate, 5) {
+                failed.push(FailedCheck::new(Failure::Aborted, ""));
+            }
             TrialResult {
                 failed,
                 verdict: "panics".into(),
@@ -371,14 +367,11 @@ fn panic_is_shrunk_without_a_recording() {
     recorded.spec.message_faults = None;
 
     let shrunk = shrink(&recorded, Failure::Aborted, &Panics, &LIMITS).unwrap();
-    let RunSize {
-        faults,
-        message_faults,
-        operations,
-        nodes,
-        ..
-    } = shrunk.after;
-    assert_eq!((faults, message_faults, operations, nodes), (0, 0, 1, 1));
+
+    assert_eq!(shrunk.after.faults, 0);
+    assert_eq!(shrunk.after.message_faults, 0);
+    assert_eq!(shrunk.after.operations, 1);
+    assert_eq!(shrunk.after.nodes, 1);
     assert_eq!(
         shrunk.recording.spec.settings.messages,
         Default::default(),
@@ -390,18 +383,17 @@ fn panic_is_shrunk_without_a_recording() {
 fn first_failing_candidate_is_accepted_and_later_ones_are_not_charged() {
     let recorded = recorded(2);
     let oracle = FakeOracle(|spec: &RunSpec| RunSize::from_spec(spec).operations != 190);
+
     for jobs in [1, 3] {
         let limits = ShrinkLimits { jobs, ..LIMITS };
         let mut search = ShrinkSearch::new(&recorded, BROKEN, &oracle, &limits).unwrap();
         let without = |count| Some(list_reductions::without_operations(&recorded.spec, 0, count));
-        assert_eq!(
-            search.try_candidates([None, without(10), without(20), without(30)]),
-            Some(2)
-        );
-        assert_eq!(
-            (RunSize::from_spec(search.best()).operations, search.trial_count()),
-            (180, 3)
-        );
+
+        let accepted = search.try_candidates([None, without(10), without(20), without(30)]);
+
+        assert_eq!(accepted, Some(2));
+        assert_eq!(RunSize::from_spec(search.best()).operations, 180);
+        assert_eq!(search.trial_count(), 3);
     }
 }
 
@@ -411,12 +403,14 @@ fn ddmin_finds_jointly_necessary_operations() {
     let needed = [7, 8, 150];
     let oracle = FakeOracle(|spec: &RunSpec| needed.iter().all(|id| has_operation(spec, *id)));
     let mut search = ShrinkSearch::new(&recorded, BROKEN, &oracle, &LIMITS).unwrap();
+
     ddmin(
         &mut search,
         1,
         |spec| spec.script.len(),
         |base, from, to| Some(list_reductions::without_operations(base, from, to)),
     );
+
     assert!(search.accepted_count() > 0);
     let ids: Vec<u32> = search.best().script.iter().map(|op| op.id).collect();
     assert_eq!(ids, needed);
@@ -433,8 +427,41 @@ fn two_sites() -> RunSpec {
     let mut spec = recorded(1).spec;
     spec.settings.sites[0].clients = 2;
     spec.settings.sites[1].clients = 1;
+    spec.faults = faults_of_two_sites();
+    spec.script = script_of_two_sites();
+    spec.message_faults = Some(vec![
+        lost_request(2, 3),
+        lost_request(3, 5),
+        lost_request(6, 1),
+        lost_request(7, 4),
+    ]);
+    spec
+}
+
+fn faults_of_two_sites() -> Vec<Fault> {
     let group = |names: &[&str]| -> Vec<Target> { names.iter().map(|name| Target((*name).into())).collect() };
-    let fault = |at_ms, kind: FaultKind| Fault::new(at_ms, Some(500), kind);
+
+    let partition = Partition {
+        groups: vec![group(&["n2", "n4"]), group(&["n5"])],
+    };
+    let crash = Crash { target: "n2".into() };
+    let one_way = OneWay {
+        from: group(&["west"]),
+        to: group(&["east.clients"]),
+    };
+    let ring = MajoritiesRing {
+        order: group(&["n5", "n4", "n3", "n2", "n1"]),
+    };
+
+    vec![
+        Fault::new(1000, Some(500), partition),
+        Fault::new(2000, Some(500), crash),
+        Fault::new(3000, Some(500), one_way),
+        Fault::new(4000, Some(500), ring),
+    ]
+}
+
+fn script_of_two_sites() -> Vec<ScriptedOp> {
     let op = |id, client, at_us, op| ScriptedOp {
         id,
         client,
@@ -443,72 +470,31 @@ fn two_sites() -> RunSpec {
         fixed_expectation: false,
         node: None,
     };
-    let message_fault = |from, to| {
-        let message_key = MessageKey {
-            from: HostId(from),
-            to: HostId(to),
-            kind: MessageKind::Request,
-            n: 0,
-        };
-        MessageFault {
-            key: message_key,
-            action: MessageFaultKind::Lose,
-            us: 0,
-        }
+    let cas = Op::Cas {
+        key: Key(2),
+        expected: None,
+        new: 9,
     };
-    edited(&spec, |spec| {
-        spec.faults = vec![
-            fault(
-                1000,
-                Partition {
-                    groups: vec![group(&["n2", "n4"]), group(&["n5"])],
-                }
-                .into(),
-            ),
-            fault(
-                2000,
-                Crash {
-                    target: Target("n2".into()),
-                }
-                .into(),
-            ),
-            fault(
-                3000,
-                OneWay {
-                    from: group(&["west"]),
-                    to: group(&["east.clients"]),
-                }
-                .into(),
-            ),
-            fault(
-                4000,
-                MajoritiesRing {
-                    order: group(&["n5", "n4", "n3", "n2", "n1"]),
-                }
-                .into(),
-            ),
-        ];
-        spec.script = vec![
-            op(1, 0, 1_000_000, Op::Get { key: Key(2) }),
-            op(4, 1, 2_000_000, Op::Put { key: Key(7), value: 4 }),
-            op(
-                9,
-                2,
-                5_000_000,
-                Op::Cas {
-                    key: Key(2),
-                    expected: None,
-                    new: 9,
-                },
-            ),
-        ];
-        spec.message_faults = Some(vec![
-            message_fault(2, 3),
-            message_fault(3, 5),
-            message_fault(6, 1),
-            message_fault(7, 4),
-        ]);
-    })
+
+    vec![
+        op(1, 0, 1_000_000, Op::Get { key: Key(2) }),
+        op(4, 1, 2_000_000, Op::Put { key: Key(7), value: 4 }),
+        op(9, 2, 5_000_000, cas),
+    ]
+}
+
+fn lost_request(from: u16, to: u16) -> MessageFault {
+    let message_key = MessageKey {
+        from: HostId(from),
+        to: HostId(to),
+        kind: MessageKind::Request,
+        n: 0,
+    };
+    MessageFault {
+        key: message_key,
+        action: MessageFaultKind::Lose,
+        us: 0,
+    }
 }
 
 fn fault_descriptions(spec: &RunSpec) -> Vec<String> {
@@ -541,16 +527,13 @@ fn remaining_hosts_are_renumbered_everywhere() {
     let west_alone = host_reductions::without_site(&base, 0).unwrap();
     assert_eq!(fault_descriptions(&west_alone), ["partition n1 | n2"]);
     assert_eq!(message_faults(&west_alone), [(3, 1)]);
-    let script = &west_alone.script;
-    assert_eq!(script.iter().map(|op| (op.id, op.client)).collect::<Vec<_>>(), [(9, 0)]);
-    assert!(matches!(
-        script[0],
-        ScriptedOp {
-            at_us: 5_000_000,
-            op: Op::Cas { .. },
-            ..
-        }
-    ));
+    assert_eq!(west_alone.script.len(), 1);
+
+    let remaining = west_alone.script[0];
+    assert_eq!(remaining.id, 9);
+    assert_eq!(remaining.client, 0);
+    assert_eq!(remaining.at_us, 5_000_000);
+    assert!(matches!(remaining.op, Op::Cas { .. }));
 
     // Without clients, east has no client host, so west's client host is renumbered.
     let quiet_east = host_reductions::without_clients(&base, 0, 2).unwrap();
@@ -560,12 +543,19 @@ fn remaining_hosts_are_renumbered_everywhere() {
         3,
         "the one-way partition should be removed along with its target"
     );
+}
+
+#[test]
+fn last_client_and_last_node_are_not_removed() {
+    let base = two_sites();
     assert_eq!(host_reductions::without_clients(&base, 0, 3), None);
     assert_eq!(host_reductions::without_nodes(&base, 0, 5), None);
-    assert_eq!(
-        host_reductions::client_count(&host_reductions::merge_clients(&base, 1, 2).unwrap()),
-        2
-    );
+}
+
+#[test]
+fn merging_removes_a_client() {
+    let merged = host_reductions::merge_clients(&two_sites(), 1, 2).unwrap();
+    assert_eq!(host_reductions::client_count(&merged), 2);
 }
 
 #[test]
@@ -587,6 +577,7 @@ fn latency_is_kept_while_both_sites_remain() {
         between("west", "north"),
         between("north", "east"),
     ];
+
     let fewer = host_reductions::without_site(&base, 2).unwrap();
     assert_eq!(fewer.settings.latency.between, [between("east", "west")]);
 }
@@ -609,13 +600,16 @@ fn scheduled_message_faults_and_jitter_can_be_removed() {
         spec.faults.push(Fault::new(9000, Some(500), kind));
         spec.message_faults = None;
     });
+
     assert_eq!(fault_descriptions(&disturbed).len(), count + 1);
     assert_eq!(
         fault_descriptions(&list_reductions::without_scheduled_message_faults(&disturbed)),
         fault_descriptions(&base)
     );
+
     let chaos = disturbed.settings.messages;
-    assert!(chaos.jitter_ms > 0 && chaos.loss_ppm > 0);
+    assert!(chaos.jitter_ms > 0);
+    assert!(chaos.loss_ppm > 0);
     assert_eq!(
         list_reductions::without_jitter(&disturbed).settings.messages,
         MessageChaos { jitter_ms: 0, ..chaos }
@@ -628,50 +622,71 @@ fn keys_are_renumbered_or_unused_keys_removed() {
     base.workload.keys = 20;
     let [compact, lowered, middle] = list_reductions::fewer_keys(&base).try_into().unwrap();
     let keys = |spec: &RunSpec| spec.script.iter().map(|op| op.op.key().0).collect::<Vec<_>>();
-    assert_eq!((keys(&compact), compact.workload.keys), (vec![0, 1, 0], 2));
-    assert_eq!((keys(&lowered), lowered.workload.keys), (vec![2, 7, 2], 8));
+
+    assert_eq!(keys(&compact), [0, 1, 0]);
+    assert_eq!(compact.workload.keys, 2);
+    assert_eq!(keys(&lowered), [2, 7, 2]);
+    assert_eq!(lowered.workload.keys, 8);
     assert_eq!(middle.workload.keys, 16);
+
     base.workload.keys = 16;
     assert_eq!(
         list_reductions::fewer_keys(&base).len(),
         2,
         "a candidate must have strictly fewer keys"
     );
+}
+
+#[test]
+fn cas_is_replaced_with_a_put() {
     let put = list_reductions::replace_cas_with_put(&two_sites(), 2).unwrap();
     assert_eq!(put.script[2].op, Op::Put { key: Key(2), value: 9 });
     assert_eq!(list_reductions::replace_cas_with_put(&put, 2), None);
 }
 
+fn bare_two_sites() -> RunSpec {
+    list_reductions::without_unused_fields(&two_sites(), "short")
+}
+
+/// Returns the start and the duration of each fault.
+fn fault_times(spec: &RunSpec) -> Vec<(u64, Option<u64>)> {
+    spec.validate().unwrap();
+    spec.faults.iter().map(|fault| (fault.at_ms, fault.for_ms)).collect()
+}
+
+fn scheduled_ms(spec: &RunSpec) -> Vec<u64> {
+    spec.script.iter().map(|op| op.at_us / 1000).collect()
+}
+
 #[test]
-fn time_reductions_truncate_remove_halve_and_round() {
-    let base = list_reductions::without_unused_fields(&two_sites(), "short");
-    let times = |spec: &RunSpec| -> Vec<(u64, Option<u64>)> {
-        spec.validate().unwrap();
-        spec.faults.iter().map(|fault| (fault.at_ms, fault.for_ms)).collect()
-    };
-    let scheduled_ms = |spec: &RunSpec| spec.script.iter().map(|op| op.at_us / 1000).collect::<Vec<_>>();
+fn truncation_removes_later_events_and_shortens_faults() {
+    let base = bare_two_sites();
+
     let short = time_reductions::truncate(&base, 2200).unwrap();
-    assert_eq!(times(&short), [(1000, Some(500)), (2000, Some(200))]);
-    assert_eq!(
-        (scheduled_ms(&short), short.settings.timing.duration_ms),
-        (vec![1000, 2000], 2200)
-    );
+    assert_eq!(fault_times(&short), [(1000, Some(500)), (2000, Some(200))]);
+    assert_eq!(scheduled_ms(&short), [1000, 2000]);
+    assert_eq!(short.settings.timing.duration_ms, 2200);
+
     let shorter = time_reductions::truncate(&base, 2000).unwrap();
-    assert_eq!(
-        (times(&shorter), scheduled_ms(&shorter)),
-        (vec![(1000, Some(500))], vec![1000])
-    );
+    assert_eq!(fault_times(&shorter), [(1000, Some(500))]);
+    assert_eq!(scheduled_ms(&shorter), [1000]);
+
     assert_eq!(time_reductions::truncate(&base, 60_000), None);
     assert_eq!(
         time_reductions::candidate_end_times(10_000, Some(9_900)),
         [4950, 7425],
         "end times must precede the original end"
     );
+}
+
+#[test]
+fn removing_an_interval_moves_later_events() {
+    let base = bare_two_sites();
 
     // From the middle of the second fault to the middle of the third.
     let excised = time_reductions::remove_interval(&base, 2300, 3100).unwrap();
     assert_eq!(
-        times(&excised),
+        fault_times(&excised),
         [
             (1000, Some(500)),
             (2000, Some(300)),
@@ -679,41 +694,38 @@ fn time_reductions_truncate_remove_halve_and_round() {
             (3200, Some(500))
         ]
     );
-    assert_eq!(
-        (scheduled_ms(&excised), excised.settings.timing.duration_ms),
-        (vec![1000, 2000, 4200], 59_200)
-    );
-    assert_eq!(
-        (
-            time_reductions::remove_interval(&base, 2000, 2000),
-            time_reductions::remove_interval(&base, 0, 60_000)
-        ),
-        (None, None)
-    );
-    assert_eq!(
-        times(&time_reductions::halve_fault(&base, 0, false).unwrap())[0],
-        (1000, Some(250))
-    );
-    assert_eq!(
-        times(&time_reductions::halve_fault(&base, 0, true).unwrap())[0],
-        (1250, Some(250))
-    );
-    let unaligned = edited(&base, |spec| {
+    assert_eq!(scheduled_ms(&excised), [1000, 2000, 4200]);
+    assert_eq!(excised.settings.timing.duration_ms, 59_200);
+
+    assert_eq!(time_reductions::remove_interval(&base, 2000, 2000), None);
+    assert_eq!(time_reductions::remove_interval(&base, 0, 60_000), None);
+}
+
+#[test]
+fn either_half_of_a_fault_can_be_kept() {
+    let base = bare_two_sites();
+
+    let first = time_reductions::halve_fault(&base, 0, Half::First).unwrap();
+    assert_eq!(fault_times(&first)[0], (1000, Some(250)));
+
+    let second = time_reductions::halve_fault(&base, 0, Half::Second).unwrap();
+    assert_eq!(fault_times(&second)[0], (1250, Some(250)));
+}
+
+#[test]
+fn times_are_rounded_down_but_short_faults_keep_their_duration() {
+    let unaligned = edited(&bare_two_sites(), |spec| {
         spec.faults[0].at_ms = 1013;
         spec.faults[1].for_ms = Some(7);
         spec.script[0].at_us = 1_012_345;
     });
-    assert_eq!(
-        time_reductions::halve_fault(&unaligned, 1, false),
-        None,
-        "half the duration is less than one tick"
-    );
-    assert_eq!(
-        times(&time_reductions::round_faults(&unaligned, 10))[..2],
-        [(1010, Some(500)), (2000, Some(7))]
-    );
-    assert_eq!(
-        scheduled_ms(&time_reductions::round_operations(&unaligned, 10))[0],
-        1010
-    );
+
+    let halved = time_reductions::halve_fault(&unaligned, 1, Half::First);
+    assert_eq!(halved, None, "half the duration is less than one tick");
+
+    let rounded = time_reductions::round_faults(&unaligned, 10);
+    assert_eq!(fault_times(&rounded)[..2], [(1010, Some(500)), (2000, Some(7))]);
+
+    let rounded = time_reductions::round_operations(&unaligned, 10);
+    assert_eq!(scheduled_ms(&rounded)[0], 1010);
 }

@@ -2,7 +2,7 @@
 
 use super::candidate_search::edited;
 use crate::RunSpec;
-use schism_sim::fault::schedule::Fault;
+use std::ops::Range;
 
 /// Ends the run at `until_ms`, removing later faults and operations and shortening faults that extend past that time.
 pub(super) fn truncate(base: &RunSpec, until_ms: u64) -> Option<RunSpec> {
@@ -10,6 +10,7 @@ pub(super) fn truncate(base: &RunSpec, until_ms: u64) -> Option<RunSpec> {
     if until_ms == 0 || until_ms >= base.settings.timing.duration_ms {
         return None;
     }
+
     let mut shorter = edited(base, |spec| {
         spec.script.retain(|op| op.at_us < until_ms * 1000);
         spec.faults.retain(|fault| fault.at_ms < until_ms);
@@ -32,6 +33,7 @@ pub(super) fn candidate_end_times(duration_ms: u64, at_ms: Option<u64>) -> Vec<u
         }
         None => (1..8).map(|eighth| duration_ms * eighth / 8).collect(),
     };
+
     ends.retain(|end| *end < duration_ms);
     ends.sort_unstable();
     ends
@@ -40,38 +42,61 @@ pub(super) fn candidate_end_times(duration_ms: u64, at_ms: Option<u64>) -> Vec<u
 /// Removes the interval `from_ms..to_ms`. Events inside the interval move to its start, and later events shift earlier
 /// by its length.
 pub(super) fn remove_interval(base: &RunSpec, from_ms: u64, to_ms: u64) -> Option<RunSpec> {
-    let (from_ms, to_ms) = (
-        floor_to_tick(base, from_ms),
-        floor_to_tick(base, to_ms.min(base.settings.timing.duration_ms)),
-    );
+    let from_ms = floor_to_tick(base, from_ms);
+    let to_ms = floor_to_tick(base, to_ms.min(base.settings.timing.duration_ms));
     if from_ms >= to_ms || to_ms - from_ms >= base.settings.timing.duration_ms {
         return None;
     }
-    let moved = |t: u64, unit: u64| t.min(from_ms * unit).max(t.saturating_sub((to_ms - from_ms) * unit));
-    let mut shorter = edited(base, |spec| {
-        spec.script.iter_mut().for_each(|op| op.at_us = moved(op.at_us, 1000));
-        for fault in &mut spec.faults {
-            let end_ms = fault.end_ms();
-            fault.at_ms = moved(fault.at_ms, 1);
-            fault.for_ms = end_ms.map(|end_ms| (moved(end_ms, 1) - fault.at_ms).max(1));
-        }
-    });
-    shorter.settings.timing.duration_ms = moved(base.settings.timing.duration_ms, 1);
+
+    let removed_ms = from_ms..to_ms;
+    let removed_us = from_ms * 1000..to_ms * 1000;
+
+    let mut shorter = base.clone();
+    for op in &mut shorter.script {
+        op.at_us = time_without(op.at_us, &removed_us);
+    }
+    for fault in &mut shorter.faults {
+        let end_ms = fault.end_ms().map(|end_ms| time_without(end_ms, &removed_ms));
+        fault.at_ms = time_without(fault.at_ms, &removed_ms);
+        fault.for_ms = end_ms.map(|end_ms| (end_ms - fault.at_ms).max(1));
+    }
+    shorter.settings.timing.duration_ms = time_without(base.settings.timing.duration_ms, &removed_ms);
     Some(shorter)
 }
 
-/// Halves a fault's duration, keeping the second half if `late` is set and the first half otherwise.
-pub(super) fn halve_fault(base: &RunSpec, fault: usize, late: bool) -> Option<RunSpec> {
-    let Fault { at_ms, for_ms, .. } = base.faults[fault];
-    let half = floor_to_tick(base, for_ms? / 2);
-    let at_ms = if late { at_ms + for_ms? - half } else { at_ms };
-    (half > 0).then(|| {
-        edited(base, |spec| {
-            spec.faults[fault].for_ms = Some(half);
-            spec.faults[fault].at_ms = at_ms;
-            spec.faults.sort_by_key(|fault| fault.at_ms);
-        })
-    })
+/// Returns what `time` becomes if the interval `removed` is cut out of the run.
+fn time_without(time: u64, removed: &Range<u64>) -> u64 {
+    if time < removed.end {
+        time.min(removed.start)
+    } else {
+        time - (removed.end - removed.start)
+    }
+}
+
+/// One half of the duration of a fault.
+#[derive(Clone, Copy)]
+pub(super) enum Half {
+    First,
+    Second,
+}
+
+/// Shortens a fault to the `kept` half. Returns `None` if it has no end, or if the half would be shorter than a tick.
+pub(super) fn halve_fault(base: &RunSpec, fault: usize, kept: Half) -> Option<RunSpec> {
+    let for_ms = base.faults[fault].for_ms?;
+    let half_ms = floor_to_tick(base, for_ms / 2);
+    if half_ms == 0 {
+        return None;
+    }
+
+    let delay_ms = match kept {
+        Half::First => 0,
+        Half::Second => for_ms - half_ms,
+    };
+    Some(edited(base, |spec| {
+        spec.faults[fault].for_ms = Some(half_ms);
+        spec.faults[fault].at_ms += delay_ms;
+        spec.faults.sort_by_key(|fault| fault.at_ms);
+    }))
 }
 
 /// Replaces a flapping or bridged partition with a simple partition.
@@ -83,7 +108,9 @@ pub(super) fn simplify_partition(base: &RunSpec, fault: usize) -> Option<RunSpec
 /// Rounds the scheduled time of every operation down to a multiple of `ms`.
 pub(super) fn round_operations(base: &RunSpec, ms: u64) -> RunSpec {
     edited(base, |spec| {
-        spec.script.iter_mut().for_each(|op| op.at_us -= op.at_us % (ms * 1000));
+        for op in &mut spec.script {
+            op.at_us -= op.at_us % (ms * 1000);
+        }
     })
 }
 

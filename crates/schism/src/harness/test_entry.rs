@@ -103,7 +103,7 @@ impl TestSettings {
         }
 
         let mut scenario = input.into_scenario(self.scenario)?;
-        override_nemesis(&mut scenario, self.nemesis).map_err(TestFailure::Harness)?;
+        override_nemesis(&mut scenario, self.nemesis).map_err(|error| TestFailure::Harness(error.to_string()))?;
         scenario.validate()?;
         Ok(scenario.into())
     }
