@@ -193,19 +193,18 @@ pub fn compare_runs(runs: Vec<CompletedRun>) -> SystemComparison {
         .filter(|violation| violation.check.is_safety())
         .flat_map(|violation| violation.certificate.operations.iter().copied())
         .collect();
+
     let mut unexpected = Vec::new();
     let mut inconclusive = Vec::new();
     for run in &runs {
         unexpected.extend(unmet_expectations(&run.spec.settings, &run.outcome));
         if run.outcome.verdict == Verdict::Inconclusive {
-            let reason = run
-                .outcome
-                .inconclusive
-                .iter()
-                .map(|reason| format!("{}: {reason}", run.outcome.system));
-            inconclusive.extend(reason);
+            for reason in &run.outcome.inconclusive {
+                inconclusive.push(format!("{}: {reason}", run.outcome.system));
+            }
         }
     }
+
     SystemComparison {
         first_availability_difference: first_difference(&runs, |_, statuses| {
             statuses.contains(&CompletionStatus::Ok) && statuses.iter().any(|status| *status != CompletionStatus::Ok)
@@ -223,11 +222,13 @@ pub fn resolved_role_targets(run: &CompletedRun) -> Vec<ResolvedRoleTarget> {
     let mut targets = Vec::new();
     for (fault, span) in fault_spans(&run.trace) {
         for role in run.plan.faults()[fault].kind.roles() {
-            targets.extend(span.role_holders.get(role).map(|host| ResolvedRoleTarget {
-                fault: fault as u32,
-                target: role.name().to_owned(),
-                host: run.trace.name(host).to_owned(),
-            }));
+            if let Some(host) = span.role_holders.get(role) {
+                targets.push(ResolvedRoleTarget {
+                    fault: fault as u32,
+                    target: role.name().to_owned(),
+                    host: run.trace.name(host).to_owned(),
+                });
+            }
         }
     }
     targets
@@ -244,28 +245,41 @@ fn first_difference(
             by_id.entry(operation.id).or_default().push((run, operation));
         }
     }
-    by_id.into_iter().find_map(|(id, results)| {
+
+    for (id, results) in by_id {
         // A run that never invoked the operation ended early, which is not a difference between the systems.
-        let (_, reference) = results.first().filter(|_| results.len() == runs.len())?;
+        if results.len() != runs.len() {
+            continue;
+        }
+
+        let (_, reference) = results[0];
+        if results.iter().all(|(_, other)| have_same_result(reference, other)) {
+            continue;
+        }
+
         let statuses: Vec<CompletionStatus> = results
             .iter()
             .map(|(_, operation)| CompletionStatus::from_operation(operation))
             .collect();
-        let same = results.iter().all(|(_, other)| {
-            CompletionStatus::from_operation(other) == CompletionStatus::from_operation(reference)
-                && other.outcome() == reference.outcome()
-                && other.op == reference.op
-        });
-        (!same && predicate(id, &statuses)).then(|| OperationDifference {
-            operation: id,
-            client: reference.client,
-            planned_ns: reference.planned_ns,
-            results: results
-                .iter()
-                .map(|(run, operation)| ObservedResult::new(run, operation))
-                .collect(),
-        })
-    })
+        if predicate(id, &statuses) {
+            return Some(OperationDifference {
+                operation: id,
+                client: reference.client,
+                planned_ns: reference.planned_ns,
+                results: results
+                    .iter()
+                    .map(|(run, operation)| ObservedResult::new(run, operation))
+                    .collect(),
+            });
+        }
+    }
+    None
+}
+
+fn have_same_result(a: &Operation, b: &Operation) -> bool {
+    CompletionStatus::from_operation(a) == CompletionStatus::from_operation(b)
+        && a.outcome() == b.outcome()
+        && a.op == b.op
 }
 
 impl CompletionStatus {
@@ -286,7 +300,7 @@ impl ObservedResult {
             op: operation.op,
             request: request.cloned(),
             status: CompletionStatus::from_operation(operation),
-            outcome: operation.outcome().filter(|_| request.is_none()),
+            outcome: if request.is_none() { operation.outcome() } else { None },
             by: operation.acknowledger().map(|by| run.trace.name(by.node).to_string()),
         }
     }
@@ -307,59 +321,80 @@ pub fn unmet_expectations(settings: &RunSettings, outcome: &RunOutcome) -> Vec<U
     let default = SystemExpectation::default();
     let expected = settings.expect.get(system).unwrap_or(&default);
 
-    let mut unmet = Vec::new();
-    unmet.extend(unmet_safety(expected.safety, outcome));
-
     // Overload can explain anything except a safety violation.
+    if outcome.overloaded && outcome.safety_violations().next().is_none() {
+        return Vec::new();
+    }
+    let safety = unmet_safety(expected.safety, outcome);
     if outcome.overloaded {
-        let is_unsafe = outcome.violations.iter().any(|violation| violation.check.is_safety());
-        return if is_unsafe { unmet } else { Vec::new() };
+        return safety.into_iter().collect();
     }
 
-    let violation_of = |check| outcome.violations.iter().find(|violation| violation.check == check);
-    let tolerance = system
-        .parse()
-        .map_or(expected.tolerate.as_ref(), |system| find_tolerance(settings, system));
-    match (expected.strands_majority, violation_of(CheckName::ConnectedMajority)) {
-        (false, Some(violation)) if tolerance.is_none_or(|known| known.unavailable_percent == 0) => {
+    let tolerance = match system.parse() {
+        Ok(registered) => find_tolerance(settings, registered),
+        Err(_) => expected.tolerate.as_ref(),
+    };
+    let mut unmet = vec![
+        safety,
+        unmet_majority(expected, tolerance, outcome),
+        unmet_catch_up(expected, outcome),
+        unmet_reconfiguration(outcome),
+        unmet_liveness(expected, outcome),
+    ];
+    for bound in &expected.availability {
+        unmet.push(describe_missed_bound(bound, outcome).map(UnmetExpectation::new));
+    }
+    unmet.into_iter().flatten().collect()
+}
+
+fn find_violation(outcome: &RunOutcome, check: CheckName) -> Option<&Violation> {
+    outcome.violations.iter().find(|violation| violation.check == check)
+}
+
+/// Compares the result of `connected_majority` with the expectation, which may be that it fails.
+fn unmet_majority(
+    expected: &SystemExpectation,
+    tolerance: Option<&SweepTolerance>,
+    outcome: &RunOutcome,
+) -> Option<UnmetExpectation> {
+    let system = &outcome.system;
+    let is_tolerated = tolerance.is_some_and(|known| known.unavailable_percent > 0);
+
+    match find_violation(outcome, CheckName::ConnectedMajority) {
+        Some(violation) if !expected.strands_majority && !is_tolerated => {
             let description = format!("{system} was expected to stay available during faults");
-            unmet.push(UnmetExpectation::contradicted_by(violation, description));
+            Some(UnmetExpectation::contradicted_by(violation, description))
         }
-        (true, None) => {
+        None if expected.strands_majority => {
             let description =
                 format!("{system} was expected to be unavailable despite a connected majority, but was available");
-            unmet.push(UnmetExpectation::new(description));
+            Some(UnmetExpectation::new(description))
         }
-        _ => {}
+        _ => None,
+    }
+}
+
+fn unmet_catch_up(expected: &SystemExpectation, outcome: &RunOutcome) -> Option<UnmetExpectation> {
+    if expected.safety != ExpectedSafety::Holds {
+        return None;
     }
 
-    if expected.safety == ExpectedSafety::Holds
-        && let Some(violation) = violation_of(CheckName::CatchUp)
-    {
-        let description = format!("{system} was expected to keep its replicas up to date");
-        unmet.push(UnmetExpectation::contradicted_by(violation, description));
-    }
-    if let Some(violation) = violation_of(CheckName::Reconfiguration) {
-        let description = format!("{system} was expected to stay available while its members change");
-        unmet.push(UnmetExpectation::contradicted_by(violation, description));
-    }
-    unmet.extend(unmet_liveness(expected, outcome));
+    let violation = find_violation(outcome, CheckName::CatchUp)?;
+    let description = format!("{} was expected to keep its replicas up to date", outcome.system);
+    Some(UnmetExpectation::contradicted_by(violation, description))
+}
 
-    let missed_bounds = expected
-        .availability
-        .iter()
-        .filter_map(|bound| describe_missed_bound(bound, outcome));
-    unmet.extend(missed_bounds.map(UnmetExpectation::new));
-    unmet
+fn unmet_reconfiguration(outcome: &RunOutcome) -> Option<UnmetExpectation> {
+    let violation = find_violation(outcome, CheckName::Reconfiguration)?;
+    let system = &outcome.system;
+    let description = format!("{system} was expected to stay available while its members change");
+    Some(UnmetExpectation::contradicted_by(violation, description))
 }
 
 fn unmet_safety(expected: ExpectedSafety, outcome: &RunOutcome) -> Option<UnmetExpectation> {
     let system = &outcome.system;
     let violation = outcome.violations.iter().find(|violation| violation.check.is_safety());
-    let has_split_brain = outcome
-        .violations
-        .iter()
-        .any(|violation| violation.check == CheckName::SplitBrain);
+    let has_split_brain = find_violation(outcome, CheckName::SplitBrain).is_some();
 
     let missing = match (expected, violation) {
         (ExpectedSafety::Holds, Some(violation)) => {
@@ -390,20 +425,21 @@ fn unmet_liveness(expected: &SystemExpectation, outcome: &RunOutcome) -> Option<
 }
 
 fn describe_missed_bound(bound: &AvailabilityBound, outcome: &RunOutcome) -> Option<String> {
-    let (system, site) = (&outcome.system, &bound.site);
-    let availability = |during: &str| {
-        outcome.availability.iter().find(|availability| {
-            availability.site == *site && availability.during == during && availability.served.offered > 0
-        })
-    };
-    let Some(availability) = availability("faults") else {
+    let system = &outcome.system;
+    let site = &bound.site;
+
+    let mut rows = outcome.availability.iter();
+    let Some(row) = rows.find(|row| row.site == *site && row.during == "faults" && row.served.offered > 0) else {
         return Some(format!(
             "{system}: cannot check availability because no operation was offered at {site} while a fault was active"
         ));
     };
-    let (in_time, offered) = (availability.served.served_in_time, availability.served.offered);
+
+    let in_time = row.served.served_in_time;
+    let offered = row.served.offered;
     let fraction = in_time as f64 / offered as f64;
     let measured = format!("{in_time} of {offered} offered ({:.1} %)", fraction * 100.0);
+
     match (bound.at_least, bound.at_most) {
         (Some(min), _) if fraction < min => Some(format!(
             "{system} was expected to serve at least {:.1} % of the operations at {site} in time while faults \

@@ -106,26 +106,23 @@ impl ShrinkOracle for Shrinker<'_> {
 /// # Errors
 /// Returns the error of a run that has neither completed, panicked nor hung.
 pub fn to_trial(spec: &RunSpec, result: Result<RunSummary, RunError>) -> Result<TrialResult, RunError> {
-    let RunSummary {
-        outcome,
-        inputs,
-        recording,
-        probes,
-        ..
-    } = match result {
-        Ok(run) => run,
+    match result {
+        Ok(run) => Ok(completed_trial(run)),
         Err(error) => {
             let failed = vec![error.into_failure()?];
             let simulated_ms = spec.settings.timing.duration_ms;
-            return Ok(TrialResult {
+            Ok(TrialResult {
                 verdict: join_check_names(&failed),
                 failed,
                 simulated_ms,
                 ..TrialResult::default()
-            });
+            })
         }
-    };
+    }
+}
 
+fn completed_trial(run: RunSummary) -> TrialResult {
+    let outcome = run.outcome;
     let failed = FailedCheck::from_violations(&outcome.violations);
     let verdict = match outcome.verdict {
         Verdict::Pass => "passes".to_owned(),
@@ -138,16 +135,17 @@ pub fn to_trial(spec: &RunSpec, result: Result<RunSummary, RunError>) -> Result<
         .iter()
         .filter_map(|violation| violation.certificate.at_ns)
         .min();
-    let start_cost_ms = if inputs.has_processes() { START_COST_MS } else { 0 };
+    let start_cost_ms = if run.inputs.has_processes() { START_COST_MS } else { 0 };
     let simulated_ms = (outcome.simulated_s * 1000.0) as u64 + start_cost_ms;
-    Ok(TrialResult {
+
+    TrialResult {
         failed,
         verdict,
         at_ns,
         simulated_ms,
-        recording,
-        probes,
-    })
+        recording: run.recording,
+        probes: run.probes,
+    }
 }
 
 #[cfg(test)]
@@ -174,28 +172,19 @@ mod tests {
     fn panic_is_minimized_and_a_limit_is_not_a_failure() {
         let spec = load("small-cluster").unwrap().generate(1).unwrap();
         let shrinker = Shrinker::new(&PanicsOnFault, "test", &spec).unwrap();
-        let shrunk = shrinker
-            .minimize(
-                Failure::Aborted,
-                &ShrinkLimits {
-                    jobs: 1,
-                    simulated_ms: 50_000,
-                },
-            )
-            .unwrap();
+        let limits = ShrinkLimits {
+            jobs: 1,
+            simulated_ms: 50_000,
+        };
+
+        let shrunk = shrinker.minimize(Failure::Aborted, &limits).unwrap();
         assert_eq!(shrunk.after.faults, 1);
         assert_eq!(shrunk.necessity[0].verdict_without, "has no verdict: a message");
 
-        assert!(
-            Shrinker::new(
-                &PanicsOnFault,
-                "test",
-                &RunSpec {
-                    faults: Vec::new(),
-                    ..spec
-                }
-            )
-            .is_err()
-        );
+        let without_faults = RunSpec {
+            faults: Vec::new(),
+            ..spec
+        };
+        assert!(Shrinker::new(&PanicsOnFault, "test", &without_faults).is_err());
     }
 }

@@ -37,35 +37,32 @@ impl AttemptRecord {
 
 /// The attempts of a run, in the order in which they started.
 #[derive(Default)]
-pub struct AttemptLog(RefCell<Vec<AttemptRecord>>);
+pub struct AttemptLog {
+    records: RefCell<Vec<AttemptRecord>>,
+}
 
 impl AttemptLog {
     /// Makes an attempt and records it.
     pub async fn attempt(&self, cluster: &dyn Cluster, attempt: OperationAttempt<'_>) -> AttemptResult {
-        let OperationAttempt {
-            client,
-            node,
-            operation,
-            timeout,
-            ..
-        } = attempt;
-        let (index, start_ns) = (self.0.borrow().len(), client.scenario_ns());
-        let deadline_ns = start_ns + timeout.as_nanos() as u64;
-        self.0.borrow_mut().push(AttemptRecord {
-            operation,
-            node,
+        let client = attempt.client;
+        let start_ns = client.scenario_ns();
+        let index = self.records.borrow().len();
+        self.records.borrow_mut().push(AttemptRecord {
+            operation: attempt.operation,
+            node: attempt.node,
             start_ns,
-            deadline_ns,
+            deadline_ns: start_ns + attempt.timeout.as_nanos() as u64,
             reply: None,
         });
+
         let result = cluster.attempt(attempt).await;
-        self.0.borrow_mut()[index].reply = Some((result.reply, client.scenario_ns()));
+        self.records.borrow_mut()[index].reply = Some((result.reply, client.scenario_ns()));
         result
     }
 
     /// Returns `true` if `predicate` holds for an attempt that started at `from_ns` or later.
     pub(super) fn any_since(&self, from_ns: u64, predicate: impl Fn(&AttemptRecord) -> bool) -> bool {
-        self.0
+        self.records
             .borrow()
             .iter()
             .rev()
@@ -75,6 +72,6 @@ impl AttemptLog {
 
     /// Takes the records. Call this after the run.
     pub fn take(&self) -> Vec<AttemptRecord> {
-        self.0.take()
+        self.records.take()
     }
 }

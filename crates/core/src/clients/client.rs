@@ -14,6 +14,7 @@ use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, OperationAttempt};
 use crate::trace::{EventKind, HostId};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -63,20 +64,15 @@ struct OperationResult {
     attempts: u32,
 }
 
-impl OperationResult {
-    /// Returns the result of an operation that was not acknowledged. If `is_definite`, none of its attempts took effect.
-    fn unacknowledged(is_definite: bool, attempts: u32) -> OperationResult {
-        let status = if is_definite {
-            OperationStatus::Fail
-        } else {
-            OperationStatus::Info
-        };
-        OperationResult {
-            status,
-            hash: 0,
-            attempts,
-        }
-    }
+/// The result of one attempt.
+struct AttemptOutcome {
+    reply: ClientReply,
+    /// The hash of the response.
+    hash: u64,
+    /// Whether the command may take effect although it was not acknowledged.
+    is_indeterminate: bool,
+    /// Whether the node held a write for a long time before refusing it. This does not apply after the faults.
+    is_late_refusal: bool,
 }
 
 impl Client {
@@ -114,12 +110,14 @@ impl Client {
         while self.host.sim_state().recorder().scenario_start().is_none() {
             self.host.sleep(WARM_UP_POLL_INTERVAL).await;
         }
+
         while let Some(scripted) = self.next_operation().await {
             // If the client is behind schedule when the faults end, drop its remaining operations. The liveness check
             // measures new operations, and a backlog would only delay them.
             if self.host.scenario_ns() >= self.shared.quiet_from_ns {
                 break;
             }
+
             let op = match scripted.op {
                 Op::Cas { key, new, .. } if !scripted.fixed_expectation => Op::Cas {
                     key,
@@ -128,7 +126,9 @@ impl Client {
                 },
                 op => op,
             };
-            scripted.node.into_iter().for_each(|node| self.prefer(node));
+            if let Some(node) = scripted.node {
+                self.prefer(node);
+            }
             self.perform(scripted.id, scripted.at_us * 1000, op).await;
         }
     }
@@ -164,26 +164,28 @@ impl Client {
     /// Runs an operation to completion and records it in the history.
     pub(super) async fn perform(&mut self, id: u32, planned_ns: u64, op: Op) -> Operation {
         let op = self.shared.cluster.adapt_operation(op);
-        let (request_id, start_ns) = (self.request_id, self.host.scenario_ns());
-        let (end_ns, status, attempts) = (u64::MAX, OperationStatus::Info, 0);
+        let request_id = self.request_id;
+        self.request_id.sequence += 1;
+
         let invoked = Operation {
             id,
             client: self.id,
             request_id,
             op,
             planned_ns,
-            start_ns,
-            end_ns,
-            status,
-            attempts,
+            start_ns: self.host.scenario_ns(),
+            end_ns: u64::MAX,
+            status: OperationStatus::Info,
+            attempts: 0,
         };
         let entry = self.shared.record_invocation(invoked);
+
         self.host.record(EventKind::Invoke {
             operation: id,
             client: self.id,
             request_id,
         });
-        self.request_id.sequence += 1;
+
         let OperationResult { status, hash, attempts } = self.send_with_retries(id, Command { request_id, op }).await;
         let completed = Operation {
             status,
@@ -192,9 +194,17 @@ impl Client {
             ..invoked
         };
         self.shared.record_completion(entry, completed);
-        match status {
+
+        self.handle_completion(&completed, hash);
+        completed
+    }
+
+    /// Records the end of `operation` in the trace, and updates what the client knows. `hash` is that of the response.
+    fn handle_completion(&mut self, operation: &Operation, hash: u64) {
+        let id = operation.id;
+        match operation.status {
             OperationStatus::Ok { outcome, .. } => {
-                self.update_seen(&op, outcome);
+                self.update_seen(&operation.op, outcome);
                 self.host.record(EventKind::Ok {
                     operation: id,
                     outcome: hash,
@@ -203,10 +213,9 @@ impl Client {
             OperationStatus::Fail => self.host.record(EventKind::Fail { operation: id }),
             OperationStatus::Info => {
                 self.host.record(EventKind::Info { operation: id });
-                self.open_session_after(request_id.session);
+                self.open_session_after(operation.request_id.session);
             }
         }
-        completed
     }
 
     /// Continues with the first of this client's sessions whose ID is higher than `session`.
@@ -233,92 +242,143 @@ impl Client {
         self.seen.insert(op.key(), value);
     }
 
-    /// Retries a command until it is acknowledged or times out.
+    /// Retries a command until it is acknowledged, times out, or must not be sent again.
     async fn send_with_retries(&mut self, id: u32, command: Command) -> OperationResult {
         let start_ns = self.host.now_ns();
         let end_ns = start_ns + self.shared.operation_timeout.as_nanos() as u64;
-        let (mut is_definite, mut attempts, mut hinted) = (true, 0, None);
+        let mut followed_hint = None;
+        // The operation has definitely failed, until an attempt may have taken effect.
+        let mut result = OperationResult {
+            status: OperationStatus::Fail,
+            hash: 0,
+            attempts: 0,
+        };
+
         loop {
             let remaining = Duration::from_nanos(end_ns.saturating_sub(self.host.now_ns()));
             if remaining.is_zero() {
-                return OperationResult::unacknowledged(is_definite, attempts);
+                return result;
             }
+
             let timeout = remaining.min(self.shared.attempt_timeout);
             let node = self.nodes[self.preferred];
-            let attempt = OperationAttempt {
-                client: &self.host,
-                node,
-                command,
-                client_id: self.id,
-                operation: id,
-                number: attempts,
-                timeout,
-            };
-            attempts += 1;
-            let sent_ns = self.host.scenario_ns();
-            let is_quiet = sent_ns >= self.shared.quiet_from_ns;
-            let AttemptResult { reply, hash } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
-            if is_quiet && matches!(reply, ClientReply::Unknown) {
-                *self.unanswered.entry(node).or_default() += 1;
+            let attempt = self.send_once(node, id, command, result.attempts, timeout).await;
+            result.attempts += 1;
+            if attempt.is_indeterminate {
+                result.status = OperationStatus::Info;
             }
-            // A refusal concerns one copy of a request. The node may accept another, before or afterwards.
-            let is_refusal = matches!(reply, ClientReply::Refused { .. } | ClientReply::SessionExpired { .. });
-            is_definite &= !(is_refusal && attempt.is_duplicated_write());
-            let is_late = !is_quiet && self.host.scenario_ns() - sent_ns > self.shared.late_refusal_ns;
-            let hint = match reply {
-                ClientReply::Ok {
-                    outcome,
-                    acknowledged_by,
-                    term,
-                } => {
-                    self.record_ack(node, &command, acknowledged_by);
-                    let by = Some(Acknowledger {
-                        node: acknowledged_by,
-                        term,
-                    });
-                    return OperationResult {
-                        status: OperationStatus::Ok { outcome, by },
-                        hash,
-                        attempts,
-                    };
-                }
-                // If the write takes effect nonetheless, a successful retry would account for its value.
-                ClientReply::Refused { .. } if is_late && is_definite && command.op.is_write() => {
-                    self.prefer_next_node();
-                    return OperationResult::unacknowledged(true, attempts);
-                }
-                ClientReply::Refused { hint } => hint.filter(|hint| self.is_responsive(*hint)),
-                // An earlier attempt may still have taken effect.
-                ClientReply::Failed => return OperationResult::unacknowledged(is_definite, attempts),
-                ClientReply::SessionExpired { newest_session } => {
-                    self.open_session_after(newest_session);
-                    return OperationResult::unacknowledged(is_definite, attempts);
-                }
-                ClientReply::Unknown
-                    if !self.shared.properties.deduplicates_requests && !self.shared.cluster.is_idempotent(id) =>
-                {
-                    // A retry could execute the command twice. Send the next operation to another node.
-                    self.prefer_next_node();
-                    return OperationResult::unacknowledged(false, attempts);
-                }
-                ClientReply::Unknown => {
-                    is_definite = false;
-                    None
-                }
+
+            let ControlFlow::Continue(hint) = self.handle_reply(node, id, &command, &attempt, &mut result) else {
+                return result;
             };
+
             // Follow each hint only once. A cycle of hints means that an election is in progress.
-            let followed = hint.filter(|hint| Some(*hint) != hinted && *hint != node);
-            hinted = followed.or(hinted);
-            match followed.and_then(|hint| self.nodes.iter().position(|known| *known == hint)) {
-                Some(index) => self.preferred = index,
-                None => {
-                    self.prefer_next_node();
-                    hinted = None;
-                    let delay = self.shared.back_off(RETRY_DELAY, self.host.now_ns() - start_ns);
-                    self.host.sleep(delay.min(remaining)).await;
-                }
+            if let Some(leader) = hint
+                && hint != followed_hint
+                && leader != node
+                && self.can_follow_hint(leader)
+            {
+                followed_hint = hint;
+                self.prefer(leader);
+            } else {
+                followed_hint = None;
+                self.prefer_next_node();
+                let delay = self.shared.back_off(RETRY_DELAY, self.host.now_ns() - start_ns);
+                self.host.sleep(delay.min(remaining)).await;
             }
         }
+    }
+
+    /// Makes the attempt `number` of the operation `id`.
+    async fn send_once(
+        &mut self,
+        node: HostId,
+        id: u32,
+        command: Command,
+        number: u32,
+        timeout: Duration,
+    ) -> AttemptOutcome {
+        let attempt = OperationAttempt {
+            client: &self.host,
+            node,
+            command,
+            client_id: self.id,
+            operation: id,
+            number,
+            timeout,
+        };
+        let sent_ns = self.host.scenario_ns();
+        let AttemptResult { reply, hash } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
+
+        let is_after_faults = sent_ns >= self.shared.quiet_from_ns;
+        if is_after_faults && matches!(reply, ClientReply::Unknown) {
+            *self.unanswered.entry(node).or_default() += 1;
+        }
+
+        let is_indeterminate = match reply {
+            ClientReply::Unknown => true,
+            // A refusal concerns one copy of a request. The node may accept another, before or afterwards.
+            ClientReply::Refused { .. } | ClientReply::SessionExpired { .. } => attempt.is_duplicated_write(),
+            ClientReply::Ok { .. } | ClientReply::Failed => false,
+        };
+        let is_late = !is_after_faults && self.host.scenario_ns() - sent_ns > self.shared.late_refusal_ns;
+        let is_late_refusal = is_late && command.op.is_write() && matches!(reply, ClientReply::Refused { .. });
+
+        AttemptOutcome {
+            reply,
+            hash,
+            is_indeterminate,
+            is_late_refusal,
+        }
+    }
+
+    /// Acts on the reply of `node`. Breaks if `result` is final, and otherwise continues with the leader hint, if any.
+    fn handle_reply(
+        &mut self,
+        node: HostId,
+        id: u32,
+        command: &Command,
+        attempt: &AttemptOutcome,
+        result: &mut OperationResult,
+    ) -> ControlFlow<(), Option<HostId>> {
+        match attempt.reply {
+            ClientReply::Ok {
+                outcome,
+                acknowledged_by,
+                term,
+            } => {
+                self.record_ack(node, command, acknowledged_by);
+
+                let by = Some(Acknowledger {
+                    node: acknowledged_by,
+                    term,
+                });
+                result.status = OperationStatus::Ok { outcome, by };
+                result.hash = attempt.hash;
+                ControlFlow::Break(())
+            }
+            // Report the failure. If the write takes effect nonetheless, a successful retry would hide that.
+            ClientReply::Refused { .. } if attempt.is_late_refusal && result.status == OperationStatus::Fail => {
+                self.prefer_next_node();
+                ControlFlow::Break(())
+            }
+            ClientReply::Refused { hint } => ControlFlow::Continue(hint),
+            ClientReply::Failed => ControlFlow::Break(()),
+            ClientReply::SessionExpired { newest_session } => {
+                self.open_session_after(newest_session);
+                ControlFlow::Break(())
+            }
+            ClientReply::Unknown if self.is_safe_to_repeat(id) => ControlFlow::Continue(None),
+            ClientReply::Unknown => {
+                // A retry could execute the command twice. Send the next operation to another node.
+                self.prefer_next_node();
+                ControlFlow::Break(())
+            }
+        }
+    }
+
+    fn is_safe_to_repeat(&self, id: u32) -> bool {
+        self.shared.properties.deduplicates_requests || self.shared.cluster.is_idempotent(id)
     }
 
     /// Records that `node` has served `command`, which `leader` acknowledged.
@@ -330,9 +390,8 @@ impl Client {
     }
 
     /// Returns whether this client follows hints that name `node`.
-    fn is_responsive(&self, node: HostId) -> bool {
-        self.unanswered
-            .get(&node)
-            .is_none_or(|count| *count < MAX_UNANSWERED_ATTEMPTS)
+    fn can_follow_hint(&self, node: HostId) -> bool {
+        let unanswered = self.unanswered.get(&node).copied().unwrap_or(0);
+        unanswered < MAX_UNANSWERED_ATTEMPTS && self.nodes.contains(&node)
     }
 }

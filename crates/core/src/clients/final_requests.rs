@@ -9,6 +9,7 @@ use super::node_recovery::EarlierWrite;
 use super::shared_state::IDS_PER_CLIENT;
 use crate::history::Operation;
 use crate::kv::{Key, Op, Response, Value};
+use crate::scenario::ScriptedOp;
 use crate::trace::HostId;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,31 +21,55 @@ const LATE_START_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first value of unscripted writes. It is larger than any scripted value.
 const FIRST_VALUE: Value = 1 << 40;
 
+/// The kinds of write, apart from puts, that a script uses. A system need not support the others.
+#[derive(Clone, Copy)]
+pub(super) struct UsedWrites {
+    delete: bool,
+    cas: bool,
+}
+
+impl UsedWrites {
+    pub(super) fn from_script(script: &[ScriptedOp]) -> UsedWrites {
+        UsedWrites {
+            delete: script.iter().any(|scripted| matches!(scripted.op, Op::Delete { .. })),
+            cas: script.iter().any(|scripted| matches!(scripted.op, Op::Cas { .. })),
+        }
+    }
+}
+
 impl Client {
     /// Waits until every node is ready, and a read and a write have succeeded.
     pub(super) async fn warm_up(&mut self) {
-        let shared = self.shared.clone();
-        while self
-            .nodes
-            .iter()
-            .any(|node| shared.cluster.describe_unready(&node.to_string()).is_some())
-        {
+        while self.describe_unready_node().is_some() {
             self.host.sleep(RETRY_DELAY).await;
         }
+
         let key = self.probe_key();
         // The read comes first, because a write with an unknown outcome would weaken the checks of the whole run.
-        while self.probe(Op::Get { key }, None).await.outcome().is_none() {}
+        self.read(key, None, u64::MAX).await;
+
         loop {
             let value = self.next_warm_up_value();
-            if self.probe(Op::Put { key, value }, None).await.outcome().is_some() {
+            let write = self.probe(Op::Put { key, value }, None).await;
+            if write.outcome().is_some() {
                 return;
             }
         }
     }
 
+    /// Names the first node that is not ready, with its problem.
+    pub(super) fn describe_unready_node(&self) -> Option<String> {
+        self.nodes.iter().find_map(|node| {
+            let problem = self.shared.cluster.describe_unready(&node.to_string())?;
+            Some(format!("{node}: {problem}"))
+        })
+    }
+
     /// Sends a get and each kind of write to each node, one at a time. A get follows each write.
-    pub(super) async fn try_operations(&mut self, has_delete: bool, has_cas: bool) {
-        let (key, deadline) = (self.probe_key(), Instant::now() + LATE_START_TIMEOUT);
+    pub(super) async fn try_operations(&mut self, used: UsedWrites) {
+        let key = self.probe_key();
+        let deadline = Instant::now() + LATE_START_TIMEOUT;
+
         for node in self.nodes.clone() {
             let mut is_serving = self.try_on(node, Op::Get { key }).await;
             // A majority may serve before the last node listens.
@@ -52,28 +77,34 @@ impl Client {
                 self.host.sleep(RETRY_DELAY).await;
                 is_serving = self.try_on(node, Op::Get { key }).await;
             }
-            let (value, new) = (self.next_warm_up_value(), self.next_warm_up_value());
-            let (delete, cas) = (
-                Op::Delete { key },
-                Op::Cas {
-                    key,
-                    expected: Some(value),
-                    new,
-                },
-            );
-            for write in [
-                has_delete.then_some(delete),
-                Some(Op::Put { key, value }),
-                has_cas.then_some(cas),
-            ] {
+
+            for write in self.next_warm_up_writes(key, used) {
                 // A node that does not respond would take a timeout for each operation.
-                if let Some(write) = write.filter(|_| is_serving) {
-                    self.try_on(node, write).await;
-                    // In a lock workload, this releases the lock.
-                    is_serving = self.try_on(node, Op::Get { key }).await;
+                if !is_serving {
+                    break;
                 }
+                self.try_on(node, write).await;
+                // In a lock workload, this releases the lock.
+                is_serving = self.try_on(node, Op::Get { key }).await;
             }
         }
+    }
+
+    /// Returns one write of each kind that is `used`, in an order in which all of them succeed.
+    fn next_warm_up_writes(&mut self, key: Key, used: UsedWrites) -> Vec<Op> {
+        let value = self.next_warm_up_value();
+        let new = self.next_warm_up_value();
+
+        let mut writes = Vec::new();
+        if used.delete {
+            writes.push(Op::Delete { key });
+        }
+        writes.push(Op::Put { key, value });
+        if used.cas {
+            let expected = Some(value);
+            writes.push(Op::Cas { key, expected, new });
+        }
+        writes
     }
 
     /// Performs `op` once, starting at `node`. Returns whether it had a result.
@@ -94,32 +125,45 @@ impl Client {
 
     /// Makes the requests that follow the script and the faults.
     pub(super) async fn finish(&mut self) {
-        let shared = self.shared.clone();
-        self.sleep_until(shared.final_reads_from_ns).await;
-        if shared.properties.exposes_state {
-            self.probe_liveness(u64::MAX).await;
-            shared.mark_ready();
-            if !self.final_read_nodes.is_empty() {
-                self.wait_until_all_ready().await;
-                // Recorded runs depend on this timer, which orders the reads after other tasks of the same instant.
-                self.host.sleep(Duration::ZERO).await;
-                for node in self.final_read_nodes.clone() {
-                    self.read_every_key(node, u64::MAX).await;
-                }
-            }
+        self.sleep_until(self.shared.final_reads_from_ns).await;
+        if self.shared.properties.exposes_state {
+            self.probe_liveness_then_read().await;
+        } else {
+            self.read_then_probe_liveness().await;
+        }
+    }
+
+    /// Makes the final requests to a system whose replicas are compared directly.
+    async fn probe_liveness_then_read(&mut self) {
+        self.probe_liveness(u64::MAX).await;
+        self.shared.mark_ready();
+        if self.final_read_nodes.is_empty() {
             return;
         }
+
+        self.wait_until_all_ready().await;
+        // Recorded runs depend on this timer, which orders the reads after other tasks of the same instant.
+        self.host.sleep(Duration::ZERO).await;
+        for node in self.final_read_nodes.clone() {
+            self.read_every_key(node, u64::MAX).await;
+        }
+    }
+
+    /// Makes the final requests to a system whose state only reads can show. No client writes until all have read.
+    async fn read_then_probe_liveness(&mut self) {
+        let shared = self.shared.clone();
         shared.recovery.begin(&self.host, &shared.history());
         for node in self.final_read_nodes.clone() {
             self.read_replica(node).await;
         }
         shared.mark_ready();
         self.wait_until_all_ready().await;
-        shared.record_progress(self.host.scenario_ns());
-        let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
+
+        let deadline_ns = self.start_recovery_period();
         self.probe_liveness(deadline_ns).await;
         // This read verifies the write. In a lock workload, it releases the lock for the next client.
         self.read(self.probe_key(), None, deadline_ns).await;
+
         if shared.all_faults_end && self.host.scenario_ns() < deadline_ns {
             self.repeat_earlier_writes().await;
             for node in self.final_read_nodes.clone() {
@@ -128,35 +172,51 @@ impl Client {
         }
     }
 
+    /// Keeps the run going for another recovery time from now, and returns the end of that time.
+    fn start_recovery_period(&self) -> u64 {
+        let now_ns = self.host.scenario_ns();
+        self.shared.record_progress(now_ns);
+        now_ns + self.shared.recovery_ns.get()
+    }
+
     /// Checks that each kind of write that succeeded before the faults succeeds again, through each node.
     async fn repeat_earlier_writes(&mut self) {
         let shared = self.shared.clone();
         for node in self.final_read_nodes.clone() {
-            for EarlierWrite {
-                example,
-                do_all_nodes_acknowledge,
-            } in shared.recovery.earlier_writes()
-            {
-                shared.record_progress(self.host.scenario_ns());
-                let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
-                loop {
-                    let is_last_attempt = self.host.scenario_ns() >= deadline_ns;
-                    let write = self.repeat_write(*example, node, deadline_ns).await;
-                    let is_rejected = matches!(write.outcome(), Some(Response::Mismatch { .. } | Response::Unmatched));
-                    let acknowledger = write.acknowledger().filter(|_| !is_rejected);
-                    if acknowledger.is_some_and(|by| by.node == node || !do_all_nodes_acknowledge) {
-                        break;
-                    }
-                    if is_last_attempt {
-                        let name = shared.cluster.operation_name(&write);
-                        return shared
-                            .recovery
-                            .record_failure(node, format!("no {name} that is sent to it succeeds"));
-                    }
-                    self.back_off().await;
+            for earlier in shared.recovery.earlier_writes() {
+                let failed_write = self.retry_earlier_write(*earlier, node).await;
+                if let Some(write) = failed_write {
+                    self.record_failing_request(node, &shared.cluster.operation_name(&write));
+                    return;
                 }
             }
         }
+    }
+
+    /// Sends `node` writes like `earlier` until one succeeds as before. Returns the last one if none does so in time.
+    async fn retry_earlier_write(&mut self, earlier: EarlierWrite, node: HostId) -> Option<Operation> {
+        let deadline_ns = self.start_recovery_period();
+        loop {
+            let is_last_attempt = self.host.scenario_ns() >= deadline_ns;
+            let write = self.repeat_write(earlier.example, node, deadline_ns).await;
+
+            let is_rejected = matches!(write.outcome(), Some(Response::Mismatch { .. } | Response::Unmatched));
+            let is_acknowledged = write
+                .acknowledger()
+                .is_some_and(|by| by.node == node || !earlier.do_all_nodes_acknowledge);
+            if is_acknowledged && !is_rejected {
+                return None;
+            }
+            if is_last_attempt {
+                return Some(write);
+            }
+            self.back_off().await;
+        }
+    }
+
+    fn record_failing_request(&self, node: HostId, request: &str) {
+        let problem = format!("no {request} that is sent to it succeeds");
+        self.shared.recovery.record_failure(node, problem);
     }
 
     /// Sends `node` a write of the same kind as `example`, and returns it.
@@ -195,7 +255,8 @@ impl Client {
                 return;
             };
             if self.host.scenario_ns() >= deadline_ns {
-                return recovery.record_failure(node, problem);
+                recovery.record_failure(node, problem);
+                return;
             }
             self.back_off().await;
 
@@ -236,13 +297,15 @@ impl Client {
     async fn probe_liveness(&mut self, deadline_ns: u64) {
         let key = self.probe_key();
         self.read(key, None, deadline_ns).await;
+
         loop {
             let value = self.next_value();
             let write = self.probe(Op::Put { key, value }, None).await;
             if write.is_acknowledged_write() || self.host.scenario_ns() >= deadline_ns {
                 return;
             }
-            // Another client holds the lock. It must be granted to some client, but not to each.
+
+            // A put that has a response but wrote nothing found a lock held. It must be granted to some client, not to each.
             if write.outcome().is_some() {
                 let is_grant =
                     |other: &Operation| other.start_ns >= self.shared.quiet_from_ns && other.is_acknowledged_write();
@@ -262,65 +325,87 @@ impl Client {
             let deadline_ns = shared.final_reads_from_ns.max(shared.reconfigured_ns.get()) + shared.recovery_ns.get();
             shared.record_progress(deadline_ns);
             let is_last_pass = self.host.scenario_ns() >= deadline_ns;
-            let unread = self.read_every_key(node, deadline_ns).await;
+
+            let failed_read = self.read_every_key(node, deadline_ns).await;
             let problem = shared
                 .recovery
                 .describe_unserving(node, &self.host, &*shared.cluster, &shared.attempts);
-            // The earlier keys may have used up the time, so a key that was not read gets more.
-            if unread.is_some()
-                && problem.is_none()
-                && shared.all_faults_end
-                && shared.recovery.has_served(&shared.attempts)
-            {
-                shared.record_progress(self.host.scenario_ns());
-                let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
-                if let Some(Operation { id, op, .. }) = self.read_every_key(node, deadline_ns).await {
-                    let text = shared.cluster.describe_operation(id, op, None);
-                    let read = text.map_or_else(|| format!("read of {}", op.key()), |text| text.request);
-                    shared
-                        .recovery
-                        .record_failure(node, format!("no {read} that is sent to it succeeds"));
+            if !shared.all_faults_end {
+                return;
+            }
+
+            let Some(problem) = problem else {
+                if failed_read.is_some() && shared.recovery.has_served(&shared.attempts) {
+                    self.read_with_more_time(node).await;
                 }
-                return shared.record_progress(self.host.scenario_ns());
+                return;
+            };
+            if is_last_pass {
+                shared.recovery.record_failure(node, problem);
+                return;
             }
-            match problem.filter(|_| shared.all_faults_end) {
-                Some(problem) if is_last_pass => return shared.recovery.record_failure(node, problem),
-                Some(_) => self.back_off().await,
-                None => return,
-            }
+            self.back_off().await;
         }
+    }
+
+    /// Reads every key through `node` once more, because the earlier keys may have used up the time for a later one.
+    async fn read_with_more_time(&mut self, node: HostId) {
+        let deadline_ns = self.start_recovery_period();
+        let failed_read = self.read_every_key(node, deadline_ns).await;
+
+        if let Some(read) = failed_read {
+            let request = match self.shared.cluster.describe_operation(read.id, read.op, None) {
+                Some(text) => text.request,
+                None => format!("read of {}", read.op.key()),
+            };
+            self.record_failing_request(node, &request);
+        }
+        self.shared.record_progress(self.host.scenario_ns());
     }
 
     /// Reads every key through `node`, and drains it if reads consume values. Returns the read that failed, if any.
     async fn read_every_key(&mut self, node: HostId, deadline_ns: u64) -> Option<Operation> {
-        let (all_nodes, mut unread) = (self.nodes.clone(), None);
+        let all_nodes = self.nodes.clone();
         // Eventually consistent replicas can differ, so a retry at another node is no substitute.
         let replica = self.shared.compares_final_reads.then_some(node);
         if replica.is_some() {
             self.nodes = vec![node];
         }
-        'keys: for key in (0..self.shared.keys).map(Key) {
+
+        let mut failed_read = None;
+        for key in (0..self.shared.keys).map(Key) {
             self.prefer(node);
-            // A queue that returns more items than were ever written is broken, and may never become empty.
-            let max_items = if self.shared.properties.reads_consume {
-                self.shared.max_writes
-            } else {
-                0
-            };
-            for _ in 0..=max_items {
-                let read = self.read(key, replica, deadline_ns).await;
-                let Some(response) = read.outcome() else {
-                    unread = Some(read);
-                    break 'keys;
-                };
-                self.shared.record_progress(self.host.scenario_ns());
-                if !matches!(response, Response::Value(Some(_))) {
-                    break;
-                }
+            failed_read = self.read_or_drain(key, replica, deadline_ns).await;
+            if failed_read.is_some() {
+                break;
             }
         }
+
         self.nodes = all_nodes;
-        unread
+        failed_read
+    }
+
+    /// Reads `key` once or, if reads consume values, until it is empty. Returns the read that failed, if any.
+    async fn read_or_drain(&mut self, key: Key, replica: Option<HostId>, deadline_ns: u64) -> Option<Operation> {
+        // A queue that returns more items than were ever written is broken, and may never become empty.
+        let max_items = if self.shared.properties.reads_consume {
+            self.shared.max_writes
+        } else {
+            0
+        };
+
+        for _ in 0..=max_items {
+            let read = self.read(key, replica, deadline_ns).await;
+            let Some(response) = read.outcome() else {
+                return Some(read);
+            };
+
+            self.shared.record_progress(self.host.scenario_ns());
+            if !matches!(response, Response::Value(Some(_))) {
+                break;
+            }
+        }
+        None
     }
 
     /// Repeats a get until it is acknowledged, or until `deadline_ns`. Returns the last one.
@@ -336,9 +421,10 @@ impl Client {
     /// Performs an unscripted operation once. `replica` is the node whose converged state it reads, if any.
     async fn probe(&mut self, op: Op, replica: Option<HostId>) -> Operation {
         let id = self.shared.allocate_id(self.id);
-        replica
-            .into_iter()
-            .for_each(|node| self.shared.cluster.record_final_read(id, node));
+        if let Some(node) = replica {
+            self.shared.cluster.record_final_read(id, node);
+        }
+
         let operation = self.perform(id, self.host.scenario_ns(), op).await;
         if operation.outcome().is_none() {
             self.back_off().await;

@@ -81,9 +81,12 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
 
     loop {
         let members = host.sim_state().with_active_faults(|active| active.members());
-        let replaced = shared.replaced_nodes.get().union(host.sim_state().take_wiped_nodes());
+        let wiped = host.sim_state().take_wiped_nodes();
+        let replaced = shared.replaced_nodes.get().union(wiped);
         shared.replaced_nodes.set(replaced);
-        if confirmed == Some(members) && replaced.intersection(members.nodes()).is_empty() {
+
+        let is_up_to_date = confirmed == Some(members) && replaced.intersection(members.nodes()).is_empty();
+        if is_up_to_date {
             // Polling would change the order in which hosts run. If no membership fault is triggered, the replay has no
             // admin client, and would then diverge.
             host.sim_state().reconfiguration_needed().await;
@@ -98,12 +101,13 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
             timeout,
         };
         let Some(response) = shared.cluster.reconfigure(request) else {
-            // In a system with fixed members, a node with a new disk has to recover by itself.
+            // The system does not support the change. A node with a new disk then has to recover by itself.
             shared.replaced_nodes.set(HostSet::EMPTY);
             if confirmed == Some(members) {
                 continue;
             }
-            return report_unsupported(&host, members);
+            report_unsupported(&host, members);
+            return;
         };
 
         let removed = all.difference(members.nodes());
@@ -113,14 +117,7 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         match response.await {
             ReconfigureResult::Done => {
                 confirmed = Some(members);
-                shared.replaced_nodes.set(HostSet::EMPTY);
-                shared.reconfigured_ns.set(host.scenario_ns());
-                end_absences(&shared, members.nodes(), host.scenario_ns());
-                // A node whose time to recover has passed while it was absent is not tested again.
-                let failed = shared.recovery.failed_nodes();
-                shared
-                    .absent_nodes
-                    .update(|absent| removed.union(absent.intersection(failed)));
+                record_completed_change(&shared, members, removed, host.scenario_ns());
                 continue;
             }
             ReconfigureResult::Refused { hint } => targets.advance(hint),
@@ -131,6 +128,19 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         confirmed = None;
         host.sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Records that the cluster has confirmed `members`, and that the nodes in `removed` are not among them.
+fn record_completed_change(shared: &SharedClientState, members: Members, removed: HostSet, now_ns: u64) {
+    shared.replaced_nodes.set(HostSet::EMPTY);
+    shared.reconfigured_ns.set(now_ns);
+    end_absences(shared, members.nodes(), now_ns);
+
+    // A node whose time to recover has passed while it was absent is not tested again.
+    let failed = shared.recovery.failed_nodes();
+    shared
+        .absent_nodes
+        .update(|absent| removed.union(absent.intersection(failed)));
 }
 
 /// Records that `nodes` may not be members from now on.
@@ -180,6 +190,7 @@ mod tests {
             nodes: [1, 2, 3].map(HostId).into(),
             hint: None,
         };
+
         let mut tried = Vec::new();
         for _ in 0..5 {
             tried.push(targets.current().0);

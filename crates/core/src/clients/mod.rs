@@ -10,6 +10,7 @@
 //! * `stale_read_probe`: a client co-located with a node that probes for stale reads.
 //! * [`ticket_sale`]: the ticket sale workload, optionally driven by interactive customers.
 //! * `membership_admin`: performs the membership changes that faults request.
+//! * `warm_up`: waits until the cluster serves requests.
 
 pub mod attempt_log;
 mod client;
@@ -19,10 +20,12 @@ mod node_recovery;
 mod shared_state;
 mod stale_read_probe;
 pub mod ticket_sale;
+mod warm_up;
 pub mod workload_config;
 
 pub use membership_admin::MemberAbsence;
 pub use ticket_sale::InteractiveCustomers;
+pub use warm_up::WarmUpTimeout;
 pub use workload_config::ClientLoadConfig;
 
 use crate::executor::process_table::NodePanic;
@@ -32,12 +35,13 @@ use crate::history::History;
 use crate::host::Host;
 use crate::host::event_recorder::EventRecorder;
 use crate::host::sim_state::SimState;
-use crate::kv::{Key, Op, RequestId, Value};
+use crate::kv::{Key, RequestId, Value};
 use crate::scenario::ScriptedOp;
 use crate::sim::{AbortCause, SimProgress, SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
-use crate::trace::{Event, EventKind, HostId, HostSet, digest};
+use crate::trace::{EventKind, HostId, HostSet, digest};
 use client::{Client, OperationSource};
+use final_requests::UsedWrites;
 use serde::{Deserialize, Serialize};
 use shared_state::SharedClientState;
 use std::cell::{Cell, RefCell};
@@ -55,8 +59,10 @@ const MIN_WARM_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const WARM_UP_TIMEOUT_FACTOR: u32 = 8;
 /// The first session of the warm-up. It is larger than those of the scripted clients.
 const WARM_UP_SESSION: u64 = 1 << 31;
-/// The number of events, and the nanoseconds, of which the first to pass leads to an evaluation of an [`EndCondition`].
-const END_CONDITION_STEP: (usize, u64) = (2000, 500_000_000);
+/// The smallest number of events that leads to another evaluation of an [`EndCondition`].
+const END_CONDITION_STEP_EVENTS: usize = 2000;
+/// The shortest time that does so, in nanoseconds.
+const END_CONDITION_STEP_NS: u64 = 500_000_000;
 /// The interval between the instants at which an evaluation can take place, in nanoseconds.
 const END_CONDITION_INTERVAL_NS: u64 = 20_000_000;
 
@@ -94,6 +100,28 @@ pub struct InterimReport {
 /// A condition that ends a run, given the run so far.
 pub type EndCondition = Box<dyn Fn(&SimProgress<'_>, &History, InterimReport) -> bool>;
 
+/// The progress of a run, in the two measures of which either makes an evaluation of its [`EndCondition`] due.
+#[derive(Clone, Copy, Default)]
+struct RunLength {
+    events: usize,
+    time_ns: u64,
+}
+
+impl RunLength {
+    fn has_reached(self, limit: RunLength) -> bool {
+        self.events >= limit.events || self.time_ns >= limit.time_ns
+    }
+
+    /// Returns the length at which the evaluation after one at this length is due.
+    fn next_evaluation(self) -> RunLength {
+        // Each evaluation reads the whole run, so growing intervals keep the total time linear.
+        RunLength {
+            events: self.events + END_CONDITION_STEP_EVENTS.max(self.events / 4),
+            time_ns: self.time_ns + END_CONDITION_STEP_NS.max(self.time_ns / 8),
+        }
+    }
+}
+
 /// A point at which a run stops so that its nodes can be inspected.
 pub struct Breakpoint {
     /// The scenario time.
@@ -120,8 +148,10 @@ pub struct ClusterSimulation {
     pub breakpoint: RefCell<Option<Breakpoint>>,
     /// The condition that ends the run early.
     pub end_condition: Option<EndCondition>,
-    /// The number of events and the time at which that condition is evaluated next, or `None` once it has held.
-    next_evaluation: Cell<Option<(usize, u64)>>,
+    /// Whether that condition has held.
+    has_ended_early: Cell<bool>,
+    /// The length of the run at which it is evaluated next.
+    next_evaluation: Cell<RunLength>,
     /// The next instant at which that may happen.
     next_instant_ns: Cell<u64>,
     /// The nodes that have started, if there is a breakpoint.
@@ -138,12 +168,9 @@ impl ClusterSimulation {
     ) -> ClusterSimulation {
         let mut kinds = spec.schedule.faults.iter().map(|fault| &fault.kind);
         let changes_members = kinds.any(|kind| matches!(kind, FaultKind::Membership(_) | FaultKind::Wipe(_)));
-        let administrator = spec
-            .topology
-            .client_hosts()
-            .next()
-            .map(|(_, host)| host)
-            .filter(|_| changes_members);
+        let first_client_host = spec.topology.client_hosts().next().map(|(_, host)| host);
+        let administrator = if changes_members { first_client_host } else { None };
+
         let shared = Rc::new(SharedClientState::new(load, cluster, spec, customers));
         ClusterSimulation {
             topology: spec.topology.clone(),
@@ -155,7 +182,8 @@ impl ClusterSimulation {
             describes_messages: false,
             breakpoint: RefCell::default(),
             end_condition: None,
-            next_evaluation: Cell::new(Some(END_CONDITION_STEP)),
+            has_ended_early: Cell::new(false),
+            next_evaluation: Cell::new(RunLength::default().next_evaluation()),
             next_instant_ns: Cell::new(0),
             nodes: RefCell::default(),
         }
@@ -163,43 +191,60 @@ impl ClusterSimulation {
 
     /// Creates the clients of a site, which all run on its client host.
     fn create_site_clients(&self, site: usize, host: &Host) -> Vec<Client> {
-        let sites = &self.topology.sites;
-        let site_nodes = &sites[site].nodes;
-        let others = || {
-            sites
-                .iter()
-                .filter(|other| other.name != sites[site].name)
-                .flat_map(|other| &other.nodes)
-        };
-        // The first site with clients performs the final reads for sites without clients.
-        let has_clients = |index: usize| sites[index].client_host.is_some() && self.load.clients[index] > 0;
-        let is_first = (0..sites.len()).find(|index| has_clients(*index)) == Some(site);
-        let clientless_nodes = (0..sites.len())
-            .filter(|index| is_first && !has_clients(*index))
-            .flat_map(|index| &sites[index].nodes);
-        let final_read_nodes: Vec<HostId> = site_nodes.iter().chain(clientless_nodes).copied().collect();
-        let client = |local: u32| {
-            let id = self.load.first_client_id(site) + local;
-            let mut nodes = site_nodes.clone();
-            if !nodes.is_empty() {
-                let offset = local as usize % nodes.len();
-                nodes.rotate_left(offset);
-            }
-            nodes.extend(others());
-            let script = match &self.shared.sale {
-                Some(sale) => OperationSource::Sale(sale.subscribe(id)),
-                None => {
-                    OperationSource::Planned(self.load.script.iter().filter(|op| op.client == id).copied().collect())
-                }
-            };
-            let final_read_nodes = if local == 0 {
-                final_read_nodes.clone()
+        let mut clients = Vec::new();
+        for index in 0..self.load.clients[site] {
+            let id = self.load.first_client_id(site) + u32::from(index);
+            let script = self.operation_source(id);
+            let nodes = self.nodes_by_preference(site, index.into());
+            let final_read_nodes = if index == 0 {
+                self.final_read_nodes(site)
             } else {
                 Vec::new()
             };
-            Client::new(id, host.clone(), self.shared.clone(), script, nodes, final_read_nodes)
-        };
-        (0..u32::from(self.load.clients[site])).map(client).collect()
+
+            let client = Client::new(id, host.clone(), self.shared.clone(), script, nodes, final_read_nodes);
+            clients.push(client);
+        }
+        clients
+    }
+
+    fn operation_source(&self, client: u32) -> OperationSource {
+        if let Some(sale) = &self.shared.sale {
+            return OperationSource::Sale(sale.subscribe(client));
+        }
+        let own_operations = self.load.script.iter().filter(|op| op.client == client);
+        OperationSource::Planned(own_operations.copied().collect())
+    }
+
+    /// Returns the nodes of `site`, rotated so that its clients start at different ones, and then all other nodes.
+    fn nodes_by_preference(&self, site: usize, client_index: usize) -> Vec<HostId> {
+        let sites = &self.topology.sites;
+        let mut nodes = sites[site].nodes.clone();
+        if !nodes.is_empty() {
+            let offset = client_index % nodes.len();
+            nodes.rotate_left(offset);
+        }
+
+        for other in sites.iter().filter(|other| other.name != sites[site].name) {
+            nodes.extend(&other.nodes);
+        }
+        nodes
+    }
+
+    /// Returns the nodes through which the first client of `site` reads every key at the end.
+    fn final_read_nodes(&self, site: usize) -> Vec<HostId> {
+        let sites = &self.topology.sites;
+        let mut nodes = sites[site].nodes.clone();
+
+        // The first site with clients performs the final reads for sites without clients.
+        let has_clients = |index: usize| sites[index].client_host.is_some() && self.load.clients[index] > 0;
+        let is_first = (0..sites.len()).find(|index| has_clients(*index)) == Some(site);
+        if is_first {
+            for index in (0..sites.len()).filter(|index| !has_clients(*index)) {
+                nodes.extend(&sites[index].nodes);
+            }
+        }
+        nodes
     }
 
     /// Returns the host that performs the warm-up.
@@ -213,74 +258,40 @@ impl ClusterSimulation {
     /// Returns the task of [`ClusterSimulation::warm_up_host`] that waits until the cluster serves requests.
     ///
     /// # Errors
-    /// The task returns an explanation if that takes longer than `timeout`.
-    pub fn warm_up(&self, host: &Host, timeout: Duration) -> impl Future<Output = Result<(), String>> + use<> {
-        let (shared, is_warmed_up, sim_state) =
-            (self.shared.clone(), self.is_warmed_up.clone(), host.sim_state().clone());
-        let (script, nodes) = (
-            OperationSource::Planned(Default::default()),
-            Vec::from_iter(self.topology.node_ids()),
-        );
-        let mut client = Client::new(0, host.clone(), shared.clone(), script, nodes.clone(), Vec::new());
+    /// The task returns an error if that takes longer than `timeout`.
+    pub fn warm_up(&self, host: &Host, timeout: Duration) -> impl Future<Output = Result<(), WarmUpTimeout>> + use<> {
+        let script = OperationSource::Planned(Default::default());
+        let nodes = self.topology.node_ids().collect();
+        let mut client = Client::new(0, host.clone(), self.shared.clone(), script, nodes, Vec::new());
         client.request_id.session = WARM_UP_SESSION;
-        // A system need not support the kinds of write that the scenario does not use.
-        let uses = |is_kind: fn(&Op) -> bool| self.load.script.iter().any(|scripted| is_kind(&scripted.op));
-        let (has_delete, has_cas) = (
-            uses(|op| matches!(op, Op::Delete { .. })),
-            uses(|op| matches!(op, Op::Cas { .. })),
-        );
+
+        let used_writes = UsedWrites::from_script(&self.load.script);
+        let is_warmed_up = self.is_warmed_up.clone();
         async move {
-            let started = tokio::time::Instant::now();
-            let (result, cluster) = (tokio::time::timeout(timeout, client.warm_up()).await, &shared.cluster);
-            let mut duration = Duration::ZERO;
-            if result.is_ok() {
-                duration = started.elapsed();
-                // On the wall clock, no operation times out before the run's clock has started.
-                if tokio::time::timeout(timeout, client.try_operations(has_delete, has_cas))
-                    .await
-                    .is_ok()
-                {
-                    duration = started.elapsed();
-                }
-            }
-            // An invalid response or a panic is a violation, which the run must report.
-            let has_panic = |events: &[Event]| events.iter().any(|event| event.kind == EventKind::Panic);
-            if result.is_ok()
-                || cluster.invalid_response().is_some()
-                || sim_state.recorder().with_events_since(0, has_panic)
-            {
-                shared.record_warm_up(duration.as_nanos() as u64);
-                is_warmed_up.set(true);
-                return Ok(());
-            }
-            let unready = nodes
-                .iter()
-                .find_map(|node| Some(format!("{node}: {}", cluster.describe_unready(&node.to_string())?)));
-            let problem = unready.unwrap_or_else(|| "no write and read succeeded".to_owned());
-            let seconds = timeout.as_secs();
-            let diagnosis = cluster.describe_unserved().map(|text| text + "\n").unwrap_or_default();
-            let timeout_ms = shared.attempt_timeout.as_millis();
-            Err(format!(
-                "the cluster did not become ready within {seconds} s: {problem}\n{diagnosis}if it is only slow, raise \
-                 `attempt_timeout_ms` from {timeout_ms} in the scenario, or `election_ms` in the system file"
-            ))
+            let duration = warm_up::run(&mut client, used_writes, timeout).await?;
+            client.shared.record_warm_up(duration.as_nanos() as u64);
+            is_warmed_up.set(true);
+            Ok(())
         }
+    }
+
+    /// Returns the simulated time that the cluster may take to become ready.
+    fn warm_up_timeout(&self) -> Duration {
+        let election_timeout = self.shared.properties.election_timeout.unwrap_or_default();
+        let slowest = self.shared.attempt_timeout.max(election_timeout);
+        MIN_WARM_UP_TIMEOUT.max(slowest * WARM_UP_TIMEOUT_FACTOR)
     }
 
     /// Takes what the clients have observed apart from the history. Call this after the run.
     pub fn take_report(&self) -> ClientReport {
-        let (unserving_nodes, invalid_response) = (
-            self.shared.recovery.take_failures(),
-            self.shared.cluster.invalid_response(),
-        );
         ClientReport {
-            unserving_nodes,
+            unserving_nodes: self.shared.recovery.take_failures(),
+            invalid_response: self.shared.cluster.invalid_response(),
             absent_nodes: self.shared.absent_nodes.get(),
             absences: self.shared.absences.take(),
             replaced_nodes: self.shared.replaced_nodes.get(),
             warm_up_exchanges: self.shared.cluster.warm_up_exchanges(),
-            invalid_response,
-            has_ended_early: self.next_evaluation.get().is_none(),
+            has_ended_early: self.has_ended_early.get(),
             warm_up_ns: self.shared.warm_up_ns.get(),
             recovery_ns: self.shared.recovery_ns.get(),
         }
@@ -303,16 +314,21 @@ impl ClusterSimulation {
     /// Stops at the breakpoint if it is due. Returns the time of the next one.
     fn check_breakpoint(&self, now: Duration, sim_state: &SimState) -> Option<Duration> {
         let mut slot = self.breakpoint.borrow_mut();
-        if let Some(breakpoint) = slot.as_mut().filter(|breakpoint| breakpoint.at <= now) {
-            match (breakpoint.inspect)(&Vec::from_iter(self.nodes.borrow().values().cloned())) {
-                Some(next) => breakpoint.at = next,
-                None => {
-                    *slot = None;
-                    sim_state.abort(AbortCause::Cancelled, "the run ended at a breakpoint".into());
-                }
+        let breakpoint = slot.as_mut()?;
+        if breakpoint.at > now {
+            return Some(breakpoint.at);
+        }
+
+        let nodes: Vec<Host> = self.nodes.borrow().values().cloned().collect();
+        let next_stop = (breakpoint.inspect)(&nodes);
+        match next_stop {
+            Some(next) => breakpoint.at = next,
+            None => {
+                *slot = None;
+                sim_state.abort(AbortCause::Cancelled, "the run ended at a breakpoint".into());
             }
         }
-        slot.as_ref().map(|breakpoint| breakpoint.at)
+        next_stop
     }
 
     /// Returns the key-value map of each node that exposes its state.
@@ -322,6 +338,12 @@ impl ClusterSimulation {
             .filter_map(|node| Some((node, self.shared.cluster.node_state(node)?)))
             .collect()
     }
+}
+
+async fn run_client(mut client: Client) {
+    client.run_script().await;
+    client.finish().await;
+    client.shared.mark_finished();
 }
 
 /// Returns the first instant after `now_ns` at which an [`EndCondition`] may be evaluated.
@@ -336,22 +358,19 @@ impl SimWorkload for ClusterSimulation {
         if self.breakpoint.borrow().is_some() {
             self.nodes.borrow_mut().insert(host.id(), host.clone());
         }
+
         let process = self.shared.cluster.node_process(host.clone());
-        let Some(interval_ms) = self
-            .load
-            .leader_read_interval_ms
-            .filter(|_| self.shared.properties.observability == Observability::AppliedLog)
-        else {
+        if self.shared.properties.observability != Observability::AppliedLog {
+            return process;
+        }
+        let Some(interval_ms) = self.load.leader_read_interval_ms else {
             return process;
         };
-        let (keys, until_ns) = (self.load.keys, self.shared.quiet_from_ns);
+
+        let interval = Duration::from_millis(interval_ms);
+        let probe = stale_read_probe::run(host.clone(), self.load.keys, interval, self.shared.quiet_from_ns);
         Box::pin(async move {
-            host.spawn(stale_read_probe::run(
-                host.clone(),
-                keys,
-                Duration::from_millis(interval_ms),
-                until_ns,
-            ));
+            host.spawn(probe);
             process.await;
         })
     }
@@ -366,27 +385,27 @@ impl SimWorkload for ClusterSimulation {
             .site_index(host.id())
             .expect("a client host should belong to a site");
         let clients = self.create_site_clients(site, &host);
-        let administrator = (self.administrator == Some(host.id()))
-            .then(|| membership_admin::run_admin(host.clone(), self.shared.clone()));
+
+        let is_administrator = self.administrator == Some(host.id());
+        let administrator = is_administrator.then(|| membership_admin::run_admin(host.clone(), self.shared.clone()));
         let warms_up = !self.is_warmed_up() && self.warm_up_host() == Some(host.id());
-        let slowest = self
-            .shared
-            .attempt_timeout
-            .max(self.shared.properties.election_timeout.unwrap_or_default());
-        let warm_up = warms_up.then(|| self.warm_up(&host, MIN_WARM_UP_TIMEOUT.max(slowest * WARM_UP_TIMEOUT_FACTOR)));
-        let run = |mut client: Client| async move {
-            client.run_script().await;
-            client.finish().await;
-            client.shared.mark_finished();
-        };
+        let warm_up = warms_up.then(|| self.warm_up(&host, self.warm_up_timeout()));
+
         Box::pin(async move {
             if let Some(warm_up) = warm_up {
-                warm_up
-                    .await
-                    .unwrap_or_else(|reason| host.sim_state().abort_start(reason));
+                let result = warm_up.await;
+                if let Err(error) = result {
+                    host.sim_state().abort_start(error.to_string());
+                }
             }
-            administrator.map(|administrator| host.spawn(administrator));
-            let running: Vec<_> = clients.into_iter().map(|client| host.spawn(run(client))).collect();
+            if let Some(administrator) = administrator {
+                host.spawn(administrator);
+            }
+
+            let mut running = Vec::new();
+            for client in clients {
+                running.push(host.spawn(run_client(client)));
+            }
             for client in running {
                 client.await.expect("a client panic should have ended the run");
             }
@@ -408,23 +427,21 @@ impl SimWorkload for ClusterSimulation {
     fn begin_instant(&self, now: Duration, sim_state: &SimState) -> Option<Duration> {
         let now_ns = now.as_nanos() as u64;
         self.shared.cluster.check_invariants(now_ns);
+
         // The run ends now, even if the clients have not finished.
         if now_ns >= self.shared.quiet_from_ns + self.drain_timeout().as_nanos() as u64 {
             self.shared.cluster.check_final_state(now_ns);
         }
-        let sale = self
-            .shared
-            .sale
-            .as_ref()
-            .and_then(|sale| sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state));
-        let evaluation = self
-            .end_condition
-            .as_ref()
-            .map(|_| Duration::from_nanos(next_instant_ns(now_ns)));
-        sale.into_iter()
-            .chain(evaluation)
-            .chain(self.check_breakpoint(now, sim_state))
-            .min()
+
+        let next_purchase = match &self.shared.sale {
+            Some(sale) => sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state),
+            None => None,
+        };
+        let has_end_condition = self.end_condition.is_some();
+        let next_evaluation = has_end_condition.then(|| Duration::from_nanos(next_instant_ns(now_ns)));
+        let next_stop = self.check_breakpoint(now, sim_state);
+
+        [next_purchase, next_evaluation, next_stop].into_iter().flatten().min()
     }
 
     fn is_done(&self, now_ns: u64) -> bool {
@@ -433,39 +450,36 @@ impl SimWorkload for ClusterSimulation {
         }
         self.next_poll_ns
             .set(now_ns + CONVERGENCE_POLL_INTERVAL.as_nanos() as u64);
+
         let states = self.node_states();
-        let mut states = states.values();
-        let first = states.next();
-        states.all(|state| Some(state) == first) && self.shared.cluster.check_final_state(now_ns)
+        let first = states.values().next();
+        let have_converged = states.values().all(|state| Some(state) == first);
+        have_converged && self.shared.cluster.check_final_state(now_ns)
     }
 
     fn ends_early(&self, progress: &SimProgress<'_>) -> bool {
-        let now_ns = progress.now_ns;
-        let Some(condition) = self
-            .end_condition
-            .as_ref()
-            .filter(|_| now_ns >= self.next_instant_ns.get())
-        else {
+        let Some(condition) = &self.end_condition else {
             return false;
         };
-        self.next_instant_ns.set(next_instant_ns(now_ns));
-        let (count, (step, step_ns)) = (progress.sim_state.recorder().event_count(), END_CONDITION_STEP);
-        if self
-            .next_evaluation
-            .get()
-            .is_some_and(|(next, next_ns)| count >= next || now_ns >= next_ns)
-        {
-            // Each evaluation reads the whole run, so growing intervals keep the total time linear.
-            let next = (count + step.max(count / 4), now_ns + step_ns.max(now_ns / 8));
-            let absences = self.shared.absences.borrow().clone();
+        if progress.now_ns < self.next_instant_ns.get() {
+            return false;
+        }
+        self.next_instant_ns.set(next_instant_ns(progress.now_ns));
+
+        let length = RunLength {
+            events: progress.sim_state.recorder().event_count(),
+            time_ns: progress.now_ns,
+        };
+        if !self.has_ended_early.get() && length.has_reached(self.next_evaluation.get()) {
             let clients = InterimReport {
                 recovery_ns: self.shared.recovery_ns.get(),
-                absences,
+                absences: self.shared.absences.borrow().clone(),
             };
             let is_met = condition(progress, &self.shared.history(), clients);
-            self.next_evaluation.set((!is_met).then_some(next));
+            self.has_ended_early.set(is_met);
+            self.next_evaluation.set(length.next_evaluation());
         }
-        self.next_evaluation.get().is_none()
+        self.has_ended_early.get()
     }
 
     fn drain_timeout(&self) -> Duration {
@@ -481,9 +495,11 @@ impl SimWorkload for ClusterSimulation {
         if properties.exposes_state {
             return Duration::from_nanos(recovery_ns);
         }
+
         if self.shared.all_finished() {
             return Duration::from_nanos(self.shared.final_reads_from_ns + recovery_ns - quiet_from_ns);
         }
+
         // The clients keep their own deadlines, but each may have a last operation in flight for every node.
         let last_operations = *operation_timeout * (self.topology.node_count as u32 + 2);
         Duration::from_nanos(progress_ns.get() - quiet_from_ns + recovery_ns) + last_operations
@@ -491,12 +507,8 @@ impl SimWorkload for ClusterSimulation {
 
     fn finish(&self, recorder: &EventRecorder) -> History {
         for (node, state) in self.node_states() {
-            recorder.record(
-                node,
-                EventKind::Final {
-                    state: digest::compute(&state).0 as u64,
-                },
-            );
+            let state = digest::compute(&state).0 as u64;
+            recorder.record(node, EventKind::Final { state });
         }
         self.shared.take_history()
     }

@@ -14,7 +14,7 @@ use crate::kv::Op;
 use crate::network::sim_network::ClientTraffic;
 use crate::systems::Cluster;
 use crate::systems::client_protocol::ClientReply;
-use crate::trace::{Event, EventKind, HostId, HostSet};
+use crate::trace::{EventKind, HostId, HostSet};
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -49,75 +49,98 @@ pub(super) struct EarlierWrite {
     pub do_all_nodes_acknowledge: bool,
 }
 
+/// The operations that were acknowledged before the first fault, each with the node that did so.
+struct EarlyAcks(Vec<(Op, HostId)>);
+
+impl EarlyAcks {
+    fn new(history: &History, first_fault_ns: u64) -> EarlyAcks {
+        let early = history
+            .operations
+            .iter()
+            .filter(|operation| operation.end_ns <= first_fault_ns);
+        let acks = early.filter_map(|operation| Some((operation.op, operation.acknowledger()?.node)));
+        EarlyAcks(acks.collect())
+    }
+
+    /// Returns the nodes that acknowledged one of the selected operations.
+    fn acknowledgers(&self, is_selected: impl Fn(&Op) -> bool) -> HostSet {
+        let selected = self.0.iter().filter(|(op, _)| is_selected(op));
+        selected.map(|(_, node)| *node).collect()
+    }
+
+    /// Returns `true` if no key was served by more than one node.
+    fn is_sharded(&self) -> bool {
+        let mut owners = BTreeMap::new();
+        for (op, node) in &self.0 {
+            let owner = *owners.entry(op.key()).or_insert(node);
+            if owner != node {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Returns the first write of each kind, in a cluster of `node_count` nodes.
+    fn writes(&self, node_count: usize) -> Vec<EarlierWrite> {
+        // If each key has its own node, the others need not acknowledge the one key that a client writes at the end.
+        let is_sharded = self.is_sharded();
+
+        let mut writes: Vec<EarlierWrite> = Vec::new();
+        for &(example, _) in self.0.iter().filter(|(op, _)| op.is_write()) {
+            let is_same_kind = |op: &Op| discriminant(op) == discriminant(&example);
+            if !writes.iter().any(|known| is_same_kind(&known.example)) {
+                let do_all_nodes_acknowledge = !is_sharded && self.acknowledgers(is_same_kind).len() == node_count;
+                writes.push(EarlierWrite {
+                    example,
+                    do_all_nodes_acknowledge,
+                });
+            }
+        }
+        writes
+    }
+}
+
+impl Baseline {
+    /// Summarizes the run so far, as the client on `host` sees it.
+    fn new(host: &Host, history: &History) -> Baseline {
+        let sim_state = host.sim_state();
+        let nodes = (1..).map(HostId).take_while(|node| sim_state.is_node(*node));
+        let traffic: Vec<ClientTraffic> = nodes.map(|node| sim_state.network().client_traffic(node)).collect();
+        let node_count = traffic.len();
+
+        let first_fault_ns = first_event_ns(host, |kind| matches!(kind, EventKind::FaultStart { .. }));
+        let acks = EarlyAcks::new(history, first_fault_ns.unwrap_or(u64::MAX));
+        let readers = acks.acknowledgers(|op| !op.is_write());
+        let writers = acks.acknowledgers(Op::is_write);
+
+        // An operator's command may have moved all keys away from a node.
+        let may_be_empty = acks.is_sharded() && first_event_ns(host, |kind| *kind == EventKind::CommandStart).is_some();
+        let do_all_nodes_serve = !may_be_empty && readers.union(writers).len() == node_count;
+        let do_all_nodes_read = do_all_nodes_serve && readers.len() == node_count;
+        let has_roles = do_all_nodes_serve && !do_all_nodes_read;
+
+        Baseline {
+            until_ns: host.scenario_ns(),
+            do_all_nodes_read,
+            roles: has_roles.then_some(Roles { readers, writers }),
+            traffic,
+            writes: acks.writes(node_count),
+        }
+    }
+}
+
+/// Returns the time of the first event so far whose kind is wanted.
+fn first_event_ns(host: &Host, is_wanted: fn(&EventKind) -> bool) -> Option<u64> {
+    host.sim_state().recorder().with_events_since(0, |events| {
+        let first = events.iter().find(|event| is_wanted(&event.kind))?;
+        Some(first.t_ns)
+    })
+}
+
 impl NodeRecovery {
     /// Marks the start of the final reads. Only the first call has an effect.
     pub(super) fn begin(&self, host: &Host, history: &History) {
-        self.baseline.get_or_init(|| {
-            let sim_state = host.sim_state();
-            let first_fault_ns = sim_state.recorder().with_events_since(0, |events| {
-                let first = events
-                    .iter()
-                    .find(|event| matches!(event.kind, EventKind::FaultStart { .. }));
-                first.map_or(u64::MAX, |event| event.t_ns)
-            });
-            let early = history
-                .operations
-                .iter()
-                .filter(|operation| operation.end_ns <= first_fault_ns);
-            let nodes = (1..).map(HostId).take_while(|node| sim_state.is_node(*node));
-            let traffic: Vec<ClientTraffic> = nodes.map(|node| sim_state.network().client_traffic(node)).collect();
-            let early: Vec<(Op, HostId)> = early
-                .filter_map(|operation| Some((operation.op, operation.acknowledger()?.node)))
-                .collect();
-            let do_all_acknowledge = |is_selected: &dyn Fn(&Op) -> bool| {
-                let selected = early.iter().filter(|(op, _)| is_selected(op));
-                selected.map(|(_, node)| *node).collect::<HostSet>().len() == traffic.len()
-            };
-            // If each key has its own node, the others need not acknowledge the one key that a client writes at the end.
-            let mut owners = BTreeMap::new();
-            let is_sharded = early
-                .iter()
-                .all(|(op, node)| *owners.entry(op.key()).or_insert(node) == node);
-            let mut writes: Vec<EarlierWrite> = Vec::new();
-            for (example, _) in early.iter().copied().filter(|(op, _)| op.is_write()) {
-                let is_same_kind = |op: &Op| discriminant(op) == discriminant(&example);
-                if !writes.iter().any(|known| is_same_kind(&known.example)) {
-                    let do_all_nodes_acknowledge = !is_sharded && do_all_acknowledge(&is_same_kind);
-                    writes.push(EarlierWrite {
-                        example,
-                        do_all_nodes_acknowledge,
-                    });
-                }
-            }
-            // An operator may have moved all keys away from a node.
-            let is_command = |event: &Event| event.kind == EventKind::CommandStart;
-            let may_be_empty = is_sharded
-                && sim_state
-                    .recorder()
-                    .with_events_since(0, |events| events.iter().any(is_command));
-            let do_all_nodes_serve = !may_be_empty && do_all_acknowledge(&|_| true);
-            let do_all_nodes_read = do_all_nodes_serve && do_all_acknowledge(&|op| !op.is_write());
-
-            let readers = early
-                .iter()
-                .filter(|(op, _)| !op.is_write())
-                .map(|(_, node)| *node)
-                .collect();
-            let writers = early
-                .iter()
-                .filter(|(op, _)| op.is_write())
-                .map(|(_, node)| *node)
-                .collect();
-            let roles = (do_all_nodes_serve && !do_all_nodes_read).then_some(Roles { readers, writers });
-
-            Baseline {
-                until_ns: host.scenario_ns(),
-                do_all_nodes_read,
-                roles,
-                traffic,
-                writes,
-            }
-        });
+        self.baseline.get_or_init(|| Baseline::new(host, history));
     }
 
     /// Explains why `node` does not count as serving yet, or returns `None` if it does.
@@ -128,33 +151,32 @@ impl NodeRecovery {
         cluster: &dyn Cluster,
         attempts: &AttemptLog,
     ) -> Option<String> {
-        let Baseline {
-            until_ns,
-            do_all_nodes_read,
-            traffic,
-            ..
-        } = self.baseline.get()?;
+        let baseline = self.baseline.get()?;
+        if let Some(problem) = cluster.describe_unready(&node.to_string()) {
+            return Some(problem);
+        }
+
         // A client library may send a request to another node than the one that it was given.
-        let has_succeeded = attempts.any_since(*until_ns, |attempt| match attempt.reply {
+        let has_succeeded = attempts.any_since(baseline.until_ns, |attempt| match attempt.reply {
             Some((ClientReply::Ok { acknowledged_by, .. }, _)) => {
-                acknowledged_by == node || attempt.node == node && !do_all_nodes_read
+                acknowledged_by == node || (attempt.node == node && !baseline.do_all_nodes_read)
             }
             _ => false,
         });
-        let (earlier, now) = (
-            traffic[node.index() - 1],
-            client.sim_state().network().client_traffic(node),
-        );
+        if has_succeeded {
+            return None;
+        }
+
+        let earlier = baseline.traffic[node.index() - 1];
+        let now = client.sim_state().network().client_traffic(node);
         let is_silent = earlier.responses > 0 && now.responses == earlier.responses && now.contacts > earlier.contacts;
-        cluster
-            .describe_unready(&node.to_string())
-            .or_else(|| match (has_succeeded, is_silent, do_all_nodes_read) {
-                (false, true, _) => Some("it no longer responds to clients".to_owned()),
-                (false, _, true) => {
-                    Some("it acknowledges no read, although every node acknowledged reads before".to_owned())
-                }
-                _ => None,
-            })
+        if is_silent {
+            Some("it no longer responds to clients".to_owned())
+        } else if baseline.do_all_nodes_read {
+            Some("it acknowledges no read, although every node acknowledged reads before".to_owned())
+        } else {
+            None
+        }
     }
 
     /// Explains why `node` has not resumed its role yet. Returns `None` if it has, or if the nodes had no roles.
@@ -170,10 +192,16 @@ impl NodeRecovery {
             .filter(|operation| operation.start_ns >= baseline.until_ns)
         {
             let is_acknowledger = operation.acknowledger().is_some_and(|by| by.node == node);
-            let is_read = !operation.op.is_write();
-            let has_role = if is_read == was_reader {
+            let is_of_earlier_role = if was_reader {
+                !operation.op.is_write()
+            } else {
+                operation.op.is_write()
+            };
+
+            let has_role = if is_of_earlier_role {
                 is_acknowledger || has_redirected(node, operation, attempts)
             } else {
+                // The node may have exchanged its only role for the other one.
                 is_acknowledger && !had_both_roles
             };
             if has_role {

@@ -82,18 +82,22 @@ impl SharedClientState {
     ) -> SharedClientState {
         let quiet_from_ns = spec.quiet_period_start_ns();
         let properties = cluster.properties();
-        let (all_faults_end, recovery_ns) = (spec.schedule.all_faults_end(), load.recovery_ms * 1_000_000);
+        let all_faults_end = spec.schedule.all_faults_end();
+        let recovery_ns = load.recovery_ms * 1_000_000;
+
         let convergence_ns = match properties.consistency {
             // A request that a partition has delayed can still arrive during the recovery time.
             PromisedConsistency::Eventual { within } if all_faults_end => Some(recovery_ns + within.as_nanos() as u64),
             PromisedConsistency::Eventual { .. } | PromisedConsistency::Linearizable => None,
         };
         let final_reads_from_ns = quiet_from_ns + convergence_ns.unwrap_or(0);
+
         let failover = load
             .failover_ms
             .map(Duration::from_millis)
             .or(properties.election_timeout);
         let first_id = |client: u32| Cell::new(load.first_free_id() + client * IDS_PER_CLIENT);
+
         SharedClientState {
             cluster,
             properties,
@@ -131,10 +135,14 @@ impl SharedClientState {
     /// Returns the ID for an unscripted operation of `client`. A client that has used up its range, for example to drain
     /// a queue, continues in a shared one.
     pub(crate) fn allocate_id(&self, client: u32) -> u32 {
-        let (own, shared) = (&self.next_ids[client as usize], &self.next_ids[self.clients as usize]);
+        let own = &self.next_ids[client as usize];
+        let shared = &self.next_ids[self.clients as usize];
         let is_used_up = own.get() + 1 == self.first_free_id + (client + 1) * IDS_PER_CLIENT;
         let next = if is_used_up { shared } else { own };
-        next.replace(next.get() + 1)
+
+        let id = next.get();
+        next.set(id + 1);
+        id
     }
 
     /// Records the duration of the warm-up, and gives a system that starts slowly more time to recover.

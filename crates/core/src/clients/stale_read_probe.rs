@@ -23,16 +23,21 @@ pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until_ns:
     let recorder = host.sim_state().recorder();
     // Use a new session after each restart.
     let session = FIRST_SESSION + (u64::from(host.id().0) << 40) + host.now_ns() / 1_000_000;
-    let (mut sequence, mut interval) = (0, MIN_INTERVAL);
+    let mut sequence = 0;
+    let mut interval = MIN_INTERVAL;
+
     while host.now_ns() < until_ns {
         host.sleep(interval).await;
         if !recorder.is_leader(host.id()) {
             interval = MIN_INTERVAL;
             continue;
         }
+
         sequence += 1;
-        let (request_id, key) = (RequestId { session, sequence }, Key(sequence as u32 % keys.max(1)));
+        let request_id = RequestId { session, sequence };
+        let key = Key(sequence as u32 % keys.max(1));
         host.record(EventKind::LocalRead { request_id, key });
+
         let request = ClientRequest {
             command: Command {
                 request_id,
@@ -42,7 +47,9 @@ pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until_ns:
         let payload = encode(&request);
         // The response is ignored, because the trace records what the node acknowledges.
         let transport = host.transport();
-        drop(tokio::time::timeout(max_interval * 4, transport.call_local(MessageKind::Request, payload)).await);
+        let call = transport.call_local(MessageKind::Request, payload);
+        let _ = tokio::time::timeout(max_interval * 4, call).await;
+
         interval = (interval * 2).min(max_interval);
     }
 }

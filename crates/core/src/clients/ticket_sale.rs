@@ -71,15 +71,17 @@ impl SaleDispatcher {
     pub(crate) fn dispatch_due(&self, now: Duration, quiet_from_ns: u64, sim_state: &SimState) -> Option<Duration> {
         // If a process crashes, this method is called again for the same instant. Poll the customers only on the first
         // call, because a replay dispatches all of an instant's purchases on that call.
-        let is_first = self.last_poll.replace(Some(now)) != Some(now);
-        let customers = self.customers.as_ref().filter(|_| is_first);
-        let purchases = customers
-            .map(|customers| customers.poll_purchases(now, sim_state))
-            .unwrap_or_default();
+        let previous_poll = self.last_poll.replace(Some(now));
+        let purchases = match &self.customers {
+            Some(customers) if previous_poll != Some(now) => customers.poll_purchases(now, sim_state),
+            _ => Vec::new(),
+        };
+
         if now.as_nanos() as u64 >= quiet_from_ns {
             self.senders.borrow_mut().clear();
             return None;
         }
+
         let at_us = now.as_micros() as u64;
         for (client, key) in purchases {
             let id = self.dispatched.borrow().len() as u32 + 1;
@@ -88,21 +90,18 @@ impl SaleDispatcher {
         while let Some(op) = self.next_due(at_us) {
             self.dispatch(op);
         }
-        let planned = self.planned.borrow().front().map(|op| Duration::from_micros(op.at_us));
+
         if self.customers.is_some() {
             Some(now + POLL_INTERVAL)
         } else {
-            planned
+            self.planned.borrow().front().map(|op| Duration::from_micros(op.at_us))
         }
     }
 
     /// Notifies the interactive customers if `operation` is one of their purchases.
     pub(crate) fn on_completed(&self, operation: &Operation) {
-        if let Some(customers) = self
-            .customers
-            .as_ref()
-            .filter(|_| self.dispatched.borrow().len() >= operation.id as usize)
-        {
+        let is_purchase = operation.id as usize <= self.dispatched.borrow().len();
+        if is_purchase && let Some(customers) = &self.customers {
             customers.on_purchase_completed(operation);
         }
     }

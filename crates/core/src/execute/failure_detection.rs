@@ -18,20 +18,31 @@ const RECOVERY_DIVISOR: u64 = 4;
 /// Returns the condition that a process, an assertion or a response has failed, or that the history of a key-value store
 /// is not linearizable. The checks of the trace and of other models run only at the end.
 pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
-    let (spec, cluster, is_key_value) = (plan.spec.clone(), target.cluster.clone(), target.checker.is_none());
+    let spec = plan.spec.clone();
+    let cluster = target.cluster.clone();
+    let is_key_value = target.checker.is_none();
     let quiet_from_ns = spec.quiet_period_start_ns();
+
     Box::new(move |progress, history, clients| {
+        if cluster.invalid_response().is_some() {
+            return true;
+        }
+        // After the faults, an assertion on the final state may still come to hold.
+        if progress.now_ns < quiet_from_ns && cluster.failed_assertion().is_some() {
+            return true;
+        }
+        if has_failed_process(progress, &spec, history, &clients) {
+            return true;
+        }
+        if !is_key_value || is_linearizable(history) {
+            return false;
+        }
+
+        // The run has failed, but it goes on for a while if further reads may show that a write is lost.
         let reads_until_ns = quiet_from_ns + clients.recovery_ns / RECOVERY_DIVISOR;
-        let settle_ns = clients.recovery_ns / RECOVERY_ELECTION_TIMEOUTS;
-        let is_history_final = || {
-            progress.now_ns >= reads_until_ns
-                || !may_have_lost_write(history, progress.now_ns.saturating_sub(settle_ns))
-        };
-        cluster.invalid_response().is_some()
-            // An assertion on the final state may still come to hold.
-            || progress.now_ns < quiet_from_ns && cluster.failed_assertion().is_some()
-            || has_failed_process(progress, &spec, history, &clients)
-            || is_key_value && !is_linearizable(history) && is_history_final()
+        let election_ns = clients.recovery_ns / RECOVERY_ELECTION_TIMEOUTS;
+        let settled_ns = progress.now_ns.saturating_sub(election_ns);
+        progress.now_ns >= reads_until_ns || !may_have_lost_write(history, settled_ns)
     })
 }
 
@@ -42,9 +53,13 @@ fn has_failed_process(
     clients: &InterimReport,
 ) -> bool {
     let output = progress.process_output();
-    if output.panics.is_empty() && output.exits.is_empty() {
-        return output.assertions.failure.is_some();
+    if output.assertions.failure.is_some() {
+        return true;
     }
+    if output.panics.is_empty() && output.exits.is_empty() {
+        return false;
+    }
+
     let spec = SimulationSpec {
         schedule: output.schedule.clone(),
         ..spec.clone()
@@ -61,8 +76,7 @@ fn has_failed_process(
         recovery_ns: clients.recovery_ns,
     };
 
-    output.assertions.failure.is_some()
-        || process_failures::check_panics(&output, &output.panics).is_some()
+    process_failures::check_panics(&output, &output.panics).is_some()
         || process_failures::check_exits(&causes).is_some()
 }
 

@@ -6,7 +6,7 @@ use crate::clients::{Breakpoint, ClusterSimulation, EndCondition, InteractiveCus
 use crate::run::{CompletedRun, ErrorClass, RunError, RunOptions, RunPlan, RunTarget, System};
 use crate::scenario::RunSpec;
 use crate::sim::{SimulationError, SimulatorKind, simulate_while};
-use crate::systems::ExecutorRequirement;
+use crate::systems::{ExecutorRequirement, SystemProperties};
 use crate::verdict::{checks, process_failures};
 use std::rc::Rc;
 
@@ -48,10 +48,10 @@ pub fn execute_with_hooks(
     let mut run = simulate_and_check(spec, &system.instantiate(&spec.settings), options, hooks)?;
 
     // The files of a simulated process are known exactly.
-    if !run.inputs.has_processes() {
-        run.inputs
-            .programs
-            .extend(system.program().iter().flat_map(|program| program.inputs.clone()));
+    if !run.inputs.has_processes()
+        && let Some(program) = system.program()
+    {
+        run.inputs.programs.extend(program.inputs.clone());
     }
     Ok(run)
 }
@@ -69,33 +69,22 @@ fn simulate_and_check(
     spec: &RunSpec,
     target: &RunTarget,
     options: &RunOptions,
-    RunHooks {
-        should_continue,
-        end_condition,
-        customers,
-        breakpoint,
-    }: RunHooks<'_>,
+    hooks: RunHooks<'_>,
 ) -> Result<CompletedRun, RunError> {
     let cluster = &target.cluster;
-    let properties = cluster.properties();
+    let mut plan = plan_for_system(spec, &cluster.properties());
 
-    let mut plan = RunPlan::new(spec);
-    if properties.executor == ExecutorRequirement::Fast {
-        plan.spec.simulator = SimulatorKind::Fast;
-    }
-    plan.extend_recovery(properties.election_timeout);
-
-    let is_interactive = customers.is_some();
-    let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster.clone(), customers);
+    let is_interactive = hooks.customers.is_some();
+    let mut clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster.clone(), hooks.customers);
     clients.describes_messages = options.describes_messages;
-    clients.breakpoint = breakpoint.into();
-    clients.end_condition = end_condition.or_else(|| {
-        spec.ends_on_failure
-            .then(|| failure_detection::has_failed(&plan, target))
-    });
+    clients.breakpoint = hooks.breakpoint.into();
+    clients.end_condition = hooks.end_condition;
+    if spec.ends_on_failure && clients.end_condition.is_none() {
+        clients.end_condition = Some(failure_detection::has_failed(&plan, target));
+    }
     let clients = Rc::new(clients);
 
-    let keep_running = || should_continue.is_none_or(|hook| hook()) && cluster.external_failure().is_none();
+    let keep_running = || hooks.should_continue.is_none_or(|hook| hook()) && cluster.external_failure().is_none();
     let simulated = simulate_while(&plan.spec, &clients, &keep_running);
 
     if is_interactive {
@@ -116,9 +105,18 @@ fn simulate_and_check(
     let run = checks::check_run(spec, target, plan, (output, history, report), options)?;
 
     check_external_failure(target)?;
-    process_failures::check_blame(&run.outcome.violations, &refused_calls)
-        .map_err(|reason| RunError::new(ErrorClass::SimulatorLimit, reason))?;
+    process_failures::check_blame(&run.outcome.violations, &refused_calls)?;
     Ok(CompletedRun { attempts, ..run })
+}
+
+/// Returns the plan of `spec`, with the simulator and the time to recover that the system needs.
+fn plan_for_system(spec: &RunSpec, properties: &SystemProperties) -> RunPlan {
+    let mut plan = RunPlan::new(spec);
+    if properties.executor == ExecutorRequirement::Fast {
+        plan.spec.simulator = SimulatorKind::Fast;
+    }
+    plan.extend_recovery(properties.election_timeout);
+    plan
 }
 
 fn check_external_failure(target: &RunTarget) -> Result<(), RunError> {

@@ -31,33 +31,28 @@ pub(crate) fn count_coverage_points(
     trace: &Trace,
     history: &History,
 ) -> BTreeMap<CoveragePoint, u64> {
-    let mut tracker = CoverageTracker {
-        world: spec,
-        active: spec
-            .initial_fault_state()
-            .expect("the schedule was validated before the run"),
-        spans: fault_spans(trace),
-        nodes: vec![NodeState::default(); trace.nodes + 1],
-        candidates: BTreeMap::new(),
-        counts: CoveragePoint::ALL.iter().map(|point| (*point, 0)).collect(),
-    };
+    let mut tracker = CoverageTracker::new(spec, trace);
     let has_roles = trace
         .events
         .iter()
         .any(|event| matches!(event.kind, EventKind::Role { .. }));
     let mut client_coverage = ClientCoverage::new(trace.nodes, history);
+
     for event in &trace.events {
-        // A crash ends the leadership that it counts for.
-        let crashed_leader = client_coverage.leader().filter(|_| event.kind == EventKind::Crash);
+        let earlier_leader = client_coverage.leader();
         client_coverage.observe(event);
+
         if !has_roles {
-            let leader = client_coverage.leader().or(crashed_leader);
-            (1u16..)
-                .zip(&mut tracker.nodes[1..])
-                .for_each(|(id, node)| node.is_leader = leader == Some(HostId(id)));
+            let mut leader = client_coverage.leader();
+            // A crash ends a leadership, but must still count as the crash of a leader.
+            if event.kind == EventKind::Crash {
+                leader = leader.or(earlier_leader);
+            }
+            tracker.set_only_leader(leader);
         }
         tracker.observe(event);
     }
+
     tracker.counts.extend(client_coverage.into_counts());
     tracker.counts
 }
@@ -74,11 +69,18 @@ struct NodeState {
     has_used_disk: bool,
     is_powered_off: bool,
     /// The latest configuration in the node's log.
-    members: Option<(HostSet, HostSet)>,
+    members: Option<Configuration>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Configuration {
+    voters: HostSet,
+    /// The second set of voters, which is empty unless the configuration is joint.
+    joint: HostSet,
 }
 
 struct CoverageTracker<'a> {
-    world: &'a SimulationSpec,
+    spec: &'a SimulationSpec,
     active: ActiveFaults,
     spans: BTreeMap<usize, FaultSpan>,
     nodes: Vec<NodeState>,
@@ -86,7 +88,26 @@ struct CoverageTracker<'a> {
     counts: BTreeMap<CoveragePoint, u64>,
 }
 
-impl CoverageTracker<'_> {
+impl<'a> CoverageTracker<'a> {
+    fn new(spec: &'a SimulationSpec, trace: &Trace) -> CoverageTracker<'a> {
+        CoverageTracker {
+            spec,
+            active: spec
+                .initial_fault_state()
+                .expect("the schedule was validated before the run"),
+            spans: fault_spans(trace),
+            nodes: vec![NodeState::default(); trace.nodes + 1],
+            candidates: BTreeMap::new(),
+            counts: CoveragePoint::ALL.iter().map(|point| (*point, 0)).collect(),
+        }
+    }
+
+    fn set_only_leader(&mut self, leader: Option<HostId>) {
+        for (id, node) in self.node_ids().zip(&mut self.nodes[1..]) {
+            node.is_leader = leader == Some(id);
+        }
+    }
+
     fn hit(&mut self, point: CoveragePoint) {
         *self.counts.entry(point).or_default() += 1;
     }
@@ -104,13 +125,13 @@ impl CoverageTracker<'_> {
     fn has_partition(&self) -> bool {
         self.active
             .active_indices()
-            .any(|fault| self.world.schedule.faults[fault as usize].kind.is_partition())
+            .any(|fault| self.spec.schedule.faults[fault as usize].kind.is_partition())
     }
 
     fn is_joint(&self) -> bool {
         self.nodes
             .iter()
-            .any(|node| node.members.is_some_and(|(_, joint)| !joint.is_empty()))
+            .any(|node| node.members.is_some_and(|members| !members.joint.is_empty()))
     }
 
     /// Returns `true` if `host` is partitioned from a majority in at least one direction.
@@ -139,7 +160,7 @@ impl CoverageTracker<'_> {
     }
 
     fn on_fault_started(&mut self, fault: u32) {
-        let kind = &self.world.schedule.faults[fault as usize].kind;
+        let kind = &self.spec.schedule.faults[fault as usize].kind;
         if kind.is_partition() {
             let mid_commit = |host: &HostId| {
                 let node = &self.nodes[host.index()];
@@ -149,6 +170,7 @@ impl CoverageTracker<'_> {
             self.hit_if(occurred, CoveragePoint::LeaderPartitionedMidCommit);
             self.hit_if(self.is_joint(), CoveragePoint::JointConfigDuringPartition);
         }
+
         if matches!(kind, FaultKind::Clock { .. }) {
             let is_skewed = |host: HostId| self.active.clock_state(host) != Default::default();
             let occurred = self
@@ -160,9 +182,11 @@ impl CoverageTracker<'_> {
 
     fn on_power_off(&mut self, index: usize, lost_writes: u32) {
         self.hit_if(lost_writes > 0, CoveragePoint::PowerLostBeforeSync);
+
         let node = &mut self.nodes[index];
         node.has_used_disk |= lost_writes > 0;
         node.is_powered_off = node.has_used_disk;
+
         let off = self.nodes.iter().filter(|node| node.is_powered_off).count();
         let majority = self.node_ids().count() / 2 + 1;
         self.hit_if(
@@ -171,24 +195,54 @@ impl CoverageTracker<'_> {
         );
     }
 
+    fn on_role(&mut self, host: HostId, role: Role, term: u64, scope: KeyScope) {
+        if role == Role::Candidate {
+            let candidates = self.candidates.entry(term).or_default();
+            let is_new = candidates.insert(host);
+            let is_second = is_new && candidates.len() == 2;
+            self.hit_if(is_second, CoveragePoint::SplitVote);
+        }
+
+        let index = host.index();
+        let leads_scope = |node: &NodeState| node.is_leader && node.scope == Some(scope);
+        if role == Role::Leader && !leads_scope(&self.nodes[index]) {
+            self.hit_if(self.nodes.iter().any(leads_scope), CoveragePoint::TwoLeadersAtOnce);
+            self.nodes[index].scope = Some(scope);
+
+            let receiving = self.nodes.iter().any(|node| node.is_receiving_snapshot);
+            self.hit_if(receiving, CoveragePoint::ElectionDuringSnapshotInstall);
+        }
+        self.nodes[index].is_leader = role == Role::Leader;
+    }
+
+    fn on_snapshot_installed(&mut self, host: HostId) {
+        self.nodes[host.index()].is_receiving_snapshot = false;
+        self.hit(CoveragePoint::SnapshotInstalled);
+
+        let newest = self
+            .nodes
+            .iter()
+            .filter(|node| node.is_leader)
+            .find_map(|node| node.members);
+        let is_learner = newest.is_some_and(|members| !members.voters.union(members.joint).contains(host));
+        self.hit_if(is_learner, CoveragePoint::LearnerBySnapshot);
+    }
+
+    fn on_members(&mut self, index: usize, members: Configuration) {
+        let before = self.nodes[index].members.replace(members);
+        let changed = before.is_some_and(|before| before != members);
+        self.hit_if(changed && self.nodes[index].is_leader, CoveragePoint::MembersChanged);
+
+        self.hit_if(
+            !members.joint.is_empty() && self.has_partition(),
+            CoveragePoint::JointConfigDuringPartition,
+        );
+    }
+
     fn observe_node(&mut self, event: &Event) {
         let index = event.host.index();
         match event.kind {
-            EventKind::Role { role, term, scope } => {
-                if role == Role::Candidate {
-                    let candidates = self.candidates.entry(term).or_default();
-                    let is_second = candidates.insert(event.host) && candidates.len() == 2;
-                    self.hit_if(is_second, CoveragePoint::SplitVote);
-                }
-                let leads_scope = |node: &NodeState| node.is_leader && node.scope == Some(scope);
-                if role == Role::Leader && !leads_scope(&self.nodes[index]) {
-                    self.hit_if(self.nodes.iter().any(leads_scope), CoveragePoint::TwoLeadersAtOnce);
-                    self.nodes[index].scope = Some(scope);
-                    let receiving = self.nodes.iter().any(|node| node.is_receiving_snapshot);
-                    self.hit_if(receiving, CoveragePoint::ElectionDuringSnapshotInstall);
-                }
-                self.nodes[index].is_leader = role == Role::Leader;
-            }
+            EventKind::Role { role, term, scope } => self.on_role(event.host, role, term, scope),
             EventKind::Append { at: position, .. } => self.nodes[index].last_index = position.index,
             EventKind::Commit { upto } => self.nodes[index].commit_index = upto.index,
             EventKind::Truncate { from } => {
@@ -199,34 +253,17 @@ impl CoverageTracker<'_> {
                 class: MessageKind::InstallSnapshot,
                 ..
             } => self.nodes[index].is_receiving_snapshot = true,
-            EventKind::SnapshotInstalled { .. } => {
-                self.nodes[index].is_receiving_snapshot = false;
-                self.hit(CoveragePoint::SnapshotInstalled);
-                let newest = self
-                    .nodes
-                    .iter()
-                    .filter(|node| node.is_leader)
-                    .find_map(|node| node.members);
-                let is_learner = newest.is_some_and(|(voters, joint)| !voters.union(joint).contains(event.host));
-                self.hit_if(is_learner, CoveragePoint::LearnerBySnapshot);
-            }
+            EventKind::SnapshotInstalled { .. } => self.on_snapshot_installed(event.host),
             EventKind::Sync { .. } => self.nodes[index].has_used_disk = true,
             EventKind::Start => self.nodes[index].is_powered_off = false,
             EventKind::PowerOff { lost } => self.on_power_off(index, lost),
             EventKind::Crash => {
                 self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderCrashed);
-                (self.nodes[index].is_leader, self.nodes[index].is_receiving_snapshot) = (false, false);
+                self.nodes[index].is_leader = false;
+                self.nodes[index].is_receiving_snapshot = false;
             }
             EventKind::Pause => self.hit_if(self.nodes[index].is_leader, CoveragePoint::LeaderPaused),
-            EventKind::Members { voters, joint, .. } => {
-                let before = self.nodes[index].members.replace((voters, joint));
-                let changed = before.is_some_and(|before| before != (voters, joint));
-                self.hit_if(changed && self.nodes[index].is_leader, CoveragePoint::MembersChanged);
-                self.hit_if(
-                    !joint.is_empty() && self.has_partition(),
-                    CoveragePoint::JointConfigDuringPartition,
-                );
-            }
+            EventKind::Members { voters, joint, .. } => self.on_members(index, Configuration { voters, joint }),
             _ => {}
         }
     }

@@ -19,27 +19,30 @@ pub(crate) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
     for event in &trace.events {
         match event.kind {
             EventKind::FaultStart { fault, resolved } => {
-                spans.insert(
-                    fault as usize,
-                    FaultSpan {
-                        from_ns: event.t_ns,
-                        until_ns: u64::MAX,
-                        role_holders: resolved.into(),
-                    },
-                );
+                let span = FaultSpan {
+                    from_ns: event.t_ns,
+                    until_ns: u64::MAX,
+                    role_holders: resolved.into(),
+                };
+                spans.insert(fault as usize, span);
             }
             EventKind::FollowerResolved { fault, follower } => {
-                _ = spans
-                    .entry(fault as usize)
-                    .and_modify(|span| span.role_holders.follower = Some(follower))
+                if let Some(span) = spans.get_mut(&(fault as usize)) {
+                    span.role_holders.follower = Some(follower);
+                }
             }
             EventKind::FaultEnd { fault } => {
-                _ = spans
-                    .entry(fault as usize)
-                    .and_modify(|span| span.until_ns = event.t_ns)
+                if let Some(span) = spans.get_mut(&(fault as usize)) {
+                    span.until_ns = event.t_ns;
+                }
             }
             _ => {}
         }
     }
     spans
+}
+
+/// Returns the nodes that held the roles when `fault` started, or none if it did not start.
+pub(crate) fn role_holders(spans: &BTreeMap<usize, FaultSpan>, fault: usize) -> RoleHolders {
+    spans.get(&fault).map(|span| span.role_holders).unwrap_or_default()
 }

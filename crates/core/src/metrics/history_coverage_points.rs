@@ -10,60 +10,74 @@ use std::collections::{BTreeMap, BTreeSet};
 /// acknowledged write. In a system where every node acknowledges writes, no node is idle for this long.
 const DEPOSED_AFTER_NS: u64 = 250_000_000;
 
+/// An act of a node as the leader: the acknowledgement of a write, or a claim of the role.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LeaderAction {
+    at_ns: u64,
+    node: HostId,
+}
+
+/// A request or a response. The segments of one message are equal.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ClientMessage {
+    at_ns: u64,
+    node: HostId,
+    client: HostId,
+}
+
 /// Tracks the client-visible state of the nodes while a trace is scanned.
+#[derive(Default)]
 pub(crate) struct ClientCoverage {
     nodes: usize,
-    /// The time and node of each acknowledged write that has not been processed yet, latest first.
-    writes: Vec<(u64, HostId)>,
-    /// The time and node of the last acknowledged write, or of the last leadership claim if the system reports roles.
-    last_leader: Option<(u64, HostId)>,
+    /// The acknowledged writes that have not been processed yet, latest first.
+    writes: Vec<LeaderAction>,
+    /// The last acknowledged write, or the last leadership claim if the system reports roles.
+    last_leader: Option<LeaderAction>,
     reports_roles: bool,
     /// Deposed leaders that have not heard from another node since.
     stale_leaders: BTreeSet<HostId>,
     /// The (node, client host) pairs with a pending request.
     pending: BTreeSet<(HostId, HostId)>,
-    /// The send time, recipient and sender of each response in flight.
-    in_flight: BTreeMap<MessageId, (u64, HostId, HostId)>,
+    /// The responses in flight.
+    in_flight: BTreeMap<MessageId, ClientMessage>,
     /// Requests to stale leaders. A request that arrives in several segments counts once.
-    stale_requests: BTreeSet<(u64, HostId, HostId)>,
+    stale_requests: BTreeSet<ClientMessage>,
     counts: BTreeMap<CoveragePoint, u64>,
 }
 
 impl ClientCoverage {
     pub(crate) fn new(nodes: usize, history: &History) -> ClientCoverage {
-        let writes = history
-            .operations
-            .iter()
-            .filter(|operation| operation.is_acknowledged_write());
-        let writes = writes.filter_map(|write| Some((write.end_ns, write.acknowledger()?.node)));
-        let mut writes: Vec<(u64, HostId)> = writes.collect();
+        let mut writes = Vec::new();
+        for operation in &history.operations {
+            if operation.is_acknowledged_write()
+                && let Some(by) = operation.acknowledger()
+            {
+                writes.push(LeaderAction {
+                    at_ns: operation.end_ns,
+                    node: by.node,
+                });
+            }
+        }
         writes.sort_unstable_by(|left, right| right.cmp(left));
-        let (stale_leaders, pending, in_flight, stale_requests, counts) = Default::default();
-        let (last_leader, reports_roles) = (None, false);
+
         ClientCoverage {
             nodes,
             writes,
-            last_leader,
-            reports_roles,
-            stale_leaders,
-            pending,
-            in_flight,
-            stale_requests,
-            counts,
+            ..ClientCoverage::default()
         }
     }
 
     /// Returns the current leader, or `None` if it is unknown or has crashed. The leader is taken from the roles that
     /// nodes report, or else inferred from acknowledgements.
     pub(crate) fn leader(&self) -> Option<HostId> {
-        self.last_leader.map(|(_, node)| node)
+        self.last_leader.map(|last| last.node)
     }
 
     /// Returns the hit counts. Call this only after the last event, because until then it is not known which responses
     /// were never read.
     pub(crate) fn into_counts(mut self) -> BTreeMap<CoveragePoint, u64> {
         // A response in several segments counts once.
-        let unread: BTreeSet<(u64, HostId, HostId)> = self.in_flight.values().copied().collect();
+        let unread: BTreeSet<ClientMessage> = self.in_flight.values().copied().collect();
         self.counts
             .insert(CoveragePoint::ResponseAfterTimeout, unread.len() as u64);
         self.counts
@@ -79,60 +93,75 @@ impl ClientCoverage {
         (1..=self.nodes).contains(&host.index())
     }
 
+    /// Processes the writes that were acknowledged up to the time of `event`, and then the event.
     pub(crate) fn observe(&mut self, event: &Event) {
-        while let Some(write) = self.writes.pop_if(|(end_ns, _)| *end_ns <= event.t_ns) {
+        let at_ns = event.t_ns;
+        while let Some(write) = self.writes.pop_if(|write| write.at_ns <= at_ns) {
             if !self.reports_roles {
                 self.set_leader(write, DEPOSED_AFTER_NS);
             }
         }
+
         let host = event.host;
         match event.kind {
             EventKind::Role { role: Role::Leader, .. } => {
                 self.reports_roles = true;
-                self.set_leader((event.t_ns, host), 0);
+                self.set_leader(LeaderAction { at_ns, node: host }, 0);
             }
             EventKind::Deliver { from, .. } if self.is_node(host) && self.is_node(from) => {
                 self.stale_leaders.remove(&host);
             }
-            EventKind::Deliver { from, .. } if self.is_node(host) => {
-                self.pending.insert((host, from));
-                if self.stale_leaders.contains(&host) {
-                    self.stale_requests.insert((event.t_ns, host, from));
-                }
-            }
+            EventKind::Deliver { from, .. } if self.is_node(host) => self.on_request(at_ns, host, from),
             EventKind::Send {
                 to, message, payload, ..
             } if self.is_node(host) && !self.is_node(to) => {
                 self.pending.remove(&(host, to));
                 // The end of a stream is not a response.
                 if payload != rng::hash_bytes(0, &[]) {
-                    self.in_flight.insert(message, (event.t_ns, to, host));
+                    self.on_response(message, at_ns, host, to);
                 }
             }
             EventKind::Deliver { message, .. } | EventKind::Drop { message, .. } => {
                 self.in_flight.remove(&message);
             }
-            EventKind::Crash => {
-                if self.pending.iter().any(|(node, _)| *node == host) {
-                    self.record_hit(CoveragePoint::CrashWithRequestInFlight);
-                }
-                self.pending.retain(|(node, _)| *node != host);
-                self.stale_leaders.remove(&host);
-                self.last_leader.take_if(|(_, node)| *node == host);
-            }
+            EventKind::Crash => self.on_crash(host),
             _ => {}
         }
     }
 
-    /// Records that `node` is the leader. The previous leader is deposed if it has been idle for at least `idle_ns`.
-    fn set_leader(&mut self, (at_ns, node): (u64, HostId), idle_ns: u64) {
-        self.stale_leaders.remove(&node);
-        let before = self.last_leader.replace((at_ns, node));
-        let replaced = before.filter(|(last_ns, previous)| *previous != node && last_ns + idle_ns <= at_ns);
-        if let Some((_, replaced)) = replaced {
-            self.stale_leaders.insert(replaced);
+    fn on_request(&mut self, at_ns: u64, node: HostId, client: HostId) {
+        self.pending.insert((node, client));
+        if self.stale_leaders.contains(&node) {
+            self.stale_requests.insert(ClientMessage { at_ns, node, client });
+        }
+    }
+
+    fn on_response(&mut self, message: MessageId, at_ns: u64, node: HostId, client: HostId) {
+        self.in_flight.insert(message, ClientMessage { at_ns, node, client });
+    }
+
+    fn on_crash(&mut self, host: HostId) {
+        if self.pending.iter().any(|(node, _)| *node == host) {
+            self.record_hit(CoveragePoint::CrashWithRequestInFlight);
+        }
+
+        self.pending.retain(|(node, _)| *node != host);
+        self.stale_leaders.remove(&host);
+        self.last_leader.take_if(|last| last.node == host);
+    }
+
+    /// Records that a node has acted as the leader. The previous one is deposed if it has been idle for at least `idle_ns`.
+    fn set_leader(&mut self, action: LeaderAction, idle_ns: u64) {
+        self.stale_leaders.remove(&action.node);
+
+        if let Some(previous) = self.last_leader
+            && previous.node != action.node
+            && previous.at_ns + idle_ns <= action.at_ns
+        {
+            self.stale_leaders.insert(previous.node);
             self.record_hit(CoveragePoint::LeaderReplaced);
         }
+        self.last_leader = Some(action);
     }
 }
 
@@ -142,6 +171,7 @@ mod tests {
     use crate::history::{Acknowledger, Operation, OperationStatus};
     use crate::kv::{Key, Op, Response};
     use crate::trace::{KeyScope, MessageKind};
+    use CoveragePoint::{CrashWithRequestInFlight, LeaderReplaced, RequestToDeposedLeader, ResponseAfterTimeout};
 
     const CLIENT: HostId = HostId(3);
 
@@ -150,23 +180,23 @@ mod tests {
             node: HostId(node),
             term: 0,
         });
-        let (op, status) = (
-            Op::Put {
-                key: Key(0),
-                value: end_ms,
-            },
-            OperationStatus::Ok {
-                outcome: Response::Done,
-                by,
-            },
-        );
+        let op = Op::Put {
+            key: Key(0),
+            value: end_ms,
+        };
+        let status = OperationStatus::Ok {
+            outcome: Response::Done,
+            by,
+        };
+
         Operation {
             id: end_ms as u32,
             ..Operation::new(0, op, 0..end_ms * 1_000_000, status)
         }
     }
 
-    fn counts(writes: &[(u64, u16)], events: &[(u64, HostId, EventKind)]) -> Vec<u64> {
+    /// Returns each coverage point as often as it is hit. Writes and events start with their time in milliseconds.
+    fn hits(writes: &[(u64, u16)], events: &[(u64, HostId, EventKind)]) -> Vec<CoveragePoint> {
         let operations = writes.iter().map(|(end_ms, node)| write(*end_ms, *node)).collect();
         let mut tracker = ClientCoverage::new(2, &History { operations });
         for (seq, (ms, host, kind)) in (0..).zip(events) {
@@ -177,17 +207,9 @@ mod tests {
                 kind: *kind,
             });
         }
-        let counts = tracker.into_counts();
-        let count = |point| counts.get(&point).copied().unwrap_or(0);
-        use CoveragePoint::{CrashWithRequestInFlight, LeaderReplaced, RequestToDeposedLeader, ResponseAfterTimeout};
-        [
-            LeaderReplaced,
-            RequestToDeposedLeader,
-            CrashWithRequestInFlight,
-            ResponseAfterTimeout,
-        ]
-        .map(count)
-        .to_vec()
+
+        let counts = tracker.into_counts().into_iter();
+        counts.flat_map(|(point, count)| vec![point; count as usize]).collect()
     }
 
     fn message(host: HostId, number: u32) -> MessageId {
@@ -214,16 +236,21 @@ mod tests {
 
     #[test]
     fn deposed_leader_is_stale_until_it_hears_from_another_node() {
-        let [n1, n2] = [HostId(1), HostId(2)];
+        let n1 = HostId(1);
+        let n2 = HostId(2);
         let events = [
             (600, n1, delivery(CLIENT)),
             (700, n1, delivery(n2)),
             (800, n1, delivery(CLIENT)),
         ];
-        assert_eq!(counts(&[(100, 1), (500, 2)], &events), [1, 1, 0, 0]);
+
         assert_eq!(
-            counts(&[(100, 1), (200, 2), (300, 1), (500, 2)], &events),
-            [0, 0, 0, 0],
+            hits(&[(100, 1), (500, 2)], &events),
+            [LeaderReplaced, RequestToDeposedLeader]
+        );
+        assert_eq!(
+            hits(&[(100, 1), (200, 2), (300, 1), (500, 2)], &events),
+            [],
             "every node acknowledges writes"
         );
     }
@@ -231,38 +258,33 @@ mod tests {
     #[test]
     fn reported_roles_take_precedence_over_acknowledgements() {
         let claims = |ms, node| {
-            (
-                ms,
-                HostId(node),
-                EventKind::Role {
-                    role: Role::Leader,
-                    scope: KeyScope::All,
-                    term: ms,
-                },
-            )
+            let role = EventKind::Role {
+                role: Role::Leader,
+                scope: KeyScope::All,
+                term: ms,
+            };
+            (ms, HostId(node), role)
         };
         let forwarded = [(100, 1), (500, 2), (900, 1), (1300, 2)];
+
         assert_eq!(
-            counts(&forwarded, &[claims(1, 1), claims(1400, 1)]),
-            [0, 0, 0, 0],
+            hits(&forwarded, &[claims(1, 1), claims(1400, 1)]),
+            [],
             "a follower that forwards responses is not a leader"
         );
-        assert_eq!(counts(&forwarded, &[claims(1, 1), claims(2, 2)]), [1, 0, 0, 0]);
+        assert_eq!(hits(&forwarded, &[claims(1, 1), claims(2, 2)]), [LeaderReplaced]);
     }
 
     #[test]
     fn requests_are_pending_until_response_and_responses_in_flight_until_read() {
         let node = HostId(1);
-        let (request, response, delivered) = (
-            (1, node, delivery(CLIENT)),
-            (2, node, send(CLIENT, node)),
-            (3, CLIENT, delivery(node)),
-        );
-        assert_eq!(counts(&[], &[request, (2, node, EventKind::Crash)]), [0, 0, 1, 0]);
-        assert_eq!(
-            counts(&[], &[request, response, delivered, (4, node, EventKind::Crash)]),
-            [0, 0, 0, 0]
-        );
-        assert_eq!(counts(&[], &[request, response]), [0, 0, 0, 1]);
+        let request = (1, node, delivery(CLIENT));
+        let response = (2, node, send(CLIENT, node));
+        let delivered = (3, CLIENT, delivery(node));
+        let crash_at = |ms| (ms, node, EventKind::Crash);
+
+        assert_eq!(hits(&[], &[request, crash_at(2)]), [CrashWithRequestInFlight]);
+        assert_eq!(hits(&[], &[request, response, delivered, crash_at(4)]), []);
+        assert_eq!(hits(&[], &[request, response]), [ResponseAfterTimeout]);
     }
 }

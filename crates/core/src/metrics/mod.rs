@@ -10,7 +10,7 @@ pub(crate) mod write_outages;
 use crate::fault::schedule::{FaultKind, FaultSchedule};
 use crate::history::History;
 use crate::plan::RunPlan;
-use crate::scenario::RunSettings;
+use crate::scenario::{RunSettings, ScriptedOp};
 use crate::trace::{EventKind, HostId, MessageId, MessageKind, Trace};
 use crate::verdict::outcome::{OperationCounts, RunCounters, SiteAvailability};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,37 +18,35 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Counts message, link and process events.
 pub(crate) fn count_events(trace: &Trace, schedule: &FaultSchedule) -> RunCounters {
     let mut counters = RunCounters::default();
-    // The highest frame number delivered on each directed link, and the delivery count of each frame.
-    let mut newest: BTreeMap<(HostId, HostId), u32> = BTreeMap::new();
-    let mut delivery_counts: Vec<Vec<u8>> = vec![Vec::new(); trace.names.len()];
+    let mut deliveries = DeliveryTracker::new(trace.names.len());
     // Hosts that have lost power, but whose resulting crash event has not been seen yet.
     let mut without_power = BTreeSet::new();
+
     for event in &trace.events {
         match event.kind {
             EventKind::Send { class, .. } => {
                 counters.messages_sent += 1;
-                counters.segments_sent += u64::from(class == MessageKind::Segment);
+                if class == MessageKind::Segment {
+                    counters.segments_sent += 1;
+                }
             }
             EventKind::Drop { .. } => counters.messages_dropped += 1,
-            EventKind::Deliver { from, message, .. } => {
-                let newest = newest.entry((from, event.host)).or_default();
-                counters.messages_reordered += u64::from(message.number < *newest);
-                *newest = message.number.max(*newest);
-                counters.messages_duplicated += u64::from(count_delivery(&mut delivery_counts, message) == 2);
+            EventKind::Deliver { from, message, .. } => deliveries.count(from, event.host, message, &mut counters),
+            EventKind::Crash => {
+                let is_power_loss = without_power.remove(&event.host);
+                if !is_power_loss {
+                    counters.crashes += 1;
+                }
             }
-            EventKind::Crash if without_power.remove(&event.host) => {}
-            EventKind::Crash => counters.crashes += 1,
             EventKind::PowerOff { .. } => {
                 without_power.insert(event.host);
                 counters.power_losses += 1;
             }
             EventKind::Pause => counters.pauses += 1,
             EventKind::FaultStart { fault, .. } => {
-                let kind = schedule.faults.get(fault as usize).map(|fault| &fault.kind);
-                counters.crashes += u64::from(matches!(kind, Some(FaultKind::CrashProcess(_))));
-                counters.pauses += u64::from(matches!(kind, Some(FaultKind::PauseProcess(_))));
-                counters.partitions += u64::from(kind.is_some_and(FaultKind::is_partition));
-                counters.one_way_partitions += u64::from(kind.is_some_and(FaultKind::is_one_way_partition));
+                if let Some(fault) = schedule.faults.get(fault as usize) {
+                    count_fault(&fault.kind, &mut counters);
+                }
             }
             _ => {}
         }
@@ -56,15 +54,56 @@ pub(crate) fn count_events(trace: &Trace, schedule: &FaultSchedule) -> RunCounte
     counters
 }
 
-/// Records a delivery of `message` and returns its total number of deliveries.
-fn count_delivery(delivery_counts: &mut [Vec<u8>], message: MessageId) -> u8 {
-    let counts = &mut delivery_counts[message.host.index()];
-    let index = message.number as usize;
-    if counts.len() <= index {
-        counts.resize(index + 1, 0);
+/// Counts a fault of one of the kinds that have no event of their own.
+fn count_fault(kind: &FaultKind, counters: &mut RunCounters) {
+    match kind {
+        FaultKind::CrashProcess(_) => counters.crashes += 1,
+        FaultKind::PauseProcess(_) => counters.pauses += 1,
+        _ => {}
     }
-    counts[index] = counts[index].saturating_add(1);
-    counts[index]
+    if kind.is_partition() {
+        counters.partitions += 1;
+    }
+    if kind.is_one_way_partition() {
+        counters.one_way_partitions += 1;
+    }
+}
+
+/// Detects reordered and duplicated messages.
+struct DeliveryTracker {
+    /// The highest message number delivered on each directed link.
+    newest: BTreeMap<(HostId, HostId), u32>,
+    /// The number of deliveries of each message, by sender and message number.
+    deliveries: Vec<Vec<u8>>,
+}
+
+impl DeliveryTracker {
+    fn new(hosts: usize) -> DeliveryTracker {
+        DeliveryTracker {
+            newest: BTreeMap::new(),
+            deliveries: vec![Vec::new(); hosts],
+        }
+    }
+
+    /// Records a delivery, and counts it if a later message has overtaken it or if it is the second of `message`.
+    fn count(&mut self, from: HostId, to: HostId, message: MessageId, counters: &mut RunCounters) {
+        let newest = self.newest.entry((from, to)).or_default();
+        if message.number < *newest {
+            counters.messages_reordered += 1;
+        } else {
+            *newest = message.number;
+        }
+
+        let counts = &mut self.deliveries[message.host.index()];
+        let index = message.number as usize;
+        if counts.len() <= index {
+            counts.resize(index + 1, 0);
+        }
+        counts[index] = counts[index].saturating_add(1);
+        if counts[index] == 2 {
+            counters.messages_duplicated += 1;
+        }
+    }
 }
 
 /// Computes availability for each site and period.
@@ -85,54 +124,95 @@ pub(crate) fn availability(
     ended_early_ns: Option<u64>,
 ) -> Vec<SiteAvailability> {
     let observed_ns = ended_early_ns.unwrap_or(u64::MAX);
-    let (end_ns, timeline) = (plan.spec.duration_ms * 1_000_000, plan.spec.timeline());
-    let mut periods = vec![("run", 0, None)];
-    if let Some(first_ns) = timeline.first_start_ns() {
-        let until_ns = timeline.last_end_ns().unwrap_or(end_ns);
-        periods.push(("faults", first_ns, Some(until_ns)));
-        periods.push((
-            "settled",
-            first_ns + 3 * settings.timing.election_max_ms * 1_000_000,
-            Some(until_ns),
-        ));
-    }
-    let sites = settings.client_sites();
-    let acked_ns: BTreeMap<u32, u64> = history
-        .operations
-        .iter()
-        .filter(|operation| operation.outcome().is_some())
-        .map(|operation| (operation.id, operation.end_ns))
-        .collect();
+    let end_ns = plan.spec.duration_ms * 1_000_000;
+    let periods = periods(settings, plan, end_ns);
+    let client_sites = settings.client_sites();
+    let results = OperationResults::new(plan, history, observed_ns);
+
     let mut rows = Vec::new();
-    for (site, spec) in settings.sites.iter().enumerate().filter(|(_, site)| site.clients > 0) {
-        for (during, from_ns, until_ns) in &periods {
-            let window = *from_ns..until_ns.unwrap_or(u64::MAX);
-            let offered = plan
-                .load
-                .script
-                .iter()
-                .filter(|op| sites.get(op.client as usize) == Some(&site) && window.contains(&(op.at_us * 1000)));
-            let mut served = OperationCounts::default();
-            for op in offered {
-                let deadline_ns = op.at_us * 1000 + plan.load.operation_timeout_ms * 1_000_000;
-                *match acked_ns.get(&op.id) {
-                    Some(ns) if *ns <= deadline_ns.min(window.end) => &mut served.served_in_time,
-                    Some(_) => &mut served.late,
-                    None if deadline_ns > observed_ns => continue,
-                    None => &mut served.unserved,
-                } += 1;
-                served.offered += 1;
-            }
+    for (index, site) in settings.sites.iter().enumerate().filter(|(_, site)| site.clients > 0) {
+        let is_at_site = |op: &&ScriptedOp| client_sites.get(op.client as usize) == Some(&index);
+        for period in &periods {
             rows.push(SiteAvailability {
-                site: spec.name.clone(),
-                during: (*during).to_owned(),
-                from_ms: observed_ns.min(*from_ns) / 1_000_000,
-                until_ms: observed_ns.min(until_ns.unwrap_or(end_ns)) / 1_000_000,
-                served,
+                site: site.name.clone(),
+                during: period.name.to_owned(),
+                from_ms: observed_ns.min(period.from_ns) / 1_000_000,
+                until_ms: observed_ns.min(period.until_ns.unwrap_or(end_ns)) / 1_000_000,
+                served: results.count(plan.load.script.iter().filter(is_at_site), period),
             });
         }
     }
     rows
+}
+
+/// A part of a run for which availability is reported.
+struct Period {
+    name: &'static str,
+    from_ns: u64,
+    /// `None` for the whole run, in which an operation may also be served after the end of the script.
+    until_ns: Option<u64>,
+}
+
+/// Returns the periods of a run whose script ends at `end_ns`.
+fn periods(settings: &RunSettings, plan: &RunPlan, end_ns: u64) -> Vec<Period> {
+    let period = |name, from_ns, until_ns| Period {
+        name,
+        from_ns,
+        until_ns,
+    };
+    let mut periods = vec![period("run", 0, None)];
+
+    let timeline = plan.spec.timeline();
+    if let Some(first_ns) = timeline.first_start_ns() {
+        let until_ns = timeline.last_end_ns().unwrap_or(end_ns);
+        let settled_ns = first_ns + 3 * settings.timing.election_max_ms * 1_000_000;
+        periods.push(period("faults", first_ns, Some(until_ns)));
+        periods.push(period("settled", settled_ns, Some(until_ns)));
+    }
+    periods
+}
+
+/// What is needed to decide whether an operation was served in time.
+struct OperationResults {
+    /// The time of each acknowledgement, by operation ID.
+    acked_ns: BTreeMap<u32, u64>,
+    timeout_ns: u64,
+    /// The time at which the run ended early, or `u64::MAX`.
+    observed_ns: u64,
+}
+
+impl OperationResults {
+    fn new(plan: &RunPlan, history: &History, observed_ns: u64) -> OperationResults {
+        let acked_ns = history
+            .operations
+            .iter()
+            .filter(|operation| operation.outcome().is_some())
+            .map(|operation| (operation.id, operation.end_ns))
+            .collect();
+        OperationResults {
+            acked_ns,
+            timeout_ns: plan.load.operation_timeout_ms * 1_000_000,
+            observed_ns,
+        }
+    }
+
+    /// Counts the results of those `operations` that are scheduled in `period`.
+    fn count<'a>(&self, operations: impl Iterator<Item = &'a ScriptedOp>, period: &Period) -> OperationCounts {
+        let window = period.from_ns..period.until_ns.unwrap_or(u64::MAX);
+
+        let mut counts = OperationCounts::default();
+        for op in operations.filter(|op| window.contains(&(op.at_us * 1000))) {
+            let deadline_ns = op.at_us * 1000 + self.timeout_ns;
+            match self.acked_ns.get(&op.id) {
+                Some(ns) if *ns <= deadline_ns.min(window.end) => counts.served_in_time += 1,
+                Some(_) => counts.late += 1,
+                None if deadline_ns > self.observed_ns => continue,
+                None => counts.unserved += 1,
+            }
+            counts.offered += 1;
+        }
+        counts
+    }
 }
 
 #[cfg(test)]
@@ -141,44 +221,50 @@ mod tests {
     use crate::history::{Operation, OperationStatus};
     use crate::kv::Response;
 
+    /// Adds up the counts of all sites in one period.
+    fn total(rows: &[SiteAvailability], during: &str) -> OperationCounts {
+        let mut all = OperationCounts::default();
+        for row in rows.iter().filter(|row| row.during == during) {
+            all += row.served;
+        }
+        all
+    }
+
     #[test]
     fn operations_after_an_early_end_are_not_offered() {
         let scenario = crate::scenario::load("split-brain").unwrap();
         let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
         let ended_ms = 8000;
+
         let rows = availability(
             &scenario.settings,
             &plan,
             &History::default(),
             Some(ended_ms * 1_000_000),
         );
+
         let expired = plan
             .load
             .script
             .iter()
             .filter(|op| op.at_us <= (ended_ms - plan.load.operation_timeout_ms) * 1000);
-        let offered: u64 = rows
-            .iter()
-            .filter(|row| row.during == "run")
-            .map(|row| row.served.offered)
-            .sum();
-        assert!(offered > 0 && offered == expired.count() as u64, "{offered}");
-        assert!(
-            rows.iter()
-                .all(|row| row.from_ms <= row.until_ms && row.until_ms == ended_ms),
-            "{rows:?}"
-        );
+        let offered = total(&rows, "run").offered;
+        assert!(offered > 0);
+        assert_eq!(offered, expired.count() as u64);
+
+        for row in &rows {
+            assert!(row.from_ms <= row.until_ms, "{row:?}");
+            assert_eq!(row.until_ms, ended_ms);
+        }
     }
 
-    #[test]
-    fn offered_operations_are_in_time_late_or_unserved() {
-        let scenario = crate::scenario::load("split-brain").unwrap();
-        let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
-        let script = &plan.load.script;
+    /// Returns a history in which the remainder of an operation's ID by 4 selects its result: exactly on time, one
+    /// nanosecond late, unknown outcome, or never sent.
+    fn history_with_four_cases(plan: &RunPlan) -> History {
         let deadline_ns = plan.load.operation_timeout_ms * 1_000_000;
+
         let mut history = History::default();
-        // Cycle through four cases: exactly on time, one nanosecond late, unknown outcome, and never sent.
-        for op in script.iter().filter(|op| op.id % 4 != 3) {
+        for op in plan.load.script.iter().filter(|op| op.id % 4 != 3) {
             let planned_ns = op.at_us * 1000;
             let status = match op.id % 4 {
                 2 => OperationStatus::Info,
@@ -193,35 +279,40 @@ mod tests {
                 ..Operation::new(op.id, op.op, planned_ns..end_ns, status)
             });
         }
-        let rows = availability(&scenario.settings, &plan, &history, None);
-        let sum = |during: &str| {
-            let mut all = OperationCounts::default();
-            rows.iter()
-                .filter(|row| row.during == during)
-                .for_each(|row| all += row.served);
-            all
-        };
+        history
+    }
+
+    #[test]
+    fn offered_operations_are_in_time_late_or_unserved() {
+        let scenario = crate::scenario::load("split-brain").unwrap();
+        let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
+        let script = &plan.load.script;
+
+        let rows = availability(&scenario.settings, &plan, &history_with_four_cases(&plan), None);
+
         let count_with_remainder = |rest: u32| script.iter().filter(|op| op.id % 4 == rest).count() as u64;
-        let run = sum("run");
-        assert_eq!(
-            (run.offered, run.served_in_time, run.late),
-            (script.len() as u64, count_with_remainder(0), count_with_remainder(1))
-        );
+        let run = total(&rows, "run");
+        assert_eq!(run.offered, script.len() as u64);
+        assert_eq!(run.served_in_time, count_with_remainder(0));
+        assert_eq!(run.late, count_with_remainder(1));
         assert_eq!(run.unserved, count_with_remainder(2) + count_with_remainder(3));
+
         for during in ["faults", "settled"] {
             let OperationCounts {
                 offered,
                 served_in_time,
                 late,
                 unserved,
-            } = sum(during);
+            } = total(&rows, during);
             assert_eq!(offered, served_in_time + late + unserved, "{during}");
+            assert!(served_in_time > 0, "{during}");
+
             // An operation acknowledged only after the partition does not count as served during it.
-            assert!(
-                late > served_in_time / 2 && served_in_time > 0 && late > offered / 4,
-                "{during}: {late}"
-            );
+            assert!(late > served_in_time / 2, "{during}: {late}");
+            assert!(late > offered / 4, "{during}: {late}");
         }
-        assert_eq!((rows[1].from_ms, rows[1].until_ms), (6000, 18_000));
+
+        assert_eq!(rows[1].from_ms, 6000);
+        assert_eq!(rows[1].until_ms, 18_000);
     }
 }

@@ -11,14 +11,31 @@ use crate::run::CompletedRun;
 use crate::trace::{Event, EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeMap;
 
+/// The sending of a request or a response.
+struct SentMessage {
+    t_ns: u64,
+    sender: HostId,
+    /// The request that a response answers.
+    cause: Option<MessageId>,
+}
+
+/// A request and its response.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Exchange {
+    client: HostId,
+    /// The node that received the request.
+    receiver: HostId,
+    sent_ns: u64,
+    arrived_ns: u64,
+    responded_ns: u64,
+}
+
 /// An index of the message and command times in a trace.
 #[derive(Default)]
 struct TraceIndex {
-    /// The send time and sender of each request and response. For a response, the entry also holds the ID of the
-    /// request.
-    sent: BTreeMap<MessageId, (u64, HostId, Option<MessageId>)>,
-    /// The time and host of each message's first delivery.
-    arrived: BTreeMap<MessageId, (u64, HostId)>,
+    sent: BTreeMap<MessageId, SentMessage>,
+    /// The time of each message's first delivery.
+    arrived: BTreeMap<MessageId, u64>,
     /// The responses delivered to each host at each instant.
     responses: BTreeMap<(HostId, u64), Vec<MessageId>>,
     /// The time at which each command became durable in each node's log. Similarly, `applied` holds the time at which
@@ -30,55 +47,75 @@ struct TraceIndex {
 impl TraceIndex {
     fn from_events(events: &[Event]) -> TraceIndex {
         let mut index = TraceIndex::default();
-        for Event { t_ns, host, kind, .. } in events {
-            match kind {
-                EventKind::Send {
-                    message,
-                    class: MessageKind::Request | MessageKind::RequestReply,
-                    cause,
-                    ..
-                } => {
-                    index.sent.insert(*message, (*t_ns, *host, *cause));
-                }
-                EventKind::Deliver { message, class, .. } => {
-                    index.arrived.entry(*message).or_insert((*t_ns, *host));
-                    if *class == MessageKind::RequestReply {
-                        index.responses.entry((*host, *t_ns)).or_default().push(*message);
-                    }
-                }
-                EventKind::Append {
-                    command: Some(request_id),
-                    ..
-                } => {
-                    index.appended.entry((*host, *request_id)).or_insert(*t_ns);
-                }
-                EventKind::Apply { request_id, .. } => {
-                    index.applied.entry((*host, *request_id)).or_insert(*t_ns);
-                }
-                _ => {}
-            }
+        for event in events {
+            index.add(event);
         }
         index
     }
 
-    /// Finds the request and response that completed an operation acknowledged by `node`. Returns the node that
-    /// received the request and three times: when the request was sent, when it arrived, and when the response was
-    /// sent.
-    fn find_exchange(&self, operation: &Operation, client: HostId, node: HostId) -> Option<(HostId, [u64; 3])> {
-        let candidates = self.responses.get(&(client, operation.end_ns))?.iter();
-        let found = candidates.filter_map(|response| {
-            let (responded_ns, by, cause) = self.sent.get(response)?;
-            let (sent_ns, from, _) = self.sent.get(&(*cause)?)?;
-            let (arrived_ns, _) = self.arrived.get(&(*cause)?)?;
-            let matches = *from == client && *sent_ns >= operation.start_ns;
-            matches.then_some((*by, [*sent_ns, *arrived_ns, *responded_ns]))
-        });
-        // The request may have gone to another node, which forwarded it.
-        let (direct, forwarded): (Vec<_>, Vec<_>) = found.partition(|(by, _)| *by == node);
-        let found = if direct.is_empty() { forwarded } else { direct };
+    fn add(&mut self, event: &Event) {
+        let Event { t_ns, host, .. } = *event;
+
+        match event.kind {
+            EventKind::Send {
+                message,
+                class: MessageKind::Request | MessageKind::RequestReply,
+                cause,
+                ..
+            } => {
+                let sender = host;
+                self.sent.insert(message, SentMessage { t_ns, sender, cause });
+            }
+            EventKind::Deliver { message, class, .. } => {
+                self.arrived.entry(message).or_insert(t_ns);
+                if class == MessageKind::RequestReply {
+                    self.responses.entry((host, t_ns)).or_default().push(message);
+                }
+            }
+            EventKind::Append {
+                command: Some(request_id),
+                ..
+            } => {
+                self.appended.entry((host, request_id)).or_insert(t_ns);
+            }
+            EventKind::Apply { request_id, .. } => {
+                self.applied.entry((host, request_id)).or_insert(t_ns);
+            }
+            _ => {}
+        }
+    }
+
+    /// Finds the request and response that completed an operation acknowledged by `node`.
+    fn find_exchange(&self, operation: &Operation, client: HostId, node: HostId) -> Option<Exchange> {
+        let responses = self.responses.get(&(client, operation.end_ns))?;
+        let mut found: Vec<Exchange> = responses
+            .iter()
+            .filter_map(|response| self.exchange_of(*response))
+            .filter(|exchange| exchange.client == client && exchange.sent_ns >= operation.start_ns)
+            .collect();
+
+        // Prefer a request to `node` itself. Otherwise, another node has forwarded it.
+        if found.iter().any(|exchange| exchange.receiver == node) {
+            found.retain(|exchange| exchange.receiver == node);
+        }
+
         // Give up if several requests with different times match.
         let first = *found.first()?;
         found.iter().all(|other| *other == first).then_some(first)
+    }
+
+    fn exchange_of(&self, response: MessageId) -> Option<Exchange> {
+        let response = self.sent.get(&response)?;
+        let request_id = response.cause?;
+        let request = self.sent.get(&request_id)?;
+
+        Some(Exchange {
+            client: request.sender,
+            receiver: response.sender,
+            sent_ns: request.t_ns,
+            arrived_ns: *self.arrived.get(&request_id)?,
+            responded_ns: response.t_ns,
+        })
     }
 }
 
@@ -104,6 +141,7 @@ fn client_hosts(run: &CompletedRun) -> BTreeMap<u32, HostId> {
     run.trace.events.iter().filter_map(invoked).collect()
 }
 
+/// Divides the time from the scheduled start of `operation` to its end into spans. `client` is the host that invoked it.
 fn build_timeline(
     run: &CompletedRun,
     index: &TraceIndex,
@@ -114,60 +152,72 @@ fn build_timeline(
     // An operation that was in flight when the run ended has no end time.
     let ended_ns = (operation.end_ns < u64::MAX).then_some(operation.end_ns);
     let until_ns = ended_ns.unwrap_or(operation.start_ns);
+
     let farthest_ns = run.plan.spec.latency_ns.iter().copied().max().unwrap_or_default();
     let mut builder = SpanBuilder {
         at_ns: operation.planned_ns,
         longest_ns: 4 * farthest_ns,
         spans: Vec::new(),
     };
-    builder.push(
-        operation.start_ns,
-        SpanKind::Queueing,
-        "queued behind the client's previous operation".into(),
-    );
-    let node = operation.acknowledger().map(|by| by.node);
-    if let Some((client, node)) = client.zip(node)
-        && let Some((by, [sent_ns, arrived_ns, responded_ns])) = index.find_exchange(operation, client, node)
+    let queued = "queued behind the client's previous operation";
+    builder.push(operation.start_ns, SpanKind::Queueing, queued.into());
+
+    if let Some(client) = client
+        && let Some(acknowledger) = operation.acknowledger()
+        && let Some(exchange) = index.find_exchange(operation, client, acknowledger.node)
     {
-        let name = run.trace.name(by);
-        builder.push(
-            sent_ns,
-            SpanKind::Lost,
-            "earlier attempts that were refused or timed out".into(),
-        );
-        builder.push(arrived_ns, SpanKind::Distance, format!("request to {name}"));
-        if by != node {
-            builder.push_exchange(responded_ns, format!("{name} forwards to {}", run.trace.name(node)));
+        let name = run.trace.name(exchange.receiver);
+        let earlier = "earlier attempts that were refused or timed out";
+        builder.push(exchange.sent_ns, SpanKind::Lost, earlier.into());
+        builder.push(exchange.arrived_ns, SpanKind::Distance, format!("request to {name}"));
+
+        if exchange.receiver == acknowledger.node {
+            push_processing(&mut builder, index, &exchange, operation.request_id, name);
+        } else {
+            let leader = run.trace.name(acknowledger.node);
+            builder.push_exchange(exchange.responded_ns, format!("{name} forwards to {leader}"));
         }
-        let time_in = |times: &BTreeMap<(HostId, RequestId), u64>| {
-            times
-                .get(&(node, operation.request_id))
-                .copied()
-                .filter(|t_ns| (arrived_ns..=responded_ns).contains(t_ns))
-        };
-        if let Some(appended_ns) = time_in(&index.appended) {
-            builder.push(appended_ns, SpanKind::Processing, format!("{name} appends to its log"));
-        }
-        if let Some(applied_ns) = time_in(&index.applied) {
-            builder.push_exchange(applied_ns, format!("{name} waits for replication"));
-            builder.push(
-                responded_ns,
-                SpanKind::Processing,
-                format!("{name} processes the request"),
-            );
-        }
-        builder.push_exchange(responded_ns, format!("{name} waits for confirmation from other nodes"));
         builder.push(until_ns, SpanKind::Distance, format!("response from {name}"));
-    }
-    if is_served {
+    } else if is_served {
         builder.push_exchange(until_ns, "attempts and responses".into());
+    } else {
+        let failed = "attempts that were refused or timed out";
+        builder.push(until_ns, SpanKind::Lost, failed.into());
     }
-    builder.push(
-        until_ns,
-        SpanKind::Lost,
-        "attempts that were refused or timed out".into(),
-    );
+
     RequestTimeline::new(operation.planned_ns, ended_ns, is_served, builder.spans)
+}
+
+/// Adds the spans between the arrival of a request at the node `name`, which acknowledged it, and the response.
+fn push_processing(
+    builder: &mut SpanBuilder,
+    index: &TraceIndex,
+    exchange: &Exchange,
+    request_id: RequestId,
+    name: &str,
+) {
+    let responded_ns = exchange.responded_ns;
+    let at_node = exchange.arrived_ns..=responded_ns;
+    let command = (exchange.receiver, request_id);
+
+    if let Some(&appended_ns) = index.appended.get(&command)
+        && at_node.contains(&appended_ns)
+    {
+        builder.push(appended_ns, SpanKind::Processing, format!("{name} appends to its log"));
+    }
+
+    if let Some(&applied_ns) = index.applied.get(&command)
+        && at_node.contains(&applied_ns)
+    {
+        builder.push_exchange(applied_ns, format!("{name} waits for replication"));
+        builder.push(
+            responded_ns,
+            SpanKind::Processing,
+            format!("{name} processes the request"),
+        );
+    } else {
+        builder.push_exchange(responded_ns, format!("{name} waits for confirmation from other nodes"));
+    }
 }
 
 /// Builds a sequence of contiguous spans.

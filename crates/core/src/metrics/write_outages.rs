@@ -7,41 +7,45 @@
 //! Time counts towards an outage only while a client is waiting for a write. Concurrent faults each report the same
 //! outage.
 
-use super::fault_spans::{FaultSpan, fault_spans};
+use super::fault_spans::fault_spans;
 use crate::fault::schedule::{FaultSchedule, Origin};
 use crate::history::History;
 use crate::trace::Trace;
 use crate::verdict::outcome::WriteOutage;
+use std::ops::Range;
 
 /// Returns the outage for each fault that started, in schedule order.
 pub(crate) fn measure_outages(schedule: &FaultSchedule, trace: &Trace, history: &History) -> Vec<WriteOutage> {
     let writes = WriteTimes::from_history(history);
     let spans = fault_spans(trace);
-    let outage = |(fault, span): (&usize, &FaultSpan)| {
+
+    let mut outages = Vec::new();
+    for (index, span) in &spans {
+        let fault = &schedule.faults[*index];
+        // A fault of the background lasts for most of the run, and would repeat the outages of the others.
+        if fault.origin == Origin::Background {
+            continue;
+        }
+
         let next_ns = spans
             .values()
             .map(|next| next.from_ns)
             .filter(|next_ns| *next_ns >= span.until_ns)
             .min();
-        WriteOutage {
-            fault: schedule.faults[*fault].kind.id(),
+        outages.push(WriteOutage {
+            fault: fault.kind.id(),
             from_ms: span.from_ns / 1_000_000,
             during_ms: writes.longest_outage_ns(span.from_ns, span.until_ns) / 1_000_000,
             after_ms: writes.longest_outage_ns(span.until_ns, next_ns.unwrap_or(u64::MAX)) / 1_000_000,
-        }
-    };
-    // A fault of the background lasts for most of the run, and would repeat the outages of the others.
-    spans
-        .iter()
-        .filter(|(fault, _)| schedule.faults[**fault].origin != Origin::Background)
-        .map(outage)
-        .collect()
+        });
+    }
+    outages
 }
 
 /// The invocation and acknowledgement times of writes, in nanoseconds.
 struct WriteTimes {
     /// The start and end time of each write.
-    waits: Vec<(u64, u64)>,
+    waits: Vec<Range<u64>>,
     /// The acknowledgement times, in ascending order.
     acks: Vec<u64>,
 }
@@ -53,9 +57,7 @@ impl WriteTimes {
         let mut acks: Vec<u64> = acknowledged.map(|operation| operation.end_ns).collect();
         acks.sort_unstable();
         WriteTimes {
-            waits: writes()
-                .map(|operation| (operation.start_ns, operation.end_ns))
-                .collect(),
+            waits: writes().map(|operation| operation.start_ns..operation.end_ns).collect(),
             acks,
         }
     }
@@ -64,31 +66,35 @@ impl WriteTimes {
     /// acknowledged.
     fn longest_outage_ns(&self, from_ns: u64, until_ns: u64) -> u64 {
         // A client may have been waiting from the last acknowledgement until the end of the run.
-        let last_ns = self
-            .waits
-            .iter()
-            .map(|(start_ns, end_ns)| if *end_ns == u64::MAX { *start_ns } else { *end_ns })
-            .max();
-        let until_ns = until_ns.min(last_ns.unwrap_or(0));
+        let until_ns = until_ns.min(self.last_known_ns());
         let within = self
             .acks
             .iter()
             .copied()
             .filter(|ack_ns| (from_ns..until_ns).contains(ack_ns));
-        let (mut longest_ns, mut since_ns) = (0, from_ns);
+
+        let mut longest_ns = 0;
+        let mut since_ns = from_ns;
         for ack_ns in within.chain([until_ns]) {
-            if ack_ns.saturating_sub(since_ns) > longest_ns {
-                let waiting = self
-                    .waits
-                    .iter()
-                    .filter(|(_, end_ns)| *end_ns > since_ns)
-                    .map(|(start_ns, _)| *start_ns);
-                let waited_ns = waiting.min().unwrap_or(u64::MAX).max(since_ns);
-                longest_ns = longest_ns.max(ack_ns.saturating_sub(waited_ns));
+            let may_be_longest = ack_ns.saturating_sub(since_ns) > longest_ns;
+            if may_be_longest && let Some(waiting_ns) = self.first_waiting_ns(since_ns) {
+                longest_ns = longest_ns.max(ack_ns.saturating_sub(waiting_ns));
             }
             since_ns = ack_ns;
         }
         longest_ns
+    }
+
+    /// Returns the last time at which a write started or ended.
+    fn last_known_ns(&self) -> u64 {
+        let last_ns = |wait: &Range<u64>| if wait.end == u64::MAX { wait.start } else { wait.end };
+        self.waits.iter().map(last_ns).max().unwrap_or(0)
+    }
+
+    /// Returns the first time from `since_ns` on at which a client was waiting for a write.
+    fn first_waiting_ns(&self, since_ns: u64) -> Option<u64> {
+        let unfinished = self.waits.iter().filter(|wait| wait.end > since_ns);
+        unfinished.map(|wait| wait.start.max(since_ns)).min()
     }
 }
 
@@ -98,53 +104,42 @@ mod tests {
     use crate::fault::kinds::Crash;
     use crate::fault::schedule::{Fault, Target};
     use crate::history::{Operation, OperationStatus};
-    use crate::kv::{Key, Op, RequestId, Response};
+    use crate::kv::{Key, Op, Response};
     use crate::trace::{Event, EventKind, HostId};
 
     const MS: u64 = 1_000_000;
 
-    /// Returns a write with the given start and end times.
-    fn write(start_ms: u64, end_ms: u64, acked: bool) -> Operation {
-        let status = if acked {
-            OperationStatus::Ok {
-                outcome: Response::Done,
-                by: None,
-            }
-        } else {
-            OperationStatus::Info
+    /// Returns an acknowledged write with the given start and end times.
+    fn acked(start_ms: u64, end_ms: u64) -> Operation {
+        let status = OperationStatus::Ok {
+            outcome: Response::Done,
+            by: None,
         };
-        let (start_ns, end_ns) = (start_ms * MS, end_ms * MS);
-        let (op, request_id) = (
-            Op::Put {
-                key: Key(1),
-                value: start_ms,
-            },
-            RequestId {
-                session: 1,
-                sequence: 1,
-            },
-        );
         Operation {
-            id: 0,
-            client: 0,
-            request_id,
-            op,
-            planned_ns: start_ns,
-            start_ns,
-            end_ns,
             status,
-            attempts: 1,
+            ..timed_out(start_ms, end_ms)
         }
+    }
+
+    /// Returns a write with an unknown outcome.
+    fn timed_out(start_ms: u64, end_ms: u64) -> Operation {
+        let op = Op::Put {
+            key: Key(1),
+            value: start_ms,
+        };
+        Operation::new(0, op, start_ms * MS..end_ms * MS, OperationStatus::Info)
     }
 
     /// Returns the outage during and after each fault. Faults are given as (start, end) in milliseconds.
     fn outage_times(operations: &[Operation], faults: &[(u64, u64)]) -> Vec<(u64, u64)> {
-        let (mut schedule, mut trace) = (FaultSchedule::default(), Trace::default());
+        let mut schedule = FaultSchedule::default();
+        let mut trace = Trace::default();
         for (index, (from_ms, end_ms)) in faults.iter().enumerate() {
             let kind = Crash {
                 target: Target("n1".to_owned()),
             };
             schedule.faults.push(Fault::new(*from_ms, Some(end_ms - from_ms), kind));
+
             let fault = index as u32;
             let events = [
                 (*from_ms, EventKind::FaultStart { fault, resolved: None }),
@@ -157,27 +152,21 @@ mod tests {
                 kind: event_kind,
             }));
         }
-        let found = measure_outages(
-            &schedule,
-            &trace,
-            &History {
-                operations: operations.to_vec(),
-            },
-        );
+
+        let history = History {
+            operations: operations.to_vec(),
+        };
+        let found = measure_outages(&schedule, &trace, &history);
         found.iter().map(|outage| (outage.during_ms, outage.after_ms)).collect()
     }
 
     #[test]
     fn outages_during_and_after_a_fault_are_measured_separately() {
-        let steady = [
-            write(90, 95, true),
-            write(101, 140, true),
-            write(150, 155, true),
-            write(190, 198, true),
-        ];
-        let again = [write(201, 230, false), write(235, 280, true), write(290, 291, true)];
+        let steady = [acked(90, 95), acked(101, 140), acked(150, 155), acked(190, 198)];
+        let again = [timed_out(201, 230), acked(235, 280), acked(290, 291)];
         assert_eq!(outage_times(&[&steady[..], &again].concat(), &[(100, 200)]), [(39, 79)]);
-        let through = [write(90, 95, true), write(101, 150, false), write(150, 230, true)];
+
+        let through = [acked(90, 95), timed_out(101, 150), acked(150, 230)];
         assert_eq!(
             outage_times(&through, &[(100, 200)]),
             [(99, 30)],
@@ -192,12 +181,9 @@ mod tests {
 
     #[test]
     fn no_outage_without_a_waiting_client() {
+        assert_eq!(outage_times(&[acked(90, 95), acked(170, 172)], &[(100, 150)]), [(0, 2)]);
         assert_eq!(
-            outage_times(&[write(90, 95, true), write(170, 172, true)], &[(100, 150)]),
-            [(0, 2)]
-        );
-        assert_eq!(
-            outage_times(&[write(90, 95, true), write(120, 190, false)], &[(100, 150)]),
+            outage_times(&[acked(90, 95), timed_out(120, 190)], &[(100, 150)]),
             [(30, 40)],
             "no later write is acknowledged"
         );

@@ -63,30 +63,44 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
         declared.assumptions.excluded_faults.clone_from(&excluded);
         let generator = Generator::new(input.clone(), declared, Some(seed), &|spec| measure_once(*system, spec))?;
 
-        // Small differences do not count, so that the usual systems get the run of the default one.
-        let usual_ms = USUAL_FAILOVER_ELECTIONS * input.settings().timing.election_max_ms;
-        let failover_ms = generator
-            .profile()
-            .and_then(|profile| profile.failover_ms)
-            .filter(|ms| *ms > usual_ms);
-        let registration = System::all().iter().position(|registered| registered == system);
-
-        let precedence = (failover_ms, Reverse(registration), system);
+        let precedence = Precedence::new(*system, &generator, input);
         candidates.insert(precedence, generator.generate(seed)?);
     }
 
     Ok(candidates.into_values().next_back().expect("there should be a system"))
 }
 
+/// The order of systems, of which the greatest determines the run that all of them execute.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Precedence {
+    /// The time of a failover, if it is unusually long.
+    slow_failover_ms: Option<u64>,
+    /// The position among the registered systems.
+    registration: Reverse<Option<usize>>,
+    system: System,
+}
+
+impl Precedence {
+    fn new(system: System, generator: &Generator, input: &RunInput) -> Precedence {
+        // Small differences do not count, so that the usual systems get the run of the default one.
+        let usual_ms = USUAL_FAILOVER_ELECTIONS * input.settings().timing.election_max_ms;
+        let failover_ms = generator.profile().and_then(|profile| profile.failover_ms);
+
+        Precedence {
+            slow_failover_ms: failover_ms.filter(|ms| *ms > usual_ms),
+            registration: Reverse(System::all().iter().position(|registered| *registered == system)),
+            system,
+        }
+    }
+}
+
 /// Executes a measurement. A panic or a hang counts as a violation, in a run that has served no request.
 fn measure(runner: &dyn Runner, spec: &RunSpec) -> Result<Measurement, RunError> {
-    match runner.run(
-        spec,
-        Capture {
-            measurement: true,
-            ..Capture::default()
-        },
-    ) {
+    let capture = Capture {
+        measurement: true,
+        ..Capture::default()
+    };
+    match runner.run(spec, capture) {
         Ok(run) => Ok(run.measurement.expect("the measurement was requested")),
         Err(error) => Ok(Measurement {
             violation: Some(error.into_failure()?.explanation),
@@ -110,13 +124,8 @@ fn measure_once(system: System, spec: &RunSpec) -> Result<Measurement, RunError>
         return entry.result.clone();
     }
 
-    let result = measure(
-        &InProcessRunner {
-            system,
-            options: RunOptions::default(),
-        },
-        spec,
-    );
+    let options = RunOptions::default();
+    let result = measure(&InProcessRunner { system, options }, spec);
     cache.push(Entry {
         system,
         spec: spec.clone(),

@@ -81,9 +81,11 @@ fn client_load(spec: &RunSpec) -> ClientLoadConfig {
     let election_ms = timing.election_max_ms.max(timing.failover_ms.unwrap_or(0));
 
     // Clients that wait for longer than a failover need a few attempts to find the new leader.
-    let attempts_ms = timing
-        .failover_ms
-        .map_or(0, |_| RECOVERY_ATTEMPTS * timing.attempt_timeout_ms);
+    let attempts_ms = if timing.failover_ms.is_some() {
+        RECOVERY_ATTEMPTS * timing.attempt_timeout_ms
+    } else {
+        0
+    };
 
     ClientLoadConfig {
         clients: spec.settings.sites.iter().map(|site| site.clients).collect(),

@@ -1,9 +1,12 @@
 //! Atomic file writes, with errors that include the path.
 
 use std::ffi::OsString;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+
+/// The number of names that are tried for a temporary file.
+const MAX_TEMP_NAMES: u32 = 100;
 
 /// Atomically creates or replaces a file, creating its parent directories.
 ///
@@ -13,42 +16,53 @@ use std::path::{Path, PathBuf};
 /// # Errors
 /// Returns an error if `path` is a symbolic link or cannot be written. The message includes the path.
 pub fn write_atomic(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
-    let content = content.as_ref();
-    let with_path = |error: io::Error| add_path_to_error(path, &error);
-    if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-        std::fs::create_dir_all(dir).map_err(with_path)?;
+    write_file(path, content.as_ref()).map_err(|error| add_path_to_error(path, &error))
+}
+
+fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
+    if let Some(dir) = path.parent()
+        && !dir.as_os_str().is_empty()
+    {
+        std::fs::create_dir_all(dir)?;
     }
+
     let existing = std::fs::metadata(path).ok();
     // `/dev/stdout` is also a symbolic link, and points to a regular file if output is redirected.
     let is_device = path.starts_with("/dev") || path.starts_with("/proc");
-    if existing
-        .as_ref()
-        .is_some_and(|existing| is_device || !existing.is_file())
+    if let Some(existing) = &existing
+        && (is_device || !existing.is_file())
     {
-        return std::fs::write(path, content).map_err(with_path);
+        return std::fs::write(path, content);
     }
     if path.is_symlink() {
         let message = "it is a symbolic link; specify the target file instead";
-        return Err(with_path(io::Error::new(io::ErrorKind::InvalidInput, message)));
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, message));
     }
+
+    replace_file(path, content, existing.as_ref())
+}
+
+/// Writes `content` to a temporary file with the permissions of the `existing` one, and renames it to `path`.
+fn replace_file(path: &Path, content: &[u8], existing: Option<&Metadata>) -> io::Result<()> {
     let (temp_path, opened) = create_temp_file(path);
     let written = opened.and_then(|mut file| {
         file.write_all(content)?;
-        if let Some(existing) = &existing {
+        if let Some(existing) = existing {
             file.set_permissions(existing.permissions())?;
         }
         file.sync_all()?;
         std::fs::rename(&temp_path, path)
     });
+
     match written {
         Ok(()) => Ok(()),
         // The user may be allowed to write the existing file but not to create files in its directory.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied && existing.is_some() => {
-            std::fs::write(path, content).map_err(with_path)
+            std::fs::write(path, content)
         }
         Err(error) => {
             let _ = std::fs::remove_file(&temp_path);
-            Err(with_path(error))
+            Err(error)
         }
     }
 }
@@ -61,20 +75,20 @@ pub fn add_path_to_error(path: &Path, error: &io::Error) -> io::Error {
 /// Creates a temporary file next to `path`. Several names are tried, because a crashed process may have left a file
 /// behind, and PIDs are often reused in containers.
 fn create_temp_file(path: &Path) -> (PathBuf, io::Result<File>) {
-    let try_create = |number: u32| {
+    let mut number = 0;
+    loop {
         let mut name = OsString::from(".");
         name.push(path.file_name().unwrap_or_default());
         name.push(format!(".{}.{number}", std::process::id()));
         let temp_path = path.with_file_name(name);
+
         let opened = File::create_new(&temp_path);
-        (temp_path, opened)
-    };
-    let is_taken =
-        |opened: &io::Result<File>| matches!(opened, Err(error) if error.kind() == io::ErrorKind::AlreadyExists);
-    (0..99)
-        .map(try_create)
-        .find(|(_, opened)| !is_taken(opened))
-        .unwrap_or_else(|| try_create(99))
+        let is_taken = matches!(&opened, Err(error) if error.kind() == io::ErrorKind::AlreadyExists);
+        number += 1;
+        if !is_taken || number == MAX_TEMP_NAMES {
+            return (temp_path, opened);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -85,10 +99,12 @@ mod tests {
     fn file_is_replaced_atomically_without_leftovers() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("new/one.txt");
+
         write_atomic(&path, "one").unwrap();
         write_atomic(&path, "two").unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "two");
         assert_eq!(std::fs::read_dir(dir.path().join("new")).unwrap().count(), 1);
+
         // Simulate a process with the same PID that crashed while writing.
         let leftover = path.with_file_name(format!(".one.txt.{}.0", std::process::id()));
         std::fs::write(&leftover, "tw").unwrap();
@@ -99,12 +115,13 @@ mod tests {
             "tw",
             "another process's temporary file should be untouched"
         );
+
         let below_a_file = path.join("three.txt");
         let error = write_atomic(&below_a_file, "three").unwrap_err().to_string();
-        assert!(
-            error.starts_with("cannot write ") && error.contains("one.txt/three.txt: ") || cfg!(windows),
-            "{error}"
-        );
+        if !cfg!(windows) {
+            assert!(error.starts_with("cannot write "), "{error}");
+            assert!(error.contains("one.txt/three.txt: "), "{error}");
+        }
     }
 
     #[cfg(target_os = "linux")]
@@ -113,10 +130,13 @@ mod tests {
         let error = write_atomic(Path::new("/dev/full"), "text").unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::StorageFull);
         assert!(error.to_string().starts_with("cannot write /dev/full: "), "{error}");
+
         let dir = tempfile::tempdir().unwrap();
-        let (file, link) = (dir.path().join("file"), dir.path().join("link"));
+        let file = dir.path().join("file");
+        let link = dir.path().join("link");
         std::fs::write(&file, "one").unwrap();
         std::os::unix::fs::symlink(&file, &link).unwrap();
+
         let error = write_atomic(&link, "two").unwrap_err().to_string();
         assert!(error.contains("link: it is a symbolic link"), "{error}");
         assert_eq!(std::fs::read_to_string(&file).unwrap(), "one");

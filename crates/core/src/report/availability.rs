@@ -23,9 +23,11 @@ pub fn sites<'a>(run: &'a CompletedRun, period: &'a str) -> impl Iterator<Item =
 
 /// Describes a period, as in `during the partition (6 s to 18 s)`.
 pub fn describe_period(run: &CompletedRun, period: &str) -> String {
-    let Some(window) = sites(run, period).next().filter(|_| period != "run") else {
-        return "in the whole run".into();
+    let window = match sites(run, period).next() {
+        Some(window) if period != "run" => window,
+        _ => return "in the whole run".into(),
     };
+
     let name = match (period, run.plan.faults()) {
         ("settled", _) => "after the first 3 election timeouts",
         (_, [only]) if only.kind.is_partition() => "during the partition",
@@ -64,6 +66,7 @@ pub fn describe_site(run: &CompletedRun, name: &str) -> String {
         .find(|site| site.name == name)
         .map_or(0, |site| u64::from(site.nodes));
     let total = sites.iter().map(|site| u64::from(site.nodes)).sum();
+
     let share = if nodes == total {
         String::new()
     } else {
@@ -74,13 +77,12 @@ pub fn describe_site(run: &CompletedRun, name: &str) -> String {
 
 /// Formats the share of requests that were served in time. The percentage is rounded down, so 100 % means every
 /// request. A line break marks where the text may wrap.
-pub fn format_served(
-    OperationCounts {
+pub fn format_served(counts: OperationCounts) -> String {
+    let OperationCounts {
         offered,
         served_in_time,
         ..
-    }: OperationCounts,
-) -> String {
+    } = counts;
     match (served_in_time * 100).checked_div(offered) {
         Some(percent) => format!("{percent} %\n({served_in_time} of {offered})"),
         None => "no requests".into(),

@@ -1,5 +1,6 @@
 //! One chronological log of a run: faults, changes of the nodes, their output, the clients' attempts and the violations.
 
+use crate::clients::attempt_log::AttemptRecord;
 use crate::history::Operation;
 use crate::history::text_escaping::escape_control_chars;
 use crate::run::CompletedRun;
@@ -50,21 +51,34 @@ pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
         .iter()
         .filter_map(|event| describe(run, event))
         .collect();
-    let output = &run.program_output;
-    log.extend(output.lost_data.iter().map(|(t_ns, host, description)| {
-        let (source, text) = (
-            run.trace.name(*host).to_owned(),
-            format!("power loss: {}", escape_control_chars(description)),
-        );
-        LogEntry {
+    add_lost_data(run, &mut log);
+    add_output(run, &mut log);
+    add_attempts(run, &mut log);
+    add_violations(run, &mut log);
+
+    // A fault at time 0 starts after the warm-up.
+    log.sort_by_key(|entry| (entry.t_ns, entry.t_ns == 0 && entry.kind == LogKind::Fault));
+    log
+}
+
+fn add_lost_data(run: &CompletedRun, log: &mut Vec<LogEntry>) {
+    for (t_ns, host, description) in &run.program_output.lost_data {
+        log.push(LogEntry {
             t_ns: *t_ns,
             kind: LogKind::Node,
             host: Some(*host),
-            source,
-            text,
-        }
-    }));
-    if let Some(first) = output.lines.front().filter(|_| output.dropped_lines > 0) {
+            source: run.trace.name(*host).to_owned(),
+            text: format!("power loss: {}", escape_control_chars(description)),
+        });
+    }
+}
+
+/// Adds the lines that the nodes printed, after a note if earlier ones were dropped.
+fn add_output(run: &CompletedRun, log: &mut Vec<LogEntry>) {
+    let output = &run.program_output;
+    if output.dropped_lines > 0
+        && let Some(first) = output.lines.front()
+    {
         let text = format!("{} earlier lines of output were dropped", output.dropped_lines);
         log.push(LogEntry {
             t_ns: first.t_ns,
@@ -74,39 +88,35 @@ pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
             text,
         });
     }
-    log.extend(output.lines.iter().filter(|line| line.client.is_none()).map(|line| {
-        let (source, text) = (run.trace.name(line.host).to_owned(), line.text.clone());
-        LogEntry {
+
+    for line in output.lines.iter().filter(|line| line.client.is_none()) {
+        log.push(LogEntry {
             t_ns: line.t_ns,
             kind: LogKind::Output,
             host: Some(line.host),
-            source,
-            text,
-        }
-    }));
-    add_attempts(run, &mut log);
-    log.extend(run.outcome.violations.iter().map(|violation| {
-        let t_ns = violation
-            .certificate
-            .at_ns
-            .unwrap_or((run.outcome.simulated_s * 1e9) as u64);
-        let text = format!("{}: {}", violation.check.name(), violation.certificate);
-        LogEntry {
-            t_ns,
+            source: run.trace.name(line.host).to_owned(),
+            text: line.text.clone(),
+        });
+    }
+}
+
+fn add_violations(run: &CompletedRun, log: &mut Vec<LogEntry>) {
+    let end_ns = (run.outcome.simulated_s * 1e9) as u64;
+    for violation in &run.outcome.violations {
+        log.push(LogEntry {
+            t_ns: violation.certificate.at_ns.unwrap_or(end_ns),
             kind: LogKind::Violation,
             host: None,
             source: "violation".into(),
-            text,
-        }
-    }));
-    // A fault at time 0 starts after the warm-up.
-    log.sort_by_key(|entry| (entry.t_ns, entry.t_ns == 0 && entry.kind == LogKind::Fault));
-    log
+            text: format!("{}: {}", violation.check.name(), violation.certificate),
+        });
+    }
 }
 
 /// Returns the entry for a fault or for a change of a node.
 fn describe(run: &CompletedRun, event: &Event) -> Option<LogEntry> {
     use EventKind::*;
+
     let fault = |index: u32| &run.plan.faults()[index as usize].kind;
     let (kind, text) = match event.kind {
         FaultStart {
@@ -120,6 +130,7 @@ fn describe(run: &CompletedRun, event: &Event) -> Option<LogEntry> {
         }
         _ => return None,
     };
+
     let host = (kind == LogKind::Node).then_some(event.host);
     let source = host.map_or("fault", |host| run.trace.name(host)).to_owned();
     Some(LogEntry {
@@ -134,64 +145,95 @@ fn describe(run: &CompletedRun, event: &Event) -> Option<LogEntry> {
 /// Adds the request and the reply of each attempt, except for those that a starting cluster has refused in the warm-up.
 fn add_attempts(run: &CompletedRun, log: &mut Vec<LogEntry>) {
     let operations: BTreeMap<u32, &Operation> = run.history.operations.iter().map(|op| (op.id, op)).collect();
-    let cited: BTreeSet<&u32> = run
-        .outcome
-        .violations
-        .iter()
-        .flat_map(|found| &found.certificate.operations)
-        .collect();
-    let lines = run.program_output.lines.iter();
-    let errors: BTreeMap<_, _> = lines
-        .filter_map(|line| Some(((line.client?, line.t_ns), &line.text)))
-        .collect();
+    let formatter = AttemptFormatter::new(run);
+
     for attempt in &run.attempts {
-        let is_warm_up = match attempt.reply {
-            Some((ClientReply::Refused { .. }, 0)) => continue,
-            reply => matches!(reply, Some((_, 0))),
-        };
-        let (id, node) = (attempt.operation, attempt.node);
-        let Some(operation @ Operation { client, .. }) = operations.get(&id) else {
+        let is_refused = matches!(attempt.reply, Some((ClientReply::Refused { .. }, _)));
+        if is_refused && is_warm_up(attempt) {
             continue;
-        };
-        let probe = if run.plan.is_probe(operation) && !is_warm_up {
-            " (probe)"
-        } else {
-            ""
-        };
-        let request = run.describe_request(operation) + probe;
-        let kind = if cited.contains(&id) {
+        }
+        if let Some(operation) = operations.get(&attempt.operation) {
+            formatter.add(attempt, operation, log);
+        }
+    }
+}
+
+/// Returns `true` if `attempt` ended in the warm-up, throughout which the time is 0.
+fn is_warm_up(attempt: &AttemptRecord) -> bool {
+    matches!(attempt.reply, Some((_, 0)))
+}
+
+/// Turns the attempts of a run into entries.
+struct AttemptFormatter<'a> {
+    run: &'a CompletedRun,
+    /// The IDs of the operations in the certificates.
+    cited: BTreeSet<u32>,
+    /// The error that each client reported at each time.
+    errors: BTreeMap<(u32, u64), &'a String>,
+}
+
+impl<'a> AttemptFormatter<'a> {
+    fn new(run: &'a CompletedRun) -> AttemptFormatter<'a> {
+        let violations = run.outcome.violations.iter();
+        let cited = violations
+            .flat_map(|found| &found.certificate.operations)
+            .copied()
+            .collect();
+
+        let lines = run.program_output.lines.iter();
+        let errors = lines
+            .filter_map(|line| Some(((line.client?, line.t_ns), &line.text)))
+            .collect();
+        AttemptFormatter { run, cited, errors }
+    }
+
+    /// Adds an entry for the request of `attempt`, and one for its reply if it has one.
+    fn add(&self, attempt: &AttemptRecord, operation: &Operation, log: &mut Vec<LogEntry>) {
+        let node = attempt.node;
+        let mut request = format!("#{} {}", operation.id, self.run.describe_request(operation));
+        if self.run.plan.is_probe(operation) && !is_warm_up(attempt) {
+            request += " (probe)";
+        }
+
+        let kind = if self.cited.contains(&operation.id) {
             LogKind::Evidence
         } else {
             LogKind::Attempt
         };
-        let source = if is_warm_up {
+        let source = if is_warm_up(attempt) {
             "warm-up".to_owned()
         } else {
-            format!("client {client}")
+            format!("client {}", operation.client)
         };
-        let mut add = |t_ns, text| {
-            log.push(LogEntry {
-                t_ns,
-                kind,
-                host: Some(node),
-                source: source.clone(),
-                text,
-            })
+        let entry = |t_ns, text| LogEntry {
+            t_ns,
+            kind,
+            host: Some(node),
+            source: source.clone(),
+            text,
         };
-        add(attempt.start_ns, format!("#{id} {request} -> {node}"));
-        let Some(((reply, end_ns), text)) = attempt.reply.zip(attempt.describe_reply()) else {
-            continue;
-        };
-        let text = match (reply, errors.get(&(*client, end_ns))) {
-            (ClientReply::Ok { acknowledged_by, .. }, _) => match run.describe_model_response(operation) {
+
+        log.push(entry(attempt.start_ns, format!("{request} -> {node}")));
+        if let Some((end_ns, reply)) = self.describe_reply(attempt, operation) {
+            log.push(entry(end_ns, format!("{request} <- {node}: {reply}")));
+        }
+    }
+
+    /// Returns the time and the description of the reply to `attempt`, unless the run ended first.
+    fn describe_reply(&self, attempt: &AttemptRecord, operation: &Operation) -> Option<(u64, String)> {
+        let (reply, end_ns) = attempt.reply?;
+        let text = attempt.describe_reply()?;
+
+        let text = match (reply, self.errors.get(&(operation.client, end_ns))) {
+            (ClientReply::Ok { acknowledged_by, .. }, _) => match self.run.describe_model_response(operation) {
                 Some(response) => response.to_owned(),
-                None if acknowledged_by != node => format!("{text}, from {acknowledged_by}"),
+                None if acknowledged_by != attempt.node => format!("{text}, from {acknowledged_by}"),
                 None => text,
             },
             // The errors of the warm-up all have time 0, so they cannot be attributed to their attempts.
-            (_, Some(error)) if !is_warm_up => format!("{text}: {error}"),
+            (_, Some(error)) if !is_warm_up(attempt) => format!("{text}: {error}"),
             _ => text,
         };
-        add(end_ns, format!("#{id} {request} <- {node}: {text}"));
+        Some((end_ns, text))
     }
 }

@@ -90,12 +90,18 @@ pub fn trace_path(path: &Path) -> PathBuf {
 
 /// Returns `true` if `path` is a file that is neither empty nor a trace of any version.
 pub fn holds_other_data(path: &Path) -> bool {
-    let (name, mut start) = (b"schism-trace", Vec::new());
-    let is_read = path.is_file()
-        && File::open(path)
-            .and_then(|file| file.take(name.len() as u64).read_to_end(&mut start))
-            .is_ok();
-    is_read && !name.starts_with(&start)
+    const PREFIX: &[u8] = b"schism-trace";
+
+    if !path.is_file() {
+        return false;
+    }
+    let Ok(file) = File::open(path) else {
+        return false;
+    };
+
+    let mut start = Vec::new();
+    let result = file.take(PREFIX.len() as u64).read_to_end(&mut start);
+    result.is_ok() && !PREFIX.starts_with(&start)
 }
 
 /// Reads a trace file.
@@ -123,11 +129,10 @@ pub fn encode_trace(trace: &Trace, build: &str) -> Vec<u8> {
         events: trace.events.clone(),
     };
     let uncompressed = postcard::to_stdvec(&encoded).expect("every event should serialize with postcard");
-    let mut compressed = ZlibEncoder::new(MAGIC.to_vec(), Compression::default());
-    compressed
-        .write_all(&uncompressed)
-        .and_then(|()| compressed.finish())
-        .expect("writing to a Vec cannot fail")
+
+    let mut encoder = ZlibEncoder::new(MAGIC.to_vec(), Compression::default());
+    encoder.write_all(&uncompressed).expect("writing to a Vec cannot fail");
+    encoder.finish().expect("writing to a Vec cannot fail")
 }
 
 /// Decodes a trace file. Returns `None` if it is invalid or exceeds the size limits.
@@ -135,26 +140,30 @@ pub fn encode_trace(trace: &Trace, build: &str) -> Vec<u8> {
 /// The data is streamed, because an untrusted file may decompress to a thousand times its size.
 pub fn decode_trace(mut file: impl Read) -> Option<RecordedTrace> {
     let mut magic = [0; MAGIC.len()];
-    file.read_exact(&mut magic).ok().filter(|()| magic == MAGIC)?;
+    file.read_exact(&mut magic).ok()?;
+    if magic != MAGIC {
+        return None;
+    }
+
     let mut uncompressed = BufReader::new(ZlibDecoder::new(BufReader::new(file)));
     let mut string_buffer = vec![0; MAX_STRING_BYTES];
     let (encoded, _) = postcard::from_io::<EncodedTrace, _>((&mut uncompressed, &mut string_buffer)).ok()?;
+
     // Read to the end so that the decoder verifies the checksum.
-    let is_complete = matches!(uncompressed.read(&mut [0]), Ok(0));
-    let EncodedTrace {
-        build,
-        names,
-        nodes,
-        events,
-    } = encoded;
-    is_complete.then_some(RecordedTrace {
-        build,
-        trace: Trace {
-            names,
-            nodes: nodes as usize,
-            events,
-            ..Trace::default()
-        },
+    let trailing_bytes = uncompressed.read(&mut [0]).ok()?;
+    if trailing_bytes > 0 {
+        return None;
+    }
+
+    let trace = Trace {
+        names: encoded.names,
+        nodes: encoded.nodes as usize,
+        events: encoded.events,
+        ..Trace::default()
+    };
+    Some(RecordedTrace {
+        build: encoded.build,
+        trace,
     })
 }
 

@@ -25,6 +25,7 @@ impl RequestSpanTable {
         let mut known: BTreeMap<(SpanKind, &str), i64> = BTreeMap::new();
         let mut span_kinds = Vec::new();
         let mut rows = Vec::new();
+
         for request in requests {
             let mut row = row_header(request).to_vec();
             for span in &request.spans {
@@ -33,6 +34,7 @@ impl RequestSpanTable {
                 if index == next {
                     span_kinds.push((span.kind, span.label.to_string()));
                 }
+
                 // Round the endpoints, not the durations, so that the spans add up to the rounded latency.
                 row.extend([index, to_micros(span.until_ns) - to_micros(span.from_ns)]);
             }
@@ -72,10 +74,12 @@ mod tests {
             span(SpanKind::Queueing, "queue", 3_900, 7_100),
             span(SpanKind::Distance, "there", 7_100, 9_999),
         ];
+
         let table = RequestSpanTable::from_requests(&[
             RequestTimeline::new(1_500, Some(9_999), true, spans),
             RequestTimeline::new(12_000, None, false, Vec::new()),
         ]);
+
         assert_eq!(
             table.span_kinds,
             [
@@ -84,6 +88,7 @@ mod tests {
             ]
         );
         assert_eq!(table.rows, [vec![1, 9, 1, 0, 2, 1, 4, 0, 2], vec![12, -1, 0]]);
+
         let spans: i64 = table.rows[0][3..].chunks(2).map(|span| span[1]).sum();
         assert_eq!(spans, table.rows[0][1] - table.rows[0][0]);
     }

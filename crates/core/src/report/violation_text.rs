@@ -24,10 +24,19 @@ pub fn format_certificates(outcome: &RunOutcome, max_per_check: usize, max_check
     texts
 }
 
+/// The properties that have the same status for the same evidence or reason.
+struct PropertyRow<'a> {
+    /// The position of the status, with the worst first.
+    rank: u8,
+    status: &'a str,
+    detail: String,
+    checks: Vec<&'static str>,
+}
+
 /// Returns the rows of a table of properties, worst first. Each has a status, such as `not checked`, and the properties
 /// that have it for the same evidence or reason. The reports list certificates and unmet requirements separately.
 pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
-    let mut rows: Vec<(u8, &str, String, Vec<&str>)> = Vec::new();
+    let mut rows: Vec<PropertyRow> = Vec::new();
     for (check, status) in &table.0 {
         let (rank, detail) = match status {
             PropertyStatus::Violated { .. } => (0, String::new()),
@@ -39,16 +48,21 @@ pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
             PropertyStatus::NotObservable { reason } => (4, format!(": {reason}")),
             PropertyStatus::NotApplicable { reason } => (5, format!(": {reason}")),
         };
-        match rows.iter_mut().find(|row| row.0 == rank && row.2 == detail) {
-            Some((.., checks)) => checks.push(check.name()),
-            None => rows.insert(
-                rows.partition_point(|row| row.0 <= rank),
-                (rank, status.name(), detail, vec![check.name()]),
-            ),
+
+        match rows.iter_mut().find(|row| row.rank == rank && row.detail == detail) {
+            Some(row) => row.checks.push(check.name()),
+            None => rows.push(PropertyRow {
+                rank,
+                status: status.name(),
+                detail,
+                checks: vec![check.name()],
+            }),
         }
     }
+
+    rows.sort_by_key(|row| row.rank);
     rows.into_iter()
-        .map(|(_, status, detail, checks)| (status.replace('_', " "), checks.join(", ") + &detail))
+        .map(|row| (row.status.replace('_', " "), row.checks.join(", ") + &row.detail))
         .collect()
 }
 
@@ -59,37 +73,33 @@ pub fn format_properties(table: &PropertyTable) -> Vec<(String, String)> {
 pub fn describe_system_difference(difference: &OperationDifference) -> String {
     let ops: Vec<String> = difference.results.iter().map(describe_request).collect();
     let same = ops.iter().all(|op| *op == ops[0]);
+
+    let mut results = Vec::new();
+    for (observed, op) in difference.results.iter().zip(&ops) {
+        let request = if same { String::new() } else { format!(" {op}") };
+        results.push(format!("{}{request} {}", observed.system, describe_result(observed)));
+    }
+
+    let OperationDifference { operation, client, .. } = difference;
     let request = if same { format!(", {}", ops[0]) } else { String::new() };
-    let results: Vec<String> = difference
-        .results
-        .iter()
-        .map(|observed| describe_result(observed, !same))
-        .collect();
-    let (id, client, at) = (
-        difference.operation,
-        difference.client,
-        format_seconds(difference.planned_ns),
-    );
-    format!("#{id} of client {client}{request} at {at}: {}", results.join(", "))
+    let at = format_seconds(difference.planned_ns);
+    format!(
+        "#{operation} of client {client}{request} at {at}: {}",
+        results.join(", ")
+    )
 }
 
 fn describe_request(observed: &ObservedResult) -> String {
     observed.request.clone().unwrap_or_else(|| observed.op.to_string())
 }
 
-fn describe_result(observed: &ObservedResult, with_op: bool) -> String {
-    let request = if with_op {
-        format!(" {}", describe_request(observed))
-    } else {
-        String::new()
-    };
+fn describe_result(observed: &ObservedResult) -> String {
     let by = observed.by.as_ref().map_or(String::new(), |by| format!(" at {by}"));
-    let result = match (observed.status, observed.outcome) {
+    match (observed.status, observed.outcome) {
         (CompletionStatus::Ok, Some(outcome @ kv::Response::Value(_))) => format!("read {outcome}{by}"),
         (CompletionStatus::Ok, Some(outcome)) => format!("{outcome}{by}"),
         (CompletionStatus::Ok, None) => format!("ok{by}"),
         (CompletionStatus::Fail, _) => "failed".into(),
         (CompletionStatus::Info, _) => "unknown".into(),
-    };
-    format!("{}{request} {result}", observed.system)
+    }
 }

@@ -79,7 +79,9 @@ fn compare(
 }
 
 fn describe_difference(first: &RunSummary, second: &RunSummary) -> String {
-    if let [Some(first), Some(second)] = [first, second].map(|run| decode_trace(run.trace.as_deref()?)) {
+    if let Some(first) = first.trace.as_deref().and_then(decode_trace)
+        && let Some(second) = second.trace.as_deref().and_then(decode_trace)
+    {
         return describe_digest_mismatch(&first.trace, &second.trace);
     }
 
@@ -100,16 +102,19 @@ pub fn repeat_in_process<T: Send, E: Send>(
     run: impl Fn(u64) -> Result<T, E> + Sync,
 ) -> Result<[(&'static str, T); 3], E> {
     let immediate = run(seed)?;
+
     for other in (1..=OTHER_SEEDS).rev() {
         run(seed.wrapping_add(other))?;
     }
     let after_others = run(seed)?;
+
     let on_thread = std::thread::scope(|scope| {
         let concurrent = scope.spawn(|| run(seed.wrapping_add(1)));
         let repeated = scope.spawn(|| run(seed));
         concurrent.join().expect("the concurrent run panicked")?;
         repeated.join().expect("the repeated run panicked")
     })?;
+
     Ok([
         ("immediately", immediate),
         ("after other seeds", after_others),

@@ -2,7 +2,7 @@
 
 use super::{Capture, Runner};
 use crate::run::{ErrorClass, InconclusiveReason, RunError, UnmetRequirement, Verdict};
-use crate::scenario::Recording;
+use crate::scenario::{Recording, RunSpec};
 use serde::Serialize;
 use std::fmt;
 
@@ -53,13 +53,7 @@ pub fn investigate(
     let mut schedules = OtherSchedules::default();
     for offset in 1..=SCHEDULES {
         let seed = recording.spec.seed.wrapping_add(offset);
-        let verdict = match runner.run(&recording.spec.with_seed(seed), Capture::default()) {
-            Ok(run) => run.outcome.verdict,
-            Err(error) if error.class == ErrorClass::SimulatorLimit => Verdict::Inconclusive,
-            Err(error) => error.into_failure().map(|_| Verdict::Violation)?,
-        };
-
-        match verdict {
+        match run_to_verdict(runner, &recording.spec.with_seed(seed))? {
             Verdict::Pass => schedules.passed += 1,
             Verdict::Inconclusive => schedules.inconclusive += 1,
             Verdict::Violation => {
@@ -74,6 +68,14 @@ pub fn investigate(
     Ok(Some(Investigation { schedules, doubt }))
 }
 
+fn run_to_verdict(runner: &dyn Runner, spec: &RunSpec) -> Result<Verdict, RunError> {
+    match runner.run(spec, Capture::default()) {
+        Ok(run) => Ok(run.outcome.verdict),
+        Err(error) if error.class == ErrorClass::SimulatorLimit => Ok(Verdict::Inconclusive),
+        Err(error) => error.into_failure().map(|_panic_or_hang| Verdict::Violation),
+    }
+}
+
 impl fmt::Display for OtherSchedules {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let OtherSchedules {
@@ -81,6 +83,7 @@ impl fmt::Display for OtherSchedules {
             inconclusive,
             failing_seed,
         } = *self;
+
         match (failing_seed, inconclusive) {
             (Some(seed), _) => {
                 write!(

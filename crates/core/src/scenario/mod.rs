@@ -15,7 +15,6 @@ pub mod stores;
 
 pub use schism_scenario::*;
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
 macro_rules! embed {
@@ -107,6 +106,7 @@ pub fn load_input(name_or_path: &str, systems: Option<&[&str]>) -> Result<RunInp
         // Do not restrict systems here, because some built-in scenarios name systems that other crates register.
         return RunInput::parse(&format!("sims/{name}.toml"), text, None);
     }
+
     if !Path::new(name_or_path).exists() {
         let problem = "no such scenario or file".to_string();
         return Err(ScenarioError::without_location(
@@ -119,35 +119,30 @@ pub fn load_input(name_or_path: &str, systems: Option<&[&str]>) -> Result<RunInp
         let help = "specify a UTF-8 text file or the name of a built-in scenario".to_string();
         ScenarioError::without_location(name_or_path, format!("cannot read the file: {error}"), help)
     })?;
+
+    let Some(systems) = systems else {
+        return RunInput::parse(name_or_path, &text, None);
+    };
+
     // Also allow the systems that are mentioned in built-in scenarios, so that a copy of a built-in scenario file can
     // be loaded.
     let built_in_systems: Vec<String> = built_in_scenarios()
         .into_iter()
         .flat_map(|scenario| scenario.settings.expect.into_keys())
         .collect();
-    let known = systems.map(|systems| {
-        systems
-            .iter()
-            .copied()
-            .chain(built_in_systems.iter().map(String::as_str))
-            .collect::<Vec<_>>()
-    });
-    RunInput::parse(name_or_path, &text, known.as_deref())
+    let mut allowed = systems.to_vec();
+    allowed.extend(built_in_systems.iter().map(String::as_str));
+    RunInput::parse(name_or_path, &text, Some(&allowed))
 }
 
 /// Suggests a file with a similar name, such as one with another extension, or else lists the built-in scenarios.
 fn missing_scenario_help(name_or_path: &str) -> String {
     let path = Path::new(name_or_path);
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let entries = Path::new(".")
-        .join(path)
-        .with_file_name("")
-        .read_dir()
-        .into_iter()
-        .flatten()
-        .flatten();
-    let files = BTreeSet::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()));
-    let files = Vec::from_iter(files.iter().map(String::as_str).filter(|file| file.contains(".toml")));
+    let directory = Path::new(".").join(path).with_file_name("");
+    let files = toml_files_in(&directory);
+    let files: Vec<&str> = files.iter().map(String::as_str).collect();
+
     let extended = files.iter().copied().find(|file| file.starts_with(&format!("{name}.")));
     match extended.or_else(|| name_suggestions::similar_name(&name, &files)) {
         Some(file) => format!("did you mean `{}`?", path.with_file_name(file).display()),
@@ -156,4 +151,18 @@ fn missing_scenario_help(name_or_path: &str) -> String {
             built_in_sources().iter().map(|(name, _)| *name).collect(),
         ),
     }
+}
+
+/// Returns the sorted names in `directory` that contain `.toml`, or none if it cannot be read.
+fn toml_files_in(directory: &Path) -> Vec<String> {
+    let Ok(entries) = directory.read_dir() else {
+        return Vec::new();
+    };
+
+    let names = entries
+        .flatten()
+        .filter_map(|entry| entry.file_name().into_string().ok());
+    let mut names: Vec<String> = names.filter(|name| name.contains(".toml")).collect();
+    names.sort();
+    names
 }

@@ -23,12 +23,23 @@ use crate::host::lock;
 use std::any::Any;
 use std::iter::Peekable;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 /// The longest time between two checks whether a sweep must end.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The number of names that [`describe_uncovered`] lists.
+const MAX_UNCOVERED_SHOWN: usize = 6;
+
+/// A panic in the job of one seed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct JobPanic {
+    /// The message that was passed to `panic!`.
+    pub message: String,
+}
 
 /// An instruction to continue or end a sweep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,13 +64,23 @@ struct SeedQueue {
 }
 
 impl SeedQueue {
+    fn new(seeds: Box<dyn Iterator<Item = u64> + Send>) -> SeedQueue {
+        SeedQueue {
+            seeds: seeds.peekable(),
+            replacements: Vec::new(),
+            started: 0,
+            is_closed: false,
+        }
+    }
+
     fn take(&mut self) -> Option<u64> {
-        let seed = self
-            .replacements
-            .pop()
-            .or_else(|| if self.is_closed { None } else { self.seeds.next() });
-        self.started += u64::from(seed.is_some());
-        seed
+        let seed = match self.replacements.pop() {
+            Some(replacement) => replacement,
+            None if self.is_closed => return None,
+            None => self.seeds.next()?,
+        };
+        self.started += 1;
+        Some(seed)
     }
 
     fn is_empty(&mut self) -> bool {
@@ -67,14 +88,21 @@ impl SeedQueue {
     }
 }
 
+/// The result of a seed, on its way from a worker to the calling thread.
+struct CompletedSeed<T> {
+    seed: u64,
+    result: Result<T, JobPanic>,
+    /// The worker starts its next seed only once this is dropped, because the result may end the sweep.
+    worker_guard: SyncSender<()>,
+}
+
 struct SweepState<T, F> {
     job: F,
     queue: Mutex<SeedQueue>,
-    /// Each result comes with a sender that its worker waits to be dropped.
-    results: SyncSender<(u64, Result<T, String>, SyncSender<()>)>,
+    results: SyncSender<CompletedSeed<T>>,
 }
 
-/// Runs `job` for every seed on `jobs` threads. Passes each result, or the message of a panic, to `on_result` on the
+/// Runs `job` for every seed on `jobs` threads. Passes each result, or the job's panic, to `on_result` on the
 /// calling thread, in completion order. The job must be `'static`, because a stopped sweep abandons its threads.
 ///
 /// `poll_control` is called at least ten times per second, and `on_result` once per seed. Either can end the sweep.
@@ -85,58 +113,77 @@ pub fn sweep<T, F>(
     jobs: usize,
     job: F,
     poll_control: &dyn Fn() -> SweepControl,
-    mut on_result: impl FnMut(u64, Result<T, String>) -> SweepControl,
+    on_result: impl FnMut(u64, Result<T, JobPanic>) -> SweepControl,
 ) where
     T: Send + 'static,
     F: Fn(u64) -> T + Send + Sync + 'static,
 {
-    let jobs = seeds.size_hint().1.map_or(jobs, |max| jobs.min(max)).max(1);
-    // A worker starts its next seed only once its last result has been handled, which may end the sweep.
+    let (_, max_seeds) = seeds.size_hint();
+    let jobs = jobs.min(max_seeds.unwrap_or(usize::MAX)).max(1);
+
     let (results, receiver) = sync_channel(0);
-    let seeds: Box<dyn Iterator<Item = u64> + Send> = Box::new(seeds);
-    let queue = Mutex::new(SeedQueue {
-        seeds: seeds.peekable(),
-        replacements: Vec::new(),
-        started: 0,
-        is_closed: false,
-    });
+    let queue = Mutex::new(SeedQueue::new(Box::new(seeds)));
     let shared = Arc::new(SweepState { job, queue, results });
     for _ in 0..jobs {
         let shared = Arc::clone(&shared);
         std::thread::spawn(move || run_worker(&shared));
     }
+
+    supervise(&shared.queue, &receiver, poll_control, on_result);
+}
+
+/// Passes the workers' results to `on_result`, and applies the instructions of both callbacks, until the sweep ends.
+fn supervise<T>(
+    queue: &Mutex<SeedQueue>,
+    receiver: &Receiver<CompletedSeed<T>>,
+    poll_control: &dyn Fn() -> SweepControl,
+    mut on_result: impl FnMut(u64, Result<T, JobPanic>) -> SweepControl,
+) {
     let mut completed_count = 0;
     loop {
-        let next = poll_control();
-        let is_finished = {
-            let mut queue = lock(&shared.queue);
-            queue.is_closed |= next != SweepControl::Continue;
-            queue.is_empty() && queue.started == completed_count
-        };
-        if is_finished {
+        let control = poll_control();
+        if control != SweepControl::Continue {
+            lock(queue).is_closed = true;
+        }
+        if is_finished(queue, completed_count) {
             return;
         }
-        let mut completed = Vec::new();
-        if next == SweepControl::Stop {
-            completed.extend(receiver.try_iter());
-        } else {
-            completed.extend(receiver.recv_timeout(POLL_INTERVAL));
+        if control == SweepControl::Stop {
+            report_waiting_results(receiver, on_result);
+            return;
         }
-        for (seed, result, _worker_guard) in completed {
-            completed_count += 1;
-            match on_result(seed, result) {
-                SweepControl::Continue => {}
-                // Nothing may start after a stop.
-                SweepControl::Replace(_) if next == SweepControl::Stop => {}
-                SweepControl::Replace(seed) => lock(&shared.queue).replacements.push(seed),
-                SweepControl::Finish => lock(&shared.queue).is_closed = true,
-                SweepControl::Stop => {
-                    lock(&shared.queue).is_closed = true;
-                    return;
-                }
+
+        let Ok(completed) = receiver.recv_timeout(POLL_INTERVAL) else {
+            continue;
+        };
+        completed_count += 1;
+        match on_result(completed.seed, completed.result) {
+            SweepControl::Continue => {}
+            SweepControl::Replace(seed) => lock(queue).replacements.push(seed),
+            SweepControl::Finish => lock(queue).is_closed = true,
+            SweepControl::Stop => {
+                lock(queue).is_closed = true;
+                return;
             }
         }
-        if next == SweepControl::Stop {
+        drop(completed.worker_guard);
+    }
+}
+
+fn is_finished(queue: &Mutex<SeedQueue>, completed_count: u64) -> bool {
+    let mut queue = lock(queue);
+    queue.is_empty() && queue.started == completed_count
+}
+
+/// Reports the seeds that have completed when a sweep stops. Nothing may start any more, not even a replacement.
+fn report_waiting_results<T>(
+    receiver: &Receiver<CompletedSeed<T>>,
+    mut on_result: impl FnMut(u64, Result<T, JobPanic>) -> SweepControl,
+) {
+    let waiting: Vec<CompletedSeed<T>> = receiver.try_iter().collect();
+    for completed in waiting {
+        let control = on_result(completed.seed, completed.result);
+        if control == SweepControl::Stop {
             return;
         }
     }
@@ -145,33 +192,40 @@ pub fn sweep<T, F>(
 fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>) {
     loop {
         let Some(seed) = lock(&shared.queue).take() else { return };
+
         // The job sees only its seed and its own captures, so state left inconsistent by a panic is never reused.
         let result = catch_unwind(AssertUnwindSafe(|| (shared.job)(seed)));
-        let (guard, handled) = sync_channel(0);
-        if shared
-            .results
-            .send((seed, result.map_err(|payload| panic_message(payload.as_ref())), guard))
-            .is_err()
-        {
+        let result = result.map_err(|payload| JobPanic {
+            message: panic_message(payload.as_ref()),
+        });
+
+        let (worker_guard, handled) = sync_channel(0);
+        let sent = shared.results.send(CompletedSeed {
+            seed,
+            result,
+            worker_guard,
+        });
+        if sent.is_err() {
             return;
         }
+
+        // This returns when the guard is dropped.
         let _ = handled.recv();
     }
 }
 
 /// Lists the first few of the things that no seed has covered, and counts the rest. Returns an empty string for none.
 pub fn describe_uncovered(names: &[String]) -> String {
-    let (shown, rest) = names.split_at(names.len().min(6));
-    let rest = if rest.is_empty() {
-        String::new()
-    } else {
-        format!(" and {} more", rest.len())
-    };
-    if shown.is_empty() {
-        String::new()
-    } else {
-        format!("not covered: {}{rest}", shown.join(", "))
+    if names.is_empty() {
+        return String::new();
     }
+
+    let (shown, rest) = names.split_at(names.len().min(MAX_UNCOVERED_SHOWN));
+    let mut text = format!("not covered: {}", shown.join(", "));
+    if !rest.is_empty() {
+        text += &format!(" and {} more", rest.len());
+    }
+    text
 }
 
 /// Extracts the message from a panic payload.
@@ -197,6 +251,7 @@ mod tests {
                 lock(&gate).recv().unwrap()
             }
         };
+
         sweep(0..3, 2, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
             if ended.len() == 2 {
@@ -204,6 +259,7 @@ mod tests {
             }
             SweepControl::Continue
         });
+
         assert_eq!(ended.last(), Some(&0));
         assert_eq!(ended.len(), 3);
     }
@@ -223,11 +279,13 @@ mod tests {
                 SweepControl::Continue
             }
         };
+
         sweep(0..1000, JOBS, job, &poll_control, |_, result| {
             assert_eq!(result, Ok(()));
             ended.set(ended.get() + 1);
             SweepControl::Continue
         });
+
         assert_eq!(ended.get(), 4);
     }
 
@@ -240,6 +298,7 @@ mod tests {
             lock(&log).push(seed);
             std::thread::sleep(Duration::from_millis(seed));
         };
+
         sweep((10..).step_by(3), JOBS, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
             if ended.len() == 6 {
@@ -248,6 +307,7 @@ mod tests {
                 SweepControl::Continue
             }
         });
+
         ended.sort_unstable();
         lock(&started).sort_unstable();
         assert_eq!(ended, *lock(&started));
@@ -256,8 +316,10 @@ mod tests {
 
     #[test]
     fn replacement_runs_even_if_the_sweep_is_finishing() {
-        let (mut ended, both_started) = (Vec::new(), std::sync::Barrier::new(2));
+        let mut ended = Vec::new();
+        let both_started = std::sync::Barrier::new(2);
         let job = move |seed| seed == 9 || both_started.wait().is_leader();
+
         sweep(0..2, JOBS, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
             if ended.len() == 2 {
@@ -266,6 +328,7 @@ mod tests {
                 SweepControl::Finish
             }
         });
+
         assert_eq!(ended[2..], [9]);
     }
 
@@ -279,21 +342,17 @@ mod tests {
                 seed * 2
             }
         };
+
         sweep(5..105, JOBS, job, &|| SweepControl::Continue, |seed, result| {
             results.push((seed, result));
             SweepControl::Continue
         });
-        results.sort();
-        let expected = (5..105).map(|seed| {
-            (
-                seed,
-                if seed == 7 {
-                    Err("seed 7 broke".into())
-                } else {
-                    Ok(seed * 2)
-                },
-            )
-        });
-        assert_eq!(results, Vec::from_iter(expected));
+
+        let mut expected: Vec<_> = (5..105).map(|seed| (seed, Ok(seed * 2))).collect();
+        let message = "seed 7 broke".to_owned();
+        expected[2] = (7, Err(JobPanic { message }));
+
+        results.sort_by_key(|(seed, _)| *seed);
+        assert_eq!(results, expected);
     }
 }

@@ -49,14 +49,13 @@ pub struct SeedReport {
 impl SeedReport {
     /// Creates the report on a seed in which no check failed.
     pub fn new(seed: u64, class: SeedClass, reason: String) -> SeedReport {
-        let (checks, symptoms, explanation) = Default::default();
         SeedReport {
             seed,
             class,
             reason,
-            checks,
-            symptoms,
-            explanation,
+            checks: Vec::new(),
+            symptoms: BTreeSet::new(),
+            explanation: String::new(),
             replaced_by: None,
         }
     }
@@ -65,7 +64,9 @@ impl SeedReport {
 impl fmt::Display for SeedReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "seed {}: {}", self.seed, self.reason)?;
-        self.replaced_by
-            .map_or(Ok(()), |seed| write!(f, " (replaced by seed {seed})"))
+        if let Some(seed) = self.replaced_by {
+            write!(f, " (replaced by seed {seed})")?;
+        }
+        Ok(())
     }
 }

@@ -25,22 +25,29 @@ impl StderrTail {
         max_lines: usize,
         filter: impl Fn(&str) -> Option<String> + Send + 'static,
     ) -> StderrTail {
-        let (lines, (open, end)) = (Arc::<Mutex<VecDeque<String>>>::default(), channel());
+        let lines = Arc::new(Mutex::new(VecDeque::new()));
+        let (open, end) = channel();
         let tail = StderrTail {
             lines: lines.clone(),
             end,
         };
+
         std::thread::spawn(move || {
-            let (mut reader, mut line) = (BufReader::new(stream), Vec::new());
+            let mut reader = BufReader::new(stream);
+            let mut line = Vec::new();
             while let Ok(1..) = (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
                 let filtered = filter(&String::from_utf8_lossy(&line));
                 line.clear();
+                let Some(kept) = filtered else { continue };
+
                 let mut lines = lock(&lines);
-                lines.extend(filtered);
+                lines.push_back(kept);
                 if lines.len() > max_lines {
                     lines.pop_front();
                 }
             }
+
+            // This tells `wait_for_lines` that the stream has ended.
             drop(open);
         });
         tail

@@ -63,6 +63,18 @@ impl TallyRule {
             .as_ref()
             .map_or(&[], |profile| &profile.failed_measurements)
     }
+
+    fn unavailable_percent(&self) -> u64 {
+        self.tolerate
+            .as_ref()
+            .map_or(0, |tolerance| tolerance.unavailable_percent)
+    }
+
+    fn inconclusive_percent(&self) -> u64 {
+        self.tolerate
+            .as_ref()
+            .map_or(0, |tolerance| tolerance.inconclusive_percent)
+    }
 }
 
 /// The counts of seeds from which the verdict follows. Field names are those of a `sweep` in the JSON output.
@@ -115,7 +127,7 @@ fn is_chance(requirement: UnmetRequirement) -> bool {
 impl SeedTally {
     /// Creates an empty tally.
     pub fn new(rule: TallyRule) -> SeedTally {
-        let search = rule.profile.as_ref().filter(|_| rule.is_generated);
+        let search = if rule.is_generated { rule.profile.as_ref() } else { None };
         SeedTally {
             unexercised: search.and_then(SystemProfile::property_of_long_outages),
             settings: search.map(SettingCoverage::new).unwrap_or_default(),
@@ -153,29 +165,18 @@ impl SeedTally {
         reasons: &[InconclusiveReason],
     ) -> SeedReport {
         let (class, reason) = self.classify(failed, reasons);
-        if let Some(profile) = &self.rule.profile {
-            self.settings.add(profile, seed);
-            // Without a long outage, the property may hold merely because all nodes were up.
-            self.unexercised.take_if(|check| {
-                properties
-                    .has_held(*check)
-                    .is_some_and(|held| !held || profile.has_long_outage(seed))
-            });
-        }
+        self.count(class);
+        self.add_coverage(seed, properties);
+
         let is_replacement = self.pending.remove(&seed);
-        let is_replaced = class == SeedClass::InconclusiveByChance && !is_replacement;
-        let replaced_by = is_replaced.then(|| seed.wrapping_add(REPLACEMENT_OFFSET));
-        self.pending.extend(replaced_by);
-        self.seeds += 1;
-        self.replaced += u64::from(is_replaced);
-        self.inconclusive += u64::from(matches!(
-            class,
-            SeedClass::Inconclusive | SeedClass::InconclusiveByChance
-        ));
-        self.not_by_chance += u64::from(class == SeedClass::Inconclusive);
-        self.known += u64::from(class == SeedClass::Known);
-        self.unavailable += u64::from(class == SeedClass::Unavailable);
-        self.unexpected += u64::from(class == SeedClass::Unexpected);
+        let mut replaced_by = None;
+        if class == SeedClass::InconclusiveByChance && !is_replacement {
+            let replacement = seed.wrapping_add(REPLACEMENT_OFFSET);
+            self.pending.insert(replacement);
+            self.replaced += 1;
+            replaced_by = Some(replacement);
+        }
+
         let checks = failed.iter().map(|failed| failed.check).collect();
         let explanation = failed
             .first()
@@ -193,21 +194,50 @@ impl SeedTally {
         }
     }
 
+    fn count(&mut self, class: SeedClass) {
+        self.seeds += 1;
+        match class {
+            SeedClass::Expected | SeedClass::HarnessError => {}
+            SeedClass::Unexpected => self.unexpected += 1,
+            SeedClass::Known => self.known += 1,
+            SeedClass::Unavailable => self.unavailable += 1,
+            SeedClass::Inconclusive => {
+                self.inconclusive += 1;
+                self.not_by_chance += 1;
+            }
+            SeedClass::InconclusiveByChance => self.inconclusive += 1,
+            SeedClass::NoVerdict => self.no_verdict += 1,
+        }
+    }
+
+    /// Records the settings of a seed of an adaptive scenario, and whether it has exercised the outstanding property.
+    fn add_coverage(&mut self, seed: u64, properties: &PropertyTable) {
+        let Some(profile) = &self.rule.profile else { return };
+        self.settings.add(profile, seed);
+
+        let Some(check) = self.unexercised else { return };
+        let Some(has_held) = properties.has_held(check) else {
+            return;
+        };
+        // Without a long outage, the property may hold merely because all nodes were up.
+        if !has_held || profile.has_long_outage(seed) {
+            self.unexercised = None;
+        }
+    }
+
     /// Adds a seed that has ended with `error`. For [`SeedClass::HarnessError`], the caller must report an error instead
     /// of the tally's verdict.
     pub fn add_error(&mut self, seed: u64, error: &RunError) -> SeedReport {
-        self.pending.remove(&seed);
-        self.seeds += 1;
-
-        match error.class {
+        let report = match error.class {
             ErrorClass::Panicked | ErrorClass::Crashed | ErrorClass::TimedOut | ErrorClass::Internal => {
                 SeedReport::new(seed, SeedClass::HarnessError, format!("harness: {error}"))
             }
-            _ => {
-                self.no_verdict += 1;
-                SeedReport::new(seed, SeedClass::NoVerdict, format!("no verdict: {error}"))
-            }
-        }
+            _ => SeedReport::new(seed, SeedClass::NoVerdict, format!("no verdict: {error}")),
+        };
+
+        self.pending.remove(&seed);
+        self.count(report.class);
+        report
     }
 
     /// Returns `true` if a search should give up instead of adding `error`, because no seed is likely to get a verdict.
@@ -221,43 +251,51 @@ impl SeedTally {
         self.no_verdict == self.seeds && self.no_verdict + 1 >= max_seeds
     }
 
+    /// Returns the class of a run, and a summary of what is wrong with it.
     fn classify(&self, failed: &[FailedCheck], reasons: &[InconclusiveReason]) -> (SeedClass, String) {
-        let TallyRule {
-            is_generated,
-            expects_violation,
-            tolerate,
-            ..
-        } = &self.rule;
-        if failed.is_empty() && !reasons.is_empty() {
-            let is_by_chance = *is_generated && reasons.iter().all(|reason| is_chance(reason.requirement));
-            let class = if is_by_chance {
-                SeedClass::InconclusiveByChance
-            } else {
-                SeedClass::Inconclusive
-            };
-            let messages = Vec::from_iter(reasons.iter().map(|reason| reason.message.as_str()));
-            return (class, format!("inconclusive: {}", messages.join("; ")));
+        if !failed.is_empty() {
+            self.classify_violation(failed)
+        } else if !reasons.is_empty() {
+            self.classify_inconclusive(reasons)
+        } else if self.rule.expects_violation {
+            (SeedClass::Unexpected, "no violation".into())
+        } else {
+            (SeedClass::Expected, String::new())
         }
-        let is_known = |symptom: &String| self.rule.find_known(symptom).is_some();
-        let is_tolerated = tolerate
-            .as_ref()
-            .is_some_and(|tolerance| tolerance.unavailable_percent > 0)
-            && failed
-                .iter()
-                .all(|failed| failed.check == Failure::Check(CheckName::ConnectedMajority));
-        match (!failed.is_empty(), expects_violation) {
-            (true, true) | (false, false) => (SeedClass::Expected, String::new()),
-            (false, true) => (SeedClass::Unexpected, "no violation".into()),
-            (true, false) if failed.iter().flat_map(|failed| &failed.symptoms).all(is_known) => (
-                SeedClass::Known,
-                format!("{} (known failure)", join_check_names(failed)),
-            ),
-            (true, false) if is_tolerated => (
-                SeedClass::Unavailable,
-                "unavailable despite a connected majority (known limitation)".into(),
-            ),
-            (true, false) => (SeedClass::Unexpected, join_check_names(failed)),
+    }
+
+    fn classify_inconclusive(&self, reasons: &[InconclusiveReason]) -> (SeedClass, String) {
+        let is_by_chance = self.rule.is_generated && reasons.iter().all(|reason| is_chance(reason.requirement));
+        let class = if is_by_chance {
+            SeedClass::InconclusiveByChance
+        } else {
+            SeedClass::Inconclusive
+        };
+
+        let messages: Vec<&str> = reasons.iter().map(|reason| reason.message.as_str()).collect();
+        (class, format!("inconclusive: {}", messages.join("; ")))
+    }
+
+    fn classify_violation(&self, failed: &[FailedCheck]) -> (SeedClass, String) {
+        if self.rule.expects_violation {
+            return (SeedClass::Expected, String::new());
         }
+
+        let checks = join_check_names(failed);
+        let mut symptoms = failed.iter().flat_map(|failed| &failed.symptoms);
+        if symptoms.all(|symptom| self.rule.find_known(symptom).is_some()) {
+            return (SeedClass::Known, format!("{checks} (known failure)"));
+        }
+
+        let is_only_unavailable = failed
+            .iter()
+            .all(|failed| failed.check == Failure::Check(CheckName::ConnectedMajority));
+        if is_only_unavailable && self.rule.unavailable_percent() > 0 {
+            let reason = "unavailable despite a connected majority (known limitation)";
+            return (SeedClass::Unavailable, reason.into());
+        }
+
+        (SeedClass::Unexpected, checks)
     }
 
     /// Returns the verdict on all seeds. [`Verdict::Violation`] stands for any unexpected result.
@@ -277,15 +315,11 @@ impl SeedTally {
 
     /// Explains why the seeds do not amount to a pass even if none of them is a problem, or returns `None` if they do.
     pub fn describe_missing_evidence(&self) -> Option<String> {
-        if self.seeds == 0 || self.known > 0 && self.seeds == self.known + self.inconclusive {
-            return Some(
-                if self.seeds == 0 {
-                    "no seed ran"
-                } else {
-                    "no seed passed"
-                }
-                .into(),
-            );
+        if self.seeds == 0 {
+            return Some("no seed ran".into());
+        }
+        if self.known > 0 && self.seeds == self.known + self.inconclusive {
+            return Some("no seed passed".into());
         }
         if self.rule.expects_violation {
             return None;
@@ -317,22 +351,12 @@ impl SeedTally {
 
     /// Returns the number of seeds that may be unavailable despite a connected majority.
     pub fn max_unavailable(&self) -> u64 {
-        self.share(
-            self.rule
-                .tolerate
-                .as_ref()
-                .map_or(0, |tolerance| tolerance.unavailable_percent),
-        )
+        self.share(self.rule.unavailable_percent())
     }
 
     /// Returns the number of seeds that the scenario allows to be inconclusive for any reason.
     pub fn declared_inconclusive(&self) -> u64 {
-        self.share(
-            self.rule
-                .tolerate
-                .as_ref()
-                .map_or(0, |tolerance| tolerance.inconclusive_percent),
-        )
+        self.share(self.rule.inconclusive_percent())
     }
 
     fn max_inconclusive(&self) -> u64 {
@@ -358,7 +382,8 @@ impl SeedTally {
     /// Explains how the inconclusive seeds count, as a suffix such as `" (2 replaced; at most 6 allowed)"`. Returns an
     /// empty string if there is nothing to explain.
     pub fn explain_inconclusive(&self) -> String {
-        let (max, not_by_chance) = (self.max_inconclusive(), self.not_by_chance);
+        let max = self.max_inconclusive();
+        let not_by_chance = self.not_by_chance;
         let limit = if self.rule.is_generated && not_by_chance > self.declared_inconclusive() {
             format!(
                 "{not_by_chance} not by chance, of which {} are allowed",
@@ -369,6 +394,7 @@ impl SeedTally {
         } else {
             return String::new();
         };
+
         if self.replaced > 0 {
             format!(" ({} replaced; {limit})", self.replaced)
         } else {
@@ -391,16 +417,40 @@ mod tests {
 
     const BY_CHANCE: Run = Run::Misses(&[SecondLeader]);
 
-    fn rule(is_generated: bool, percent: u64) -> TallyRule {
+    /// Returns the rule for listed faults, under which `percent` of the seeds may be unavailable or inconclusive.
+    fn listed(percent: u64) -> TallyRule {
         let tolerance = SweepTolerance {
             unavailable_percent: percent,
             inconclusive_percent: percent,
             because: "".into(),
         };
         TallyRule {
-            is_generated,
             tolerate: Some(tolerance),
             ..TallyRule::default()
+        }
+    }
+
+    /// Like [`listed`], for generated faults.
+    fn generated(percent: u64) -> TallyRule {
+        TallyRule {
+            is_generated: true,
+            ..listed(percent)
+        }
+    }
+
+    /// Adds a seed with the result `run`, or one that passes.
+    fn add(tally: &mut SeedTally, seed: u64, run: Option<Run>) -> SeedReport {
+        let properties = PropertyTable::default();
+        match run {
+            None => tally.add(seed, &properties, &[], &[]),
+            Some(Run::Violates(check)) => tally.add_failure(seed, FailedCheck::new(Failure::Check(check), "")),
+            Some(Run::Misses(unmet)) => {
+                let reasons: Vec<_> = unmet
+                    .iter()
+                    .map(|unmet| InconclusiveReason::new(*unmet, String::new()))
+                    .collect();
+                tally.add(seed, &properties, &[], &reasons)
+            }
         }
     }
 
@@ -408,28 +458,14 @@ mod tests {
     /// `replacement`, and all others pass.
     fn verdict(rule: TallyRule, seeds: u64, first: &[Run], replacement: Option<Run>) -> Verdict {
         let mut tally = SeedTally::new(rule);
-        let mut add = |seed, run| match run {
-            None => tally.add(seed, &PropertyTable::default(), &[], &[]),
-            Some(Run::Violates(check)) => tally.add(
-                seed,
-                &PropertyTable::default(),
-                &[FailedCheck::new(Failure::Check(check), "")],
-                &[],
-            ),
-            Some(Run::Misses(unmet)) => {
-                let reasons = unmet.iter().map(|unmet| InconclusiveReason::new(*unmet, String::new()));
-                tally.add(seed, &PropertyTable::default(), &[], &Vec::from_iter(reasons))
-            }
-        };
         for seed in 0..seeds {
-            if let Some(other) = add(seed, first.get(seed as usize).copied()).replaced_by {
-                assert_eq!(
-                    add(other, replacement).replaced_by,
-                    None,
-                    "a replacement should not be replaced"
-                );
+            let report = add(&mut tally, seed, first.get(seed as usize).copied());
+            if let Some(other) = report.replaced_by {
+                let report = add(&mut tally, other, replacement);
+                assert_eq!(report.replaced_by, None, "a replacement should not be replaced");
             }
         }
+
         assert_eq!(tally.requested_seeds(), seeds);
         tally.verdict()
     }
@@ -437,30 +473,28 @@ mod tests {
     #[test]
     fn a_small_share_of_generated_seeds_may_be_inconclusive_by_chance() {
         for (seeds, max) in [(2, 1), (20, 2), (94, 5), (949, 50)] {
+            assert_eq!(verdict(generated(0), seeds, &vec![BY_CHANCE; max], None), Verdict::Pass);
             assert_eq!(
-                verdict(rule(true, 0), seeds, &vec![BY_CHANCE; max], None),
-                Verdict::Pass
-            );
-            assert_eq!(
-                verdict(rule(true, 0), seeds, &vec![BY_CHANCE; max + 1], None),
+                verdict(generated(0), seeds, &vec![BY_CHANCE; max + 1], None),
                 Verdict::Inconclusive
             );
         }
+
         assert_eq!(
-            verdict(rule(true, 0), 20, &[BY_CHANCE; 2], Some(BY_CHANCE)),
+            verdict(generated(0), 20, &[BY_CHANCE; 2], Some(BY_CHANCE)),
             Verdict::Inconclusive
         );
-        assert_eq!(verdict(rule(true, 10), 94, &[BY_CHANCE; 6], None), Verdict::Pass);
-        assert_eq!(verdict(rule(false, 0), 100, &[BY_CHANCE], None), Verdict::Inconclusive);
+        assert_eq!(verdict(generated(10), 94, &[BY_CHANCE; 6], None), Verdict::Pass);
+        assert_eq!(verdict(listed(0), 100, &[BY_CHANCE], None), Verdict::Inconclusive);
     }
 
     #[test]
     fn other_reasons_are_allowed_only_if_declared() {
         for run in [Run::Misses(&[CheckerBudget]), Run::Misses(&[SecondLeader, Determinism])] {
-            assert_eq!(verdict(rule(true, 0), 100, &[run], None), Verdict::Inconclusive);
-            assert_eq!(verdict(rule(true, 1), 100, &[run], None), Verdict::Pass);
+            assert_eq!(verdict(generated(0), 100, &[run], None), Verdict::Inconclusive);
+            assert_eq!(verdict(generated(1), 100, &[run], None), Verdict::Pass);
             assert_eq!(
-                verdict(rule(true, 0), 100, &[BY_CHANCE], Some(run)),
+                verdict(generated(0), 100, &[BY_CHANCE], Some(run)),
                 Verdict::Inconclusive
             );
         }
@@ -469,32 +503,27 @@ mod tests {
     #[test]
     fn a_replacement_must_run_and_its_violation_counts() {
         let violation = Some(Run::Violates(CheckName::LostWrite));
-        assert_eq!(verdict(rule(true, 0), 100, &[BY_CHANCE], violation), Verdict::Violation);
-        let mut tally = SeedTally::new(rule(true, 0));
-        tally.add(0, &PropertyTable::default(), &[], &[]);
-        tally.add(
-            u64::MAX,
-            &PropertyTable::default(),
-            &[],
-            &[InconclusiveReason::new(SecondLeader, String::new())],
-        );
+        assert_eq!(verdict(generated(0), 100, &[BY_CHANCE], violation), Verdict::Violation);
+
+        let mut tally = SeedTally::new(generated(0));
+        add(&mut tally, 0, None);
+        add(&mut tally, u64::MAX, Some(BY_CHANCE));
         assert_eq!(tally.verdict(), Verdict::Inconclusive);
-        tally.add(REPLACEMENT_OFFSET - 1, &PropertyTable::default(), &[], &[]);
+
+        add(&mut tally, REPLACEMENT_OFFSET - 1, None);
         assert_eq!(tally.verdict(), Verdict::Pass);
     }
 
     #[test]
     fn known_limitation_is_tolerated_up_to_its_limit() {
         let unavailable = Run::Violates(CheckName::ConnectedMajority);
-        assert_eq!(verdict(rule(false, 5), 40, &[unavailable; 2], None), Verdict::Pass);
-        assert_eq!(verdict(rule(false, 5), 40, &[unavailable; 3], None), Verdict::Violation);
-        assert_eq!(verdict(rule(false, 0), 40, &[unavailable], None), Verdict::Violation);
-        assert_eq!(verdict(rule(false, 5), 40, &[BY_CHANCE; 2], None), Verdict::Pass);
-        assert_eq!(
-            verdict(rule(false, 5), 40, &[BY_CHANCE; 3], None),
-            Verdict::Inconclusive
-        );
-        let without_evidence = verdict(rule(false, 100), 2, &[BY_CHANCE; 2], None);
+        assert_eq!(verdict(listed(5), 40, &[unavailable; 2], None), Verdict::Pass);
+        assert_eq!(verdict(listed(5), 40, &[unavailable; 3], None), Verdict::Violation);
+        assert_eq!(verdict(listed(0), 40, &[unavailable], None), Verdict::Violation);
+        assert_eq!(verdict(listed(5), 40, &[BY_CHANCE; 2], None), Verdict::Pass);
+        assert_eq!(verdict(listed(5), 40, &[BY_CHANCE; 3], None), Verdict::Inconclusive);
+
+        let without_evidence = verdict(listed(100), 2, &[BY_CHANCE; 2], None);
         assert_eq!(
             without_evidence,
             Verdict::Inconclusive,
@@ -516,10 +545,12 @@ mod tests {
             because: "Reported.".into(),
         };
         let known_failures = vec![known("panic: torn"), known("")];
+
+        // Each seed is given by the symptoms of its violations.
         let verdict = |seeds: &[&[&str]]| {
             let mut tally = SeedTally::new(TallyRule {
                 known_failures: known_failures.clone(),
-                ..rule(true, 0)
+                ..generated(0)
             });
             for (seed, symptoms) in (0..).zip(seeds) {
                 let failed: Vec<FailedCheck> = symptoms.iter().copied().map(failure_with_symptom).collect();
@@ -527,6 +558,7 @@ mod tests {
             }
             tally.verdict()
         };
+
         assert_eq!(verdict(&[&["panic: torn record"], &[]]), Verdict::Pass);
         assert_eq!(verdict(&[&["panic: torn record"]]), Verdict::Inconclusive);
         assert_eq!(verdict(&[&["panic: no file"], &[]]), Verdict::Violation);
@@ -545,7 +577,7 @@ mod tests {
             CheckName::CatchUp,
         ] {
             assert_eq!(
-                verdict(rule(true, 100), 40, &[Run::Violates(check)], None),
+                verdict(generated(100), 40, &[Run::Violates(check)], None),
                 Verdict::Violation,
                 "{check:?}"
             );
@@ -554,12 +586,14 @@ mod tests {
 
     #[test]
     fn seed_without_a_verdict_prevents_a_pass_but_hides_no_violation() {
-        let mut tally = SeedTally::new(rule(true, 100));
-        tally.add(0, &PropertyTable::default(), &[], &[]);
+        let mut tally = SeedTally::new(generated(100));
+        add(&mut tally, 0, None);
 
         let report = tally.add_error(1, &RunError::new(ErrorClass::SimulatorLimit, "a limit"));
-        assert_eq!((report.class, report.replaced_by), (SeedClass::NoVerdict, None));
-        assert_eq!((tally.seeds, tally.no_verdict), (2, 1));
+        assert_eq!(report.class, SeedClass::NoVerdict);
+        assert_eq!(report.replaced_by, None);
+        assert_eq!(tally.seeds, 2);
+        assert_eq!(tally.no_verdict, 1);
         assert_eq!(tally.verdict(), Verdict::Inconclusive);
 
         tally.add_failure(2, FailedCheck::new(Failure::Hung, ""));
@@ -579,10 +613,9 @@ mod tests {
                 ..SeedTally::default()
             };
 
-            assert_eq!(
-                tally.add_error(7, &RunError::new(class, "")).class,
-                SeedClass::HarnessError
-            );
+            let report = tally.add_error(7, &RunError::new(class, ""));
+
+            assert_eq!(report.class, SeedClass::HarnessError);
             assert_eq!(tally.no_verdict, 0);
             assert!(tally.pending.is_empty());
         }
@@ -602,19 +635,21 @@ mod tests {
             ),
             (ErrorClass::SimulatorLimit, None, MAX_SEEDS_AT_LIMIT),
         ];
+
         for (class, profile, max_seeds) in rows {
             let error = RunError::new(class, "");
             let mut tally = SeedTally::new(TallyRule {
                 profile,
-                ..rule(true, 0)
+                ..generated(0)
             });
+
             for seed in 1..max_seeds {
                 assert!(!tally.should_give_up(&error), "{class:?} at seed {seed}");
                 tally.add_error(seed, &error);
             }
             assert!(tally.should_give_up(&error), "{class:?}");
 
-            tally.add(0, &PropertyTable::default(), &[], &[]);
+            add(&mut tally, 0, None);
             assert!(!tally.should_give_up(&error), "{class:?}");
         }
     }

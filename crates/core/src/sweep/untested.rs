@@ -48,10 +48,11 @@ impl Untested {
             return;
         }
         for kind in outcome.fault_kinds.iter().chain(outcome.untested_faults.keys()) {
-            self.faults.add(
-                *kind,
-                outcome.untested_faults.get(kind).map_or(TestStatus::Tested, untested),
-            );
+            let status = match outcome.untested_faults.get(kind) {
+                Some(reason) => untested(reason),
+                None => TestStatus::Tested,
+            };
+            self.faults.add(*kind, status);
         }
     }
 

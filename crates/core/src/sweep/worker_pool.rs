@@ -45,8 +45,10 @@ impl WorkerPool {
             Some(idle) => idle,
             None => ((self.spawn)()?, 0),
         };
+
         worker.send(request);
         let reply = worker.receive(self.timeout)?;
+
         if served + 1 < self.max_requests {
             lock(&self.idle).push((worker, served + 1));
         }
@@ -100,11 +102,11 @@ mod tests {
             100,
         );
         assert_eq!(workers.call(&0).ok(), Some(0));
+
         let reason = workers.call::<u64>(&1).unwrap_err().to_string();
-        assert!(
-            reason.contains("SIGABRT") && reason.ends_with(": out of luck"),
-            "{reason}"
-        );
+        assert!(reason.contains("SIGABRT"), "{reason}");
+        assert!(reason.ends_with(": out of luck"), "{reason}");
+
         assert_eq!(workers.call(&2).ok(), Some(2));
     }
 
@@ -116,6 +118,7 @@ mod tests {
             ..with_long_timeout
         };
         assert!(matches!(workers.call::<u64>(&1), Err(WorkerError::TimedOut)));
+
         // On a busy machine a new worker may be slow to start.
         assert!((0..50).any(|_| workers.call(&2).ok() == Some(2)));
     }
@@ -127,8 +130,10 @@ mod tests {
             1,
             Duration::MAX,
         );
-        assert!(
-            matches!(workers.call::<u64>(&0), Err(WorkerError::Spawn(reason)) if reason.to_string().contains("No such file"))
-        );
+
+        let Err(WorkerError::Spawn(reason)) = workers.call::<u64>(&0) else {
+            panic!("the worker should not start");
+        };
+        assert!(reason.to_string().contains("No such file"), "{reason}");
     }
 }

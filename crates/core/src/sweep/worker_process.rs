@@ -9,9 +9,9 @@ use crate::sim::StepCounter;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, BufRead, BufReader, Write};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 /// The number of stderr lines to keep.
@@ -78,23 +78,18 @@ impl WorkerProcess {
         on_stderr: impl Fn(&str) + Send + 'static,
     ) -> Result<WorkerProcess, WorkerError> {
         let mut process = command.stderr(Stdio::piped()).spawn().map_err(WorkerError::Spawn)?;
+
         let (sender, stdout) = channel();
         if let Some(pipe) = process.stdout.take() {
-            let mut lines = BufReader::new(pipe).split(b'\n').map_while(Result::ok);
-            std::thread::spawn(move || lines.all(|line| sender.send(String::from_utf8_lossy(&line).into()).is_ok()));
+            std::thread::spawn(move || forward_lines(pipe, &sender));
         }
-        let stderr = StderrTail::spawn(
-            process.stderr.take().expect("stderr should be piped"),
-            TAIL_LINES,
-            move |line| {
-                on_stderr(line);
-                // Omit backtraces, which would displace the error message.
-                let is_backtrace = [" ", "stack backtrace:", "note: "]
-                    .iter()
-                    .any(|start| line.starts_with(start));
-                Some(line.trim().to_owned()).filter(|line| !is_backtrace && !line.is_empty())
-            },
-        );
+
+        let pipe = process.stderr.take().expect("stderr should be piped");
+        let stderr = StderrTail::spawn(pipe, TAIL_LINES, move |line| {
+            on_stderr(line);
+            is_worth_keeping(line).then(|| line.trim().to_owned())
+        });
+
         Ok(WorkerProcess {
             process,
             stdout,
@@ -135,22 +130,36 @@ impl WorkerProcess {
     /// Waits for the worker to exit and returns its stdout. The worker is killed a grace period after `is_done`
     /// first returns `true`.
     pub fn wait(&mut self, is_done: impl Fn() -> bool) -> String {
-        let (started_at, mut done_at) = (Instant::now(), None);
-        while matches!(self.process.try_wait(), Ok(None))
-            && done_at.is_none_or(|at: Instant| at.elapsed() < EXIT_GRACE_PERIOD)
-        {
+        let started_at = Instant::now();
+        let mut done_at: Option<Instant> = None;
+
+        while let Ok(None) = self.process.try_wait() {
+            if done_at.is_some_and(|at| at.elapsed() >= EXIT_GRACE_PERIOD) {
+                break;
+            }
+
             // Polling every millisecond would cost a tenth of a long run's CPU time.
             std::thread::sleep((started_at.elapsed() / 32).clamp(Duration::from_millis(1), Duration::from_millis(50)));
-            done_at = done_at.or_else(|| is_done().then(Instant::now));
+            if done_at.is_none() && is_done() {
+                done_at = Some(Instant::now());
+            }
         }
+
         let _ = self.process.kill();
+        self.drain_stdout()
+    }
+
+    fn drain_stdout(&self) -> String {
         let deadline = Instant::now() + DRAIN_TIMEOUT;
-        let lines = std::iter::from_fn(|| {
-            self.stdout
-                .recv_timeout(deadline.checked_duration_since(Instant::now())?)
-                .ok()
-        });
-        lines.map(|line| line + "\n").collect()
+        let mut output = String::new();
+        while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
+            let Ok(line) = self.stdout.recv_timeout(remaining) else {
+                break;
+            };
+            output += &line;
+            output.push('\n');
+        }
+        output
     }
 
     /// Kills the worker if it is still running, and returns its exit status.
@@ -176,6 +185,24 @@ impl Drop for WorkerProcess {
     }
 }
 
+/// Sends each line of `pipe` to `sender`, until either is closed.
+fn forward_lines(pipe: ChildStdout, sender: &Sender<String>) {
+    for line in BufReader::new(pipe).split(b'\n').map_while(Result::ok) {
+        let sent = sender.send(String::from_utf8_lossy(&line).into());
+        if sent.is_err() {
+            return;
+        }
+    }
+}
+
+/// Returns `false` for a line of stderr that is blank or part of a backtrace, and would displace the error message.
+fn is_worth_keeping(line: &str) -> bool {
+    let is_backtrace = [" ", "stack backtrace:", "note: "]
+        .iter()
+        .any(|start| line.starts_with(start));
+    !is_backtrace && !line.trim().is_empty()
+}
+
 fn write_line(mut pipe: impl Write, message: &impl Serialize) -> io::Result<()> {
     pipe.write_all((serde_json::to_string(message)? + "\n").as_bytes())?;
     pipe.flush()
@@ -198,13 +225,13 @@ pub fn read_setup_message<T: DeserializeOwned>() -> io::Result<T> {
 pub fn read_requests<T: DeserializeOwned>() -> impl Iterator<Item = serde_json::Result<T>> {
     let (sender, lines) = channel();
     std::thread::spawn(move || {
-        if io::stdin()
-            .lines()
-            .map_while(Result::ok)
-            .all(|line| sender.send(line).is_ok())
-        {
-            std::process::exit(0);
+        for line in io::stdin().lines().map_while(Result::ok) {
+            let sent = sender.send(line);
+            if sent.is_err() {
+                return;
+            }
         }
+        std::process::exit(0);
     });
     lines.into_iter().map(|line| serde_json::from_str(&line))
 }
@@ -212,13 +239,21 @@ pub fn read_requests<T: DeserializeOwned>() -> impl Iterator<Item = serde_json::
 /// Writes empty lines to stdout for as long as the simulations of this thread advance, so that the parent does not take
 /// a slow run for a hung one. Called by the worker.
 pub fn send_heartbeats() {
-    let (steps, mut last_step) = (Arc::<StepCounter>::default(), None);
+    let steps = Arc::<StepCounter>::default();
     steps.clone().install();
+
     std::thread::spawn(move || {
+        let mut last_step = None;
         loop {
             std::thread::sleep(HEARTBEAT_INTERVAL);
             let step = steps.current_step();
-            if std::mem::replace(&mut last_step, step) != step && writeln!(io::stdout()).is_err() {
+            if step == last_step {
+                continue;
+            }
+
+            last_step = step;
+            let written = writeln!(io::stdout());
+            if written.is_err() {
                 return;
             }
         }

@@ -238,10 +238,9 @@ impl OperationAttempt<'_> {
         let payload = wire_codec::encode(&ClientRequest { command: self.command });
         let message_index = Some(self.id().to_message_number());
         let transport = self.client.transport();
-        let reply = match transport
-            .call(self.node, MessageKind::Request, payload, self.timeout, message_index)
-            .await
-        {
+        let call = transport.call(self.node, MessageKind::Request, payload, self.timeout, message_index);
+
+        let reply = match call.await {
             Ok(bytes) => postcard::from_bytes(&bytes).unwrap_or(ClientReply::Unknown),
             Err(RpcError::NotSent) => ClientReply::Refused { hint: None },
             Err(RpcError::Deadline | RpcError::Broken) => ClientReply::Unknown,
@@ -309,6 +308,7 @@ impl Deployment {
                 witness: site.witness,
                 standby: site.standby,
             });
+
         Deployment {
             sites: sites.collect(),
             heartbeat: millis(timing.heartbeat_ms),

@@ -150,6 +150,14 @@ struct Journal {
     options: JournalOptions,
 }
 
+/// The state of the device after the last complete record of a journal.
+struct JournalTail {
+    /// The bytes from there to the end of the device.
+    bytes: Vec<u8>,
+    /// Whether that record has changes, so that no commit record follows them.
+    lacks_commit_record: bool,
+}
+
 impl Database {
     /// Opens the database on `device`, or creates one if the device is blank. `format` identifies the row format.
     ///
@@ -169,24 +177,16 @@ impl Database {
         format: &str,
         options: JournalOptions,
     ) -> Result<Database, DatabaseOpenError> {
-        let headers = [0, SECTOR_SIZE].map(|offset| read_header(&device, offset));
-        let newest = headers
-            .iter()
-            .flatten()
-            .flatten()
-            .max_by_key(|header| header.generation)
-            .cloned();
-        let Some(header) = newest else {
+        let Some(header) = read_current_header(&device)? else {
             return Database::create(Box::new(device), format, options);
         };
-        // If one header is corrupt, the other may be outdated.
-        headers.into_iter().try_for_each(|header| header.map(drop))?;
         if header.format != format {
             return Err(DatabaseOpenError::WrongFormat {
                 found: format!("`{}`", header.format),
             });
         }
         check_length(&device)?;
+
         let mut state = Journal::new(Box::new(device), header, options)?;
         state.recover()?;
         Ok(Database {
@@ -200,19 +200,9 @@ impl Database {
         format: &str,
         options: JournalOptions,
     ) -> Result<Database, DatabaseOpenError> {
-        for attempt in 1..=MAX_READ_ATTEMPTS {
-            let bytes = read_to_end(&*device, 0)?;
-            let Some(at) = bytes.iter().position(|byte| *byte != 0) else {
-                break;
-            };
-            if attempt == MAX_READ_ATTEMPTS {
-                let start = String::from_utf8_lossy(&bytes[at..bytes.len().min(at + 20)]).into_owned();
-                return Err(DatabaseOpenError::WrongFormat {
-                    found: format!("data that starts with {start:?}"),
-                });
-            }
-        }
+        check_blank(&*device)?;
         check_length(&*device)?;
+
         device.set_len(GROWTH_STEP)?;
         let header = JournalHeader {
             format: format.to_owned(),
@@ -260,7 +250,8 @@ impl Database {
 
 impl Journal {
     fn new(device: Box<dyn BlockDevice>, header: JournalHeader, options: JournalOptions) -> io::Result<Journal> {
-        let (length, start) = (device.len()?, header.start);
+        let length = device.len()?;
+        let start = header.start;
         Ok(Journal {
             device,
             length,
@@ -273,28 +264,67 @@ impl Journal {
         })
     }
 
-    /// Replays the journal to its end.
+    /// Replays the journal, checks that no synced data is missing, and prepares its end for new records.
     fn recover(&mut self) -> Result<(), DatabaseOpenError> {
+        let tail = self.replay()?;
+        self.synced = self.end;
+
+        if self.end < self.header.synced || self.has_record_of_later_sync(&tail.bytes) {
+            return Err(DatabaseOpenError::Corrupt {
+                part: format!("the record at byte {}", self.end),
+            });
+        }
+
+        let torn_length = filled_length(&tail.bytes);
+        if !self.options.overwrites_torn_record {
+            self.end += torn_length as u64;
+        } else if torn_length > 0 {
+            // Erase the torn write so that its remains are not found after future records.
+            self.device.write(self.end, &vec![0; torn_length])?;
+        }
+
+        // A crashed process may have left unsynced records. Sync them, because this process's responses will depend on
+        // them.
+        self.device.sync_data()?;
+        if tail.lacks_commit_record {
+            self.write_commit_record()?;
+        }
+        Ok(())
+    }
+
+    /// Applies all complete records, and moves the end of the journal past them.
+    fn replay(&mut self) -> io::Result<JournalTail> {
         let generation = self.header.generation;
-        let mut rest = read_to_end(&*self.device, self.end)?;
-        let (mut at, mut reads) = (0, 1);
+        let mut bytes = read_to_end(&*self.device, self.end)?;
+        let mut at = 0;
+        let mut reads = 1;
         let mut lacks_commit_record = false;
+
         loop {
-            if let Some((JournalRecord { changes, .. }, length)) = decode_frame(generation, &rest[at..]) {
+            if let Some((JournalRecord { changes, .. }, length)) = decode_frame(generation, &bytes[at..]) {
                 lacks_commit_record = !changes.is_empty();
                 apply_changes(&mut self.rows, changes);
                 at += length;
                 reads = 1;
-            } else if reads == MAX_READ_ATTEMPTS || is_blank(&rest[at..]) {
+            } else if reads == MAX_READ_ATTEMPTS || is_blank(&bytes[at..]) {
                 break;
             } else {
-                rest = read_to_end(&*self.device, self.end)?;
+                // A faulty disk may have returned wrong data only this time.
+                bytes = read_to_end(&*self.device, self.end)?;
                 reads += 1;
             }
         }
-        let tail = &rest[at..];
+
         self.end += at as u64;
-        self.synced = self.end;
+        bytes.drain(..at);
+        Ok(JournalTail {
+            bytes,
+            lacks_commit_record,
+        })
+    }
+
+    /// Returns `true` if `tail` has an intact record that was written when the journal was durable beyond its present end.
+    fn has_record_of_later_sync(&self, tail: &[u8]) -> bool {
         // Check a candidate record's sync offset before its checksum. The checksum can be expensive, because its cost
         // depends on the record's unverified length field.
         let claims_later_sync = |at: &usize| {
@@ -303,30 +333,10 @@ impl Journal {
                 .and_then(|content| postcard::take_from_bytes::<u64>(content).ok());
             synced.is_some_and(|(synced, _)| synced > self.end && synced <= self.end + *at as u64)
         };
-        let filled = filled_length(tail);
-        let has_lost_synced_data = || {
-            (1..filled)
-                .filter(claims_later_sync)
-                .any(|at| decode_frame::<JournalRecord>(generation, &tail[at..]).is_some())
-        };
-        if self.end < self.header.synced || has_lost_synced_data() {
-            return Err(DatabaseOpenError::Corrupt {
-                part: format!("the record at byte {}", self.end),
-            });
-        }
-        if !self.options.overwrites_torn_record {
-            self.end += filled as u64;
-        } else if filled > 0 {
-            // Erase the torn write so that its remains are not found after future records.
-            self.device.write(self.end, &vec![0; filled])?;
-        }
-        // A crashed process may have left unsynced records. Sync them, because this process's responses will depend on
-        // them.
-        self.device.sync_data()?;
-        if lacks_commit_record {
-            self.write_commit_record()?;
-        }
-        Ok(())
+
+        (1..filled_length(tail))
+            .filter(claims_later_sync)
+            .any(|at| decode_frame::<JournalRecord>(self.header.generation, &tail[at..]).is_some())
     }
 
     fn write(&mut self, changes: Vec<RowChange>) -> io::Result<()> {
@@ -335,8 +345,10 @@ impl Journal {
             changes,
         };
         let mut bytes = encode_frame(self.header.generation, &record)?;
+
         match self.write_at(self.end, &bytes) {
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+                // Compaction frees space. It also starts a generation, so the record must be encoded again.
                 self.compact()?;
                 record.synced = self.synced;
                 bytes = encode_frame(self.header.generation, &record)?;
@@ -344,6 +356,7 @@ impl Journal {
             }
             result => result?,
         }
+
         self.end += bytes.len() as u64;
         apply_changes(&mut self.rows, record.changes);
         Ok(())
@@ -400,34 +413,64 @@ impl Journal {
             row: row.clone(),
             value: value.clone(),
         };
-        let bytes = encode_frame(
-            generation,
-            &JournalRecord {
-                synced: 0,
-                changes: self.rows.iter().map(set).collect(),
-            },
-        )?;
+        let changes = self.rows.iter().map(set).collect();
+        let bytes = encode_frame(generation, &JournalRecord { synced: 0, changes })?;
         let length = bytes.len() as u64;
+
+        // The current journal must stay intact until the header points to the new one.
         let fits_before = self.header.start - JOURNAL_START >= length;
         let start = if fits_before { JOURNAL_START } else { self.end };
         self.write_at(start, &bytes)?;
         if self.options.syncs_rows_before_header {
             self.device.sync_data()?;
         }
+
         let header = JournalHeader {
             format: self.header.format.clone(),
             generation,
             start,
             synced: start + length,
         };
+        // If this write fails, either header may be the current one.
         self.is_poisoned = true;
         write_header(&*self.device, &header)?;
         self.is_poisoned = false;
+
         self.end = header.synced;
         self.synced = header.synced;
         self.header = header;
         Ok(())
     }
+}
+
+/// Returns the header with the higher generation, or `None` if neither slot has a valid one.
+fn read_current_header(device: &dyn BlockDevice) -> Result<Option<JournalHeader>, DatabaseOpenError> {
+    let first = read_header(device, 0);
+    let second = read_header(device, SECTOR_SIZE);
+    let has_header = matches!(first, Ok(Some(_))) || matches!(second, Ok(Some(_)));
+    if !has_header {
+        return Ok(None);
+    }
+
+    // If one header is corrupt, the other may be outdated, so that is an error.
+    let headers = [first?, second?];
+    Ok(headers.into_iter().flatten().max_by_key(|header| header.generation))
+}
+
+/// Returns an error if the device has data in each of several reads.
+fn check_blank(device: &dyn BlockDevice) -> Result<(), DatabaseOpenError> {
+    let mut start = String::new();
+    for _ in 0..MAX_READ_ATTEMPTS {
+        let bytes = read_to_end(device, 0)?;
+        let Some(at) = bytes.iter().position(|byte| *byte != 0) else {
+            return Ok(());
+        };
+        start = String::from_utf8_lossy(&bytes[at..bytes.len().min(at + 20)]).into_owned();
+    }
+
+    Err(DatabaseOpenError::WrongFormat {
+        found: format!("data that starts with {start:?}"),
+    })
 }
 
 /// Returns an error if the device has been truncated.
@@ -457,8 +500,11 @@ fn has_data_in_last_sector(device: &dyn BlockDevice) -> io::Result<bool> {
 fn apply_changes(rows: &mut RowMap, changes: Vec<RowChange>) {
     for change in changes {
         match change {
-            RowChange::Set { row, value } => drop(rows.insert(row, value)),
-            RowChange::Remove { first, last } => rows.extract_if(first..=last, |_, _| true).for_each(drop),
+            RowChange::Set { row, value } => {
+                rows.insert(row, value);
+            }
+            // The iterator removes only the rows that it has returned.
+            RowChange::Remove { first, last } => for _removed in rows.extract_if(first..=last, |_, _| true) {},
             RowChange::Clear => rows.clear(),
         }
     }
@@ -477,6 +523,7 @@ fn read_header(device: &dyn BlockDevice, offset: u64) -> Result<Option<JournalHe
     if device.len()? < offset + SECTOR_SIZE {
         return Ok(None);
     }
+
     let mut bytes = vec![0; SECTOR_SIZE as usize];
     for _ in 0..MAX_READ_ATTEMPTS {
         device.read(offset, &mut bytes)?;
@@ -487,6 +534,7 @@ fn read_header(device: &dyn BlockDevice, offset: u64) -> Result<Option<JournalHe
             return Ok(Some(header));
         }
     }
+
     Err(DatabaseOpenError::Corrupt {
         part: format!("the header at byte {offset}"),
     })
@@ -494,7 +542,8 @@ fn read_header(device: &dyn BlockDevice, offset: u64) -> Result<Option<JournalHe
 
 /// Reads the device from offset `from` to its end.
 fn read_to_end(device: &dyn BlockDevice, from: u64) -> io::Result<Vec<u8>> {
-    let mut bytes = vec![0; usize::try_from(device.len()?.saturating_sub(from)).map_err(io::Error::other)?];
+    let length = usize::try_from(device.len()?.saturating_sub(from)).map_err(io::Error::other)?;
+    let mut bytes = vec![0; length];
     device.read(from, &mut bytes)?;
     Ok(bytes)
 }
@@ -518,6 +567,7 @@ fn encode_frame(generation: u64, content: &impl Serialize) -> io::Result<Vec<u8>
     let mut bytes = Vec::with_capacity(SECTOR_SIZE as usize);
     bytes.resize(FRAME_HEADER_SIZE, 0);
     bytes = postcard_encoding::append(content, bytes);
+
     let length = u32::try_from(bytes.len() - FRAME_HEADER_SIZE).map_err(io::Error::other)?;
     let checksum = rng::hash_bytes(generation, &bytes[FRAME_HEADER_SIZE..]);
     bytes[..4].copy_from_slice(&length.to_le_bytes());
@@ -531,11 +581,14 @@ fn decode_frame<T: DeserializeOwned>(generation: u64, bytes: &[u8]) -> Option<(T
     let (checksum, rest) = rest.split_first_chunk::<8>()?;
     let length = u32::from_le_bytes(*length) as usize;
     let content = rest.get(..length)?;
+
     let is_intact = length > 0 && rng::hash_bytes(generation, content) == u64::from_le_bytes(*checksum);
-    Some((
-        is_intact.then(|| postcard::from_bytes(content).ok())??,
-        FRAME_HEADER_SIZE + length,
-    ))
+    if !is_intact {
+        return None;
+    }
+
+    let content = postcard::from_bytes(content).ok()?;
+    Some((content, FRAME_HEADER_SIZE + length))
 }
 
 #[cfg(test)]
@@ -592,32 +645,32 @@ mod tests {
         }
     }
 
+    fn set_row(database: &Database, row: u8, value: &[u8]) -> io::Result<()> {
+        database.write(vec![RowChange::Set {
+            row: vec![row],
+            value: value.to_vec(),
+        }])
+    }
+
+    fn read_row(database: &Database, row: u8) -> Vec<u8> {
+        database.read(|rows| rows[&vec![row]].clone())
+    }
+
     #[test]
     fn full_disk_accepts_writes_while_compaction_frees_space() {
         let database = Database::open(LimitedDevice::new(2 * GROWTH_STEP), "test 1").unwrap();
         for number in 0..20_000u32 {
-            database
-                .write(vec![RowChange::Set {
-                    row: vec![1],
-                    value: number.to_le_bytes().to_vec(),
-                }])
-                .unwrap();
+            set_row(&database, 1, &number.to_le_bytes()).unwrap();
             database.sync().unwrap();
         }
-        let large = |byte| {
-            vec![RowChange::Set {
-                row: vec![byte],
-                value: vec![byte; GROWTH_STEP as usize],
-            }]
-        };
-        assert_eq!(
-            (2..6)
-                .map(|byte| database.write(large(byte)))
-                .filter(Result::is_ok)
-                .count(),
-            1
-        );
-        assert_eq!(database.read(|rows| rows[&vec![1]].clone()), 19_999u32.to_le_bytes());
+
+        let mut large_writes = Vec::new();
+        for row in 2..6 {
+            large_writes.push(set_row(&database, row, &vec![row; GROWTH_STEP as usize]));
+        }
+
+        assert_eq!(large_writes.iter().filter(|result| result.is_ok()).count(), 1);
+        assert_eq!(read_row(&database, 1), 19_999u32.to_le_bytes());
     }
 
     #[test]
@@ -632,12 +685,7 @@ mod tests {
         // The intact journal must open however close to the end of the device its last record is.
         while device.len().unwrap() <= GROWTH_STEP {
             let database = open().unwrap();
-            database
-                .write(vec![RowChange::Set {
-                    row: vec![1],
-                    value: vec![1; 300],
-                }])
-                .unwrap();
+            set_row(&database, 1, &[1; 300]).unwrap();
             database.sync().unwrap();
         }
 
@@ -651,21 +699,24 @@ mod tests {
     fn writes_fail_after_failed_compaction() {
         let device = LimitedDevice::new(u64::MAX);
         let database = Database::open(device.clone(), "test 1").unwrap();
-        let number = |number: u32| {
-            vec![RowChange::Set {
-                row: vec![1],
-                value: number.to_le_bytes().to_vec(),
-            }]
-        };
+
+        // Write until a sync compacts the journal, and fails to write the header.
         device.is_faulty.store(true, Ordering::Relaxed);
-        let last = (0..20_000)
-            .find(|at| database.write(number(*at)).and_then(|()| database.sync()).is_err())
-            .unwrap();
+        let mut last: u32 = 0;
+        loop {
+            set_row(&database, 1, &last.to_le_bytes()).unwrap();
+            let synced = database.sync();
+            if synced.is_err() {
+                break;
+            }
+            last += 1;
+            assert!(last < 20_000, "the journal was never compacted");
+        }
         device.is_faulty.store(false, Ordering::Relaxed);
-        assert!(database.write(number(last + 1)).is_err());
-        let recovered = Database::open(device, "test 1")
-            .unwrap()
-            .read(|rows| rows[&vec![1]].clone());
-        assert_eq!(recovered, last.to_le_bytes());
+
+        assert!(set_row(&database, 1, &(last + 1).to_le_bytes()).is_err());
+
+        let recovered = Database::open(device, "test 1").unwrap();
+        assert_eq!(read_row(&recovered, 1), last.to_le_bytes());
     }
 }

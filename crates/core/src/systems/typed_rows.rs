@@ -27,7 +27,8 @@ impl RowChange {
 /// Returns an error if a row key cannot be decoded.
 pub fn load_rows<N: DeserializeOwned>(database: &Database) -> Result<Vec<(N, EncodedValue)>, DatabaseOpenError> {
     let decode_key = |(row, value): (&Vec<u8>, &Vec<u8>)| {
-        Ok((decode_row(format_args!("{row:?}"), row)?, EncodedValue(value.clone())))
+        let key = decode_row(format_args!("{row:?}"), row)?;
+        Ok((key, EncodedValue(value.clone())))
     };
     database.read(|rows| rows.iter().map(decode_key).collect())
 }
@@ -70,11 +71,12 @@ mod tests {
         ];
         database.write(first).unwrap();
         database.write(vec![RowChange::set(&2u8, &"deux")]).unwrap();
+
         let rows = load_rows::<u8>(&database).unwrap();
         assert_eq!(rows.len(), 1);
-        assert_eq!(
-            (rows[0].0, rows[0].1.decode::<String>("2").unwrap()),
-            (2, "deux".to_owned())
-        );
+
+        let (key, value) = &rows[0];
+        assert_eq!(*key, 2);
+        assert_eq!(value.decode::<String>("2").unwrap(), "deux");
     }
 }

@@ -1,16 +1,13 @@
 //! Runs all checks on the output of a simulation and determines the verdict.
 
-use super::connected_majorities::SearchLimitReached;
-use super::data_loss::DataLoss;
 use super::exit_causes::ExitCauses;
-use super::findings::{ExplainedOutage, FailedAssertion, InvalidResponse, NonLinearizable, UnservingNode};
+use super::findings::{FailedAssertion, InvalidResponse, NonLinearizable};
 use super::inconclusive::fault_status::{FaultResult, skipped_faults, untested_kinds};
 use super::inconclusive::{self, CheckInput, InconclusiveReason, UnmetRequirement};
-use super::outcome::{CompletedRun, LivenessResult, RunOutcome};
-use super::promised_properties::{self, RecoveryEvidence};
+use super::outcome::{CompletedRun, RunOutcome};
 use super::property_table::PropertyTable;
-use super::{connected_majorities, process_failures, warm_up_trial};
-use crate::check::raft::reconfiguration::{self, ReconfigurationParams};
+use super::recovery_checks::RecoveryResults;
+use super::{process_failures, promised_properties, warm_up_trial};
 use crate::check::{self, Certificate, CheckName, OperationNames, Seconds, Verdict, Violation, linearizability};
 use crate::clients::ClientReport;
 use crate::executor::process_table::{NodeExit, NodePanic};
@@ -23,14 +20,10 @@ use crate::plan::RunPlan;
 use crate::run::RunError;
 use crate::scenario::{CoveragePoint, RunSpec};
 use crate::sim::{SimOutput, SimulatorKind};
-use crate::systems::PromisedAvailability;
+use crate::systems::Cluster;
 use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
-use crate::trace::{EventKind, HostId, Trace, digest};
+use crate::trace::{EventKind, Trace, digest};
 use std::collections::BTreeMap;
-
-/// The time in which a cluster must have a stable leader after a membership change, as a multiple of the maximum
-/// election timeout. It allows for the lease of a removed leader, and for a split vote.
-const RECONFIGURATION_ELECTION_TIMEOUTS: u64 = 4;
 
 /// Runs all checks on the output of a simulation and returns the checked run.
 ///
@@ -45,6 +38,7 @@ pub fn check_run(
 ) -> Result<CompletedRun, RunError> {
     plan.load.recovery_ms = plan.load.recovery_ms.max(clients.recovery_ns / 1_000_000);
     let spec = as_executed(spec, &plan, &output);
+
     let input = CheckInput {
         spec: &spec,
         target,
@@ -54,75 +48,44 @@ pub fn check_run(
         history: &history,
         clients: &clients,
     };
-    let results = input.run_checks(options)?;
-    let coverage = input.count_coverage_points();
-
-    // A run that has ended early cannot pass, and its later faults have not started.
-    let faults = if clients.has_ended_early {
-        Vec::new()
-    } else {
-        input.fault_evidence().results()
-    };
-    let mut reasons = if clients.has_ended_early {
-        inconclusive::reasons_for_early_end(&input, results.is_model_checked)
-    } else {
-        inconclusive::find_reasons(&input, results.is_model_checked, &faults, &coverage)
-    };
-    reasons.extend(warm_up_trial::skipped_checks(&results.violations));
-    if !results.is_majority_checked {
-        let message = "not checked: the search for a connected majority reached its limit; use fewer nodes or fewer \
-                       simultaneous link faults";
-        let requirement = UnmetRequirement::Evidence(CheckName::ConnectedMajority);
-        reasons.push(InconclusiveReason::new(requirement, message.to_owned()));
-    }
-
-    let (mut table, unsupported) = promised_properties::list(&input, &results.evidence, &faults);
-    // Too few acknowledgements already explain why evidence is missing.
-    let is_explained = reasons
-        .iter()
-        .any(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
-    table.apply(&unsupported, input.model_property(), &[]);
-    reasons.extend(unsupported.into_iter().filter(|_| !is_explained));
-
-    let outcome = input.build_outcome(results, table, &reasons, &faults, coverage);
+    let (outcome, reasons) = input.decide(options)?;
     let exits = input.explained_exits().cloned().collect();
-    let has_named_processes = output.has_named_processes;
-    let SimOutput {
-        trace,
-        message_faults,
-        bytes_between_nodes,
-        inputs,
-        program_output,
-        ..
-    } = output;
 
-    let (mut requests, mut responses) = (BTreeMap::new(), BTreeMap::new());
-    for operation in history.operations.iter().filter(|_| target.checker.is_some()) {
-        if let Some(text) = target
-            .cluster
-            .describe_operation(operation.id, operation.op, operation.outcome())
-        {
-            requests.insert(operation.id, text.request);
-            responses.extend(text.response.map(|response| (operation.id, format!("{response:.200}"))));
-        }
-    }
-    Ok(CompletedRun {
+    let mut run = CompletedRun {
         spec,
         plan,
         outcome,
-        message_faults,
-        trace,
+        message_faults: output.message_faults,
+        trace: output.trace,
         history,
         attempts: Vec::new(),
-        requests,
-        responses,
+        requests: BTreeMap::new(),
+        responses: BTreeMap::new(),
         reasons,
-        bytes_between_nodes,
-        has_named_processes,
+        bytes_between_nodes: output.bytes_between_nodes,
+        has_named_processes: output.has_named_processes,
         exits,
-        inputs,
-        program_output,
-    })
+        inputs: output.inputs,
+        program_output: output.program_output,
+    };
+    if target.checker.is_some() {
+        add_operation_texts(&mut run, &*target.cluster);
+    }
+    Ok(run)
+}
+
+/// Adds the requests and responses for which the history of a model other than the key-value store has placeholders.
+fn add_operation_texts(run: &mut CompletedRun, cluster: &dyn Cluster) {
+    for operation in &run.history.operations {
+        let Some(text) = cluster.describe_operation(operation.id, operation.op, operation.outcome()) else {
+            continue;
+        };
+
+        run.requests.insert(operation.id, text.request);
+        if let Some(response) = text.response {
+            run.responses.insert(operation.id, format!("{response:.200}"));
+        }
+    }
 }
 
 /// Returns `spec` with the faults and operations that the simulation has had.
@@ -139,64 +102,146 @@ fn as_executed(spec: &RunSpec, plan: &RunPlan, output: &SimOutput) -> RunSpec {
 
 struct CheckResults {
     is_model_checked: bool,
-    is_majority_checked: bool,
-    evidence: RecoveryEvidence,
     violations: Vec<Violation>,
-    liveness: LivenessResult,
-    recovered_ms: Option<u64>,
+    recovery: RecoveryResults,
 }
 
 impl CheckInput<'_> {
-    fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
-        let (history, trace) = (self.history, &self.output.trace);
-        let ModelCheckResult {
-            linearizable,
-            mut violations,
-        } = match &self.target.checker {
-            Some(checker) if self.clients.has_ended_early && !checker.accepts_prefix() => ModelCheckResult::default(),
-            Some(checker) => checker
-                .check(history, options.budget)
-                .map_err(RunError::invalid_witness)?,
-            None => {
-                let report = linearizability::check(history, options.budget);
-                linearizability::verify::verify_violations(history, &report).map_err(RunError::invalid_witness)?;
-                let trial = warm_up_trial::check(history, &self.clients.warm_up_exchanges, options.budget);
-                // If the description of a system is wrong, the rest of the history says nothing about the system.
-                let is_linearizable = if trial.is_some() {
-                    Some(false)
-                } else {
-                    report.is_linearizable()
-                };
-                let names = if self.uses_node_protocol() {
-                    OperationNames::WriteRead
-                } else {
-                    OperationNames::PutGet
-                };
-                let violations = trial.map_or_else(
-                    || client_visible_violations(history, trace, &report, names),
-                    |found| vec![found],
-                );
-                ModelCheckResult {
-                    linearizable: is_linearizable,
-                    violations,
-                }
-            }
+    /// Runs the checks. Returns the outcome, and the reasons for which the run is inconclusive.
+    fn decide(&self, options: &RunOptions) -> Result<(RunOutcome, Vec<InconclusiveReason>), RunError> {
+        let results = self.run_checks(options)?;
+        let coverage = self.count_coverage_points();
+
+        // A run that has ended early cannot pass, and its later faults have not started.
+        let faults = if self.clients.has_ended_early {
+            Vec::new()
+        } else {
+            self.fault_evidence().results()
         };
+        let mut reasons = self.inconclusive_reasons(&results, &faults, &coverage);
+
+        let (mut table, missing_evidence) = promised_properties::list(self, &results.recovery.evidence, &faults);
+        table.apply(&missing_evidence, self.model_property(), &[]);
+
+        // Too few acknowledgements already explain why evidence is missing.
+        let is_explained = reasons
+            .iter()
+            .any(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
+        if !is_explained {
+            reasons.extend(missing_evidence);
+        }
+
+        let outcome = self.build_outcome(results, table, &reasons, &faults, coverage);
+        Ok((outcome, reasons))
+    }
+
+    /// Returns a reason for each requirement that the run did not meet, and for each check that could not finish.
+    fn inconclusive_reasons(
+        &self,
+        results: &CheckResults,
+        faults: &[FaultResult],
+        coverage: &BTreeMap<CoveragePoint, u64>,
+    ) -> Vec<InconclusiveReason> {
+        let mut reasons = if self.clients.has_ended_early {
+            inconclusive::reasons_for_early_end(self, results.is_model_checked)
+        } else {
+            inconclusive::find_reasons(self, results.is_model_checked, faults, coverage)
+        };
+        reasons.extend(warm_up_trial::skipped_checks(&results.violations));
+
+        if !results.recovery.is_majority_checked {
+            let message = "not checked: the search for a connected majority reached its limit; use fewer nodes or \
+                           fewer simultaneous link faults";
+            let requirement = UnmetRequirement::Evidence(CheckName::ConnectedMajority);
+            reasons.push(InconclusiveReason::new(requirement, message.to_owned()));
+        }
+        reasons
+    }
+
+    fn run_checks(&self, options: &RunOptions) -> Result<CheckResults, RunError> {
+        let model = self.check_history(options)?;
+        let mut violations = model.violations;
+        self.check_protocol(&mut violations);
+        self.check_processes_and_assertions(&mut violations);
+
+        let recovery = if self.clients.has_ended_early {
+            self.retain_violations_of_prefix(&mut violations);
+            RecoveryResults::for_early_end()
+        } else {
+            self.check_recovery(model.linearizable, &mut violations)
+        };
+
+        if self.clients.invalid_response.is_some() {
+            // Clients discard an invalid response, so the system would seem to have given none.
+            violations.retain(|violation| violation.check.is_safety());
+        }
+        Ok(CheckResults {
+            is_model_checked: model.linearizable.is_some(),
+            violations,
+            recovery,
+        })
+    }
+
+    /// Checks the history against the system's model.
+    fn check_history(&self, options: &RunOptions) -> Result<ModelCheckResult, RunError> {
+        let Some(checker) = &self.target.checker else {
+            return self.check_key_value_history(options);
+        };
+        if self.clients.has_ended_early && !checker.accepts_prefix() {
+            return Ok(ModelCheckResult::default());
+        }
+        checker
+            .check(self.history, options.budget)
+            .map_err(RunError::invalid_witness)
+    }
+
+    fn check_key_value_history(&self, options: &RunOptions) -> Result<ModelCheckResult, RunError> {
+        let history = self.history;
+        let report = linearizability::check(history, options.budget);
+        linearizability::verify::verify_violations(history, &report).map_err(RunError::invalid_witness)?;
+
+        // A violation in the warm-up points to a wrong description of the system. The rest of the history then says
+        // nothing about the system.
+        if let Some(violation) = warm_up_trial::check(history, &self.clients.warm_up_exchanges, options.budget) {
+            return Ok(ModelCheckResult {
+                linearizable: Some(false),
+                violations: vec![violation],
+            });
+        }
+
+        let names = if self.uses_node_protocol() {
+            OperationNames::WriteRead
+        } else {
+            OperationNames::PutGet
+        };
+        Ok(ModelCheckResult {
+            linearizable: report.is_linearizable(),
+            violations: client_visible_violations(history, &self.output.trace, &report, names),
+        })
+    }
+
+    /// Adds the violations of the rules of replication that the trace shows.
+    fn check_protocol(&self, violations: &mut Vec<Violation>) {
+        let trace = &self.output.trace;
         if self.uses_node_protocol() {
+            let key_value_history = self.target.checker.is_none().then_some(self.history);
+            let broken_rules =
+                check::raft::check_reported(trace, key_value_history, self.spec.settings.requires_raft_state);
             // A broken rule comes first, because it explains what the clients saw.
-            let history = self.target.checker.is_none().then_some(history);
-            violations.splice(
-                0..0,
-                check::raft::check_reported(trace, history, self.spec.settings.requires_raft_state),
-            );
+            violations.splice(0..0, broken_rules);
         } else {
             violations.extend(check::raft::check(trace));
         }
+
         if self.properties.has_unique_terms {
             violations.extend(check::one_leader_per_term::check(trace));
         }
         violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault_ns()));
         violations.extend(check::majority_durability::check(trace));
+    }
+
+    /// Appends the nodes' panics and exits to `violations`, and prepends invalid responses and failed assertions.
+    fn check_processes_and_assertions(&self, violations: &mut Vec<Violation>) {
         let all_nodes = self.plan.spec.topology.all_nodes();
         let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) = self
             .output
@@ -206,68 +251,28 @@ impl CheckInput<'_> {
             .partition(|panic| all_nodes.contains(panic.host));
         violations.extend(process_failures::check_panics(self.output, &node_panics));
         violations.extend(process_failures::check_exits(&self.exit_causes()));
-        violations.splice(0..0, self.check_valid_response());
+
+        if let Some(violation) = self.check_valid_response() {
+            violations.insert(0, violation);
+        }
+
         // Report the test's own assertion failures first.
-        violations.splice(
-            0..0,
-            test_panics.iter().map(|panic| assertion_violation(panic, history)),
-        );
-        violations.splice(
-            0..0,
-            self.output
-                .assertions
-                .failure
-                .iter()
-                .map(|failure| assertion_violation(failure, history)),
-        );
+        let failures = self.output.assertions.failure.iter().chain(&test_panics);
+        violations.splice(0..0, failures.map(|failure| assertion_violation(failure, self.history)));
+
         if let Some(panic) = self.target.cluster.failed_assertion() {
             // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
             let is_consequence = node_panics.iter().any(|node_panic| node_panic.t_ns <= panic.t_ns);
-            violations.insert(
-                if is_consequence { violations.len() } else { 0 },
-                assertion_violation(&panic, history),
-            );
+            let position = if is_consequence { violations.len() } else { 0 };
+            violations.insert(position, assertion_violation(&panic, self.history));
         }
-        if self.clients.has_ended_early {
-            return Ok(self.results_of_prefix(linearizable, violations));
-        }
-
-        let loss = DataLoss::new(&self.plan.spec, self.output, self.clients.replaced_nodes);
-        let catch_up = self.catch_up_params(&loss);
-        violations.extend(check::follower_catch_up::check(history, trace, &catch_up));
-        let majorities = self.check_connected_majority(&mut violations);
-        let requirement = self.liveness_requirement();
-        let is_majority_checked = majorities.is_ok() && requirement.is_ok();
-        let (liveness, served_clients, recovered_ms) =
-            self.check_liveness(requirement.unwrap_or(None), &loss, &mut violations);
-        let settled_changes = self.check_reconfiguration(&mut violations);
-        if self.clients.invalid_response.is_some() {
-            // Clients discard an invalid response, so the system would seem to have given none.
-            violations.retain(|violation| violation.check.is_safety());
-        }
-        let evidence = RecoveryEvidence {
-            served_clients,
-            settled_changes,
-            majorities: majorities.unwrap_or(0),
-            has_idle_period: catch_up.required
-                && check::follower_catch_up::first_idle_period(history, trace, &catch_up).is_some(),
-            conforms_to_model: linearizable == Some(true) && self.clients.invalid_response.is_none(),
-        };
-        let is_model_checked = linearizable.is_some();
-        Ok(CheckResults {
-            is_model_checked,
-            is_majority_checked,
-            evidence,
-            violations,
-            liveness,
-            recovered_ms,
-        })
     }
 
     /// Returns a violation for the first response that no correct system gives.
     fn check_valid_response(&self) -> Option<Violation> {
         let invalid = self.clients.invalid_response.as_ref()?;
-        let exchange = if invalid.t_ns == 0 {
+        let is_in_warm_up = invalid.t_ns == 0;
+        let exchange = if is_in_warm_up {
             self.clients.warm_up_exchanges.last()
         } else {
             None
@@ -288,45 +293,31 @@ impl CheckInput<'_> {
         })
     }
 
-    /// Returns the results of a run that ended early, which shows nothing about recovery.
-    fn results_of_prefix(&self, linearizable: Option<bool>, mut violations: Vec<Violation>) -> CheckResults {
+    /// Keeps the violations that a run which ended early can prove.
+    fn retain_violations_of_prefix(&self, violations: &mut Vec<Violation>) {
+        violations.retain(|violation| violation.check.is_safety());
+
         // Without the final reads, a write may only seem to be lost.
         let has_final_reads = self.output.ended_ns > self.plan.spec.quiet_period_start_ns();
-        violations
-            .retain(|Violation { check, .. }| check.is_safety() && (has_final_reads || *check != CheckName::LostWrite));
-        let served_clients = Err("the run ended early");
-        let evidence = RecoveryEvidence {
-            served_clients,
-            settled_changes: 0,
-            majorities: 0,
-            has_idle_period: false,
-            conforms_to_model: false,
-        };
-        let (is_model_checked, liveness) = (linearizable.is_some(), LivenessResult::NotRequired);
-        CheckResults {
-            is_model_checked,
-            is_majority_checked: true,
-            evidence,
-            violations,
-            liveness,
-            recovered_ms: None,
+        if !has_final_reads {
+            violations.retain(|violation| violation.check != CheckName::LostWrite);
         }
     }
 
     /// Counts the coverage points that can be observed for the system.
     fn count_coverage_points(&self) -> BTreeMap<CoveragePoint, u64> {
-        let (spec, trace) = (&self.plan.spec, &self.output.trace);
+        let spec = &self.plan.spec;
+        let trace = &self.output.trace;
+
         let mut coverage = coverage_counts::count_coverage_points(spec, trace, self.history);
-        coverage.insert(
-            CoveragePoint::NodeStopped,
-            process_failures::count_own_stops(self.output, spec.tick_ms * 1_000_000),
-        );
-        if !self.properties.exposes_state
-            && !trace
-                .events
-                .iter()
-                .any(|event| matches!(event.kind, EventKind::Append { .. }))
-        {
+        let own_stops = process_failures::count_own_stops(self.output, spec.tick_ms * 1_000_000);
+        coverage.insert(CoveragePoint::NodeStopped, own_stops);
+
+        let records_log = trace
+            .events
+            .iter()
+            .any(|event| matches!(event.kind, EventKind::Append { .. }));
+        if !self.properties.exposes_state && !records_log {
             coverage.retain(|point, hits| *hits > 0 || !coverage_counts::LOG_POINTS.contains(point));
         }
         coverage
@@ -351,229 +342,6 @@ impl CheckInput<'_> {
         first.map_or(u64::MAX, |event| event.t_ns)
     }
 
-    fn catch_up_params(&self, loss: &DataLoss) -> check::follower_catch_up::CatchUpParams {
-        let RunPlan { spec, load } = self.plan;
-        check::follower_catch_up::CatchUpParams {
-            last_fault_end_ns: spec.timeline().last_end_ns().unwrap_or(0),
-            limit_ns: load.recovery_ms * 1_000_000,
-            // External programs do not report which entries they have applied.
-            required: spec.schedule.all_faults_end() && loss.has_intact_quorum && !self.uses_node_protocol(),
-            excused: loss.stopped,
-        }
-    }
-
-    /// Checks the availability during membership changes if the scenario requires it, and returns the number of changes
-    /// that were examined.
-    fn check_reconfiguration(&self, violations: &mut Vec<Violation>) -> usize {
-        if !self.spec.settings.requires_available_reconfiguration {
-            return 0;
-        }
-
-        let timing = &self.spec.settings.timing;
-        let other_faults = self
-            .plan
-            .faults()
-            .iter()
-            .filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
-        let healthy_until_ms = other_faults
-            .map(|fault| fault.at_ms)
-            .min()
-            .unwrap_or(timing.duration_ms);
-        let params = ReconfigurationParams {
-            settle_ns: RECONFIGURATION_ELECTION_TIMEOUTS * timing.election_max_ms * 1_000_000,
-            // Lost or late messages can also depose a leader.
-            healthy_until_ns: if self.output.message_faults.is_empty() {
-                healthy_until_ms * 1_000_000
-            } else {
-                0
-            },
-        };
-
-        let report = reconfiguration::check(&self.output.trace, &params);
-        violations.extend(report.violation);
-        report.settled_changes
-    }
-
-    /// Returns the largest delay that does not make a link or a node unhealthy, in nanoseconds.
-    fn negligible_delay_ns(&self) -> u64 {
-        let timing = &self.spec.settings.timing;
-        timing.election_min_ms.min(timing.attempt_timeout_ms) * 1_000_000
-            / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR
-    }
-
-    /// Returns the host of each client.
-    fn client_hosts(&self) -> Vec<HostId> {
-        let sites = self.spec.settings.client_sites().into_iter();
-        sites
-            .filter_map(|site| self.plan.spec.topology.sites[site].client_host)
-            .collect()
-    }
-
-    /// Checks that a connected majority makes progress, and returns the number of such majorities.
-    fn check_connected_majority(&self, violations: &mut Vec<Violation>) -> Result<usize, SearchLimitReached> {
-        if self.properties.availability != PromisedAvailability::WithMajority {
-            return Ok(0);
-        }
-        let election_ms = self
-            .properties
-            .election_timeout
-            .map(|timeout| timeout.as_millis() as u64);
-        let limit_ns = self.spec.settings.majority_limit_ms(election_ms) * 1_000_000;
-        let (slack_ns, trace) = (self.negligible_delay_ns(), &self.output.trace);
-        let mut majorities =
-            connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit_ns, slack_ns)?;
-        // A node that has just restarted may need as long as at its first start.
-        majorities.retain_mut(|majority| {
-            let restarts = trace
-                .events
-                .iter()
-                .filter(|event| event.kind == EventKind::Start && event.t_ns > 0);
-            let restarts =
-                restarts.filter(|event| majority.nodes.contains(event.host) && event.t_ns <= majority.from_ns);
-            majority.from_ns = restarts
-                .map(|event| event.t_ns + self.clients.warm_up_ns)
-                .fold(majority.from_ns, u64::max);
-            majority.until_ns > majority.from_ns + limit_ns
-        });
-        let params = check::majority_availability::ConnectedMajorityParams {
-            majorities: &majorities,
-            client_hosts: &self.client_hosts(),
-            limit_ns,
-        };
-        let Some(mut violation) = check::majority_availability::check(self.history, &self.output.trace, &params) else {
-            return Ok(majorities.len());
-        };
-        let Certificate {
-            finding,
-            since_ns,
-            at_ns,
-            ..
-        } = &mut violation.certificate;
-        let slow_leader = since_ns.zip(*at_ns).and_then(|(from_ns, until_ns)| {
-            connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from_ns, until_ns)
-        });
-        if let Some(cause) = slow_leader {
-            *finding = ExplainedOutage {
-                outage: finding.clone(),
-                cause,
-            }
-            .into();
-        }
-        violations.push(violation);
-        Ok(majorities.len())
-    }
-
-    /// Returns the clients that must be served under a fault that never ends, or `None` if there is no such fault, the
-    /// system does not promise this, or no connected majority remains.
-    fn liveness_requirement(&self) -> Result<Option<Vec<u32>>, SearchLimitReached> {
-        let spec = &self.plan.spec;
-        if spec.schedule.all_faults_end() || self.properties.availability == PromisedAvailability::AfterFaults {
-            return Ok(None);
-        }
-        let hosts = connected_majorities::find_final_clients(spec, &self.output.trace, self.negligible_delay_ns())?;
-        let clients = (0..).zip(self.client_hosts());
-        Ok(hosts.map(|hosts| {
-            clients
-                .filter(|(_, host)| hosts.contains(*host))
-                .map(|(client, _)| client)
-                .collect()
-        }))
-    }
-
-    /// Checks recovery after the faults. Also returns [`RecoveryEvidence::served_clients`] and the time to recover.
-    fn check_liveness(
-        &self,
-        majority_clients: Option<Vec<u32>>,
-        loss: &DataLoss,
-        violations: &mut Vec<Violation>,
-    ) -> (LivenessResult, Result<usize, &'static str>, Option<u64>) {
-        let RunPlan { spec, load } = self.plan;
-        let expected = self
-            .spec
-            .settings
-            .expect
-            .get(&self.target.name)
-            .and_then(|expectation| expectation.live);
-        let majority_clients = majority_clients.filter(|_| expected.is_none());
-        let required =
-            expected.unwrap_or(spec.schedule.all_faults_end() && loss.has_intact_quorum || majority_clients.is_some());
-        let majority_history = majority_clients.as_ref().map(|clients| {
-            let mut history = self.history.clone();
-            history
-                .operations
-                .retain(|operation| clients.contains(&operation.client));
-            history
-        });
-        let params = check::liveness_after_faults::LivenessParams {
-            last_fault_end_ns: spec.quiet_period_start_ns(),
-            limit_ns: load.recovery_ms * 1_000_000,
-            clients: majority_clients
-                .as_ref()
-                .map_or(load.client_count(), |clients| clients.len() as u32),
-            required,
-            has_permanent_fault: majority_clients.is_some(),
-            excused: loss.stopped,
-        };
-        let history = majority_history.as_ref().unwrap_or(self.history);
-        let report = check::liveness_after_faults::check(history, &self.output.trace, &params);
-        let damaged = loss.damaged.union(self.clients.absent_nodes);
-        let failed_start = process_failures::check_starts(self.output, report.live, damaged).filter(|_| required);
-        // If no client is served, that says more than a list of all nodes.
-        let unserving = self
-            .clients
-            .unserving_nodes
-            .iter()
-            .find(|(node, _)| !damaged.contains(*node))
-            .filter(|_| report.live)
-            .map(|(node, problem)| {
-                let finding = UnservingNode {
-                    node: *node,
-                    recovery_ms: load.recovery_ms,
-                    problem: problem.clone(),
-                };
-                let at_ns = Some(params.last_fault_end_ns + params.limit_ns);
-                let certificate = Certificate {
-                    finding: finding.into(),
-                    nodes: vec![*node],
-                    at_ns,
-                    ..Certificate::default()
-                };
-                Violation {
-                    check: CheckName::Liveness,
-                    certificate,
-                }
-            });
-        let node_failure = failed_start.or(unserving);
-        let is_live = report.live && node_failure.is_none();
-        violations.extend(node_failure.filter(|_| required).into_iter().chain(report.violation));
-        let served = Ok(params.clients as usize);
-        let (liveness, served_clients) = match (is_live, required, expected) {
-            (true, ..) => (LivenessResult::Ok, served),
-            (false, true, _)
-                if violations
-                    .iter()
-                    .any(|violation| violation.check == CheckName::Liveness) =>
-            {
-                (LivenessResult::Failed, Err("the cluster did not recover"))
-            }
-            (false, true, _) => (LivenessResult::Failed, served),
-            (_, _, Some(_)) => (
-                LivenessResult::NotRequired,
-                Err("the scenario does not require recovery"),
-            ),
-            _ if !loss.has_intact_quorum => (LivenessResult::NotRequired, Err("too many voters have lost their data")),
-            _ if self.properties.availability == PromisedAvailability::AfterFaults => (
-                LivenessResult::NotRequired,
-                Err("a fault never ends, and the system does not promise failover"),
-            ),
-            _ => (
-                LivenessResult::NotRequired,
-                Err("a fault that never ends leaves no connected majority"),
-            ),
-        };
-        (liveness, served_clients, report.recovered_ns.map(|ns| ns / 1_000_000))
-    }
-
     /// Computes the verdict and the metrics.
     fn build_outcome(
         &self,
@@ -583,15 +351,15 @@ impl CheckInput<'_> {
         faults: &[FaultResult],
         coverage: BTreeMap<CoveragePoint, u64>,
     ) -> RunOutcome {
-        let (RunPlan { spec, load }, trace, history) = (self.plan, &self.output.trace, self.history);
-        let CheckResults {
-            violations,
-            liveness,
-            recovered_ms,
-            ..
-        } = results;
+        let RunPlan { spec, load } = self.plan;
+        let trace = &self.output.trace;
+        let history = self.history;
+        let violations = results.violations;
+
         let mut counters = metrics::count_events(trace, &spec.schedule);
+        // A node that stops by itself also records a crash.
         counters.crashes = counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]);
+
         let ended_early_ns = self.clients.has_ended_early.then_some(self.output.ended_ns);
         let scripted = self.scripted_history();
         let count = |predicate: fn(&OperationStatus) -> bool| {
@@ -603,6 +371,7 @@ impl CheckInput<'_> {
         };
         let is_lost_write = |violation: &&Violation| violation.check == CheckName::LostWrite;
         let overlaps = check::leader_tenures::overlaps(trace);
+
         let mut outcome = RunOutcome {
             scenario: self.spec.settings.name.clone(),
             system: self.target.name.clone(),
@@ -625,7 +394,7 @@ impl CheckInput<'_> {
             refused_calls: self.output.limits.refused_names(),
             hardware_randomness: self.output.limits.has_hardware_randomness,
             unmet_requirements: Vec::new(),
-            liveness,
+            liveness: results.recovery.liveness,
             digest: run_digest(trace, history),
             schedule_digest: schedule_digest(self.plan.faults()),
             script_digest: digest::compute(&load.script),
@@ -640,7 +409,7 @@ impl CheckInput<'_> {
             two_writers_s: check::leader_tenures::concurrent_writers_ns(&overlaps, history) as f64 / 1e9,
             acks_by_node: check::leader_tenures::acks_by_node(&scripted, trace),
             availability: metrics::availability(&self.spec.settings, self.plan, history, ended_early_ns),
-            recovered_ms,
+            recovered_ms: results.recovery.recovered_ms,
             outages: write_outages::measure_outages(&spec.schedule, trace, history),
             simulated_s: self.output.ended_ns as f64 / 1e9,
             tick_ms: spec.tick_ms,
@@ -653,6 +422,7 @@ impl CheckInput<'_> {
             sometimes: self.output.assertions.coverage.clone(),
             commands: self.output.commands.clone(),
         };
+
         outcome.decide(reasons);
         check::sort_most_specific_first(&mut outcome.violations);
         outcome
@@ -692,9 +462,23 @@ fn client_visible_violations(
         // A linearizable history has no lost writes.
         return Vec::new();
     }
+
     let mut violations = check::split_brain::check(history, trace, &suspects, names);
     let has_two_writers = !violations.is_empty();
-    violations.extend(report.witnesses().map(|witness| Violation {
+    for witness in report.witnesses() {
+        violations.push(linearizability_violation(witness, history));
+    }
+
+    for lost_write in check::lost_write::check(history, names) {
+        if has_two_writers || !check::lost_write::may_be_stale_read(&lost_write, history) {
+            violations.push(lost_write);
+        }
+    }
+    violations
+}
+
+fn linearizability_violation(witness: &linearizability::Witness, history: &History) -> Violation {
+    Violation {
         check: CheckName::Linearizability,
         certificate: Certificate {
             finding: NonLinearizable::new(witness, history).into(),
@@ -702,10 +486,7 @@ fn client_visible_violations(
             at_ns: Some(witness.at_ns),
             ..Certificate::default()
         },
-    }));
-    let is_lost = |violation: &Violation| has_two_writers || !check::lost_write::may_be_stale_read(violation, history);
-    violations.extend(check::lost_write::check(history, names).into_iter().filter(is_lost));
-    violations
+    }
 }
 
 /// Converts a failed assertion into a violation that refers to the last two operations before it.

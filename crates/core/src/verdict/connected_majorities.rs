@@ -7,14 +7,14 @@
 //! timeout, such as slight latency or realistic clock drift, are ignored.
 
 use super::data_loss::loss_times;
-use crate::check::leader_tenures::tenures;
+use crate::check::leader_tenures::{LeaderTenure, tenures};
 use crate::check::majority_availability::ConnectedMajority;
-use crate::fault::active_faults::{ActiveFaults, ClockSkew, DiskState, LinkState, LinkStatus, ProcessState};
+use crate::fault::active_faults::{ActiveFaults, DiskState, LinkState, LinkStatus, ProcessState};
 use crate::fault::effect::TargetResolver;
 use crate::fault::message_chaos::MessageChaos;
 use crate::fault::schedule::Fault;
 use crate::fault::topology::TargetRole;
-use crate::metrics::fault_spans::fault_spans;
+use crate::metrics::fault_spans::{fault_spans, role_holders};
 use crate::sim::SimulationSpec;
 use crate::trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
@@ -45,6 +45,13 @@ struct Connectivity {
     voters: Vec<HostSet>,
 }
 
+/// A majority whose nodes are all connected to each other.
+struct Majority {
+    nodes: HostSet,
+    /// The client hosts that can reach all of them.
+    clients: HostSet,
+}
+
 /// Returns the majorities that stayed connected for longer than `min_ns`. The search covers the period from the start
 /// of the first fault to the end of the last fault or of the workload.
 ///
@@ -55,48 +62,78 @@ pub(crate) fn find_connected_majorities(
     min_ns: u64,
     slack_ns: u64,
 ) -> Result<Vec<ConnectedMajority>, SearchLimitReached> {
-    let (timeline, load_ns) = (spec.timeline(), spec.duration_ms * 1_000_000);
-    let last_ns = timeline
-        .last_end_ns()
-        .filter(|_| spec.schedule.all_faults_end())
-        .unwrap_or(load_ns);
-    if timeline
+    let timeline = spec.timeline();
+    let last_ns = match timeline.last_end_ns() {
+        Some(end_ns) if spec.schedule.all_faults_end() => end_ns,
+        _ => spec.duration_ms * 1_000_000,
+    };
+    let is_long_enough = timeline
         .first_start_ns()
-        .is_none_or(|first_ns| first_ns + min_ns >= last_ns)
-    {
+        .is_some_and(|first_ns| first_ns + min_ns < last_ns);
+    if !is_long_enough {
         return Ok(Vec::new());
     }
+
     let intervals = connectivity_intervals(spec, trace, slack_ns);
     let mut majorities = Vec::new();
     let mut first = 0;
-    while let Some(start) = intervals.get(first) {
-        let (mut common, mut connected, mut end) = (start.clone(), start.find_majority()?, first + 1);
-        while let Some(next) = intervals.get(end).filter(|_| connected.is_some()) {
-            common = common.intersect(next);
-            let Some(majority) = common.find_majority()? else { break };
-            (connected, end) = (Some(majority), end + 1);
-        }
+    while first < intervals.len() {
+        let (majority, end) = longest_lasting_majority(&intervals, first)?;
+        let from_ns = intervals[first].from_ns;
         let until_ns = intervals.get(end).map_or(last_ns, |next| next.from_ns.min(last_ns));
-        if let Some((nodes, clients)) = connected.filter(|_| until_ns > start.from_ns + min_ns) {
+        if let Some(Majority { nodes, clients }) = majority
+            && until_ns > from_ns + min_ns
+        {
             majorities.push(ConnectedMajority {
                 nodes,
                 clients,
-                from_ns: start.from_ns,
+                from_ns,
                 until_ns,
             });
         }
-        // The next majority may already have been connected before this one ended, so search backwards for its start.
-        first = end;
-        let Some(mut common) = intervals.get(end).cloned() else {
+
+        if end == intervals.len() {
             break;
-        };
-        while common.find_majority()?.is_some() {
-            common = common.intersect(&intervals[first - 1]);
-            first -= 1;
         }
-        first = if first < end { first + 1 } else { end };
+        // The next majority may already have been connected before this one ended.
+        first = earliest_start(&intervals, end)?;
     }
     Ok(majorities)
+}
+
+/// Returns the majority that stays connected for longest from the interval `first` on, and the index of the interval
+/// after its last one. If `first` has no majority, that index is `first + 1`.
+fn longest_lasting_majority(
+    intervals: &[Connectivity],
+    first: usize,
+) -> Result<(Option<Majority>, usize), SearchLimitReached> {
+    let mut common = intervals[first].clone();
+    let mut end = first + 1;
+    let Some(mut majority) = common.find_majority()? else {
+        return Ok((None, end));
+    };
+
+    while let Some(next) = intervals.get(end) {
+        common = common.intersect(next);
+        let Some(lasting) = common.find_majority()? else { break };
+        majority = lasting;
+        end += 1;
+    }
+    Ok((Some(majority), end))
+}
+
+/// Returns the earliest interval from which one majority stays connected up to the interval `last`, or else `last`.
+fn earliest_start(intervals: &[Connectivity], last: usize) -> Result<usize, SearchLimitReached> {
+    let mut common = intervals[last].clone();
+    let mut first = last;
+    for index in (0..=last).rev() {
+        common = common.intersect(&intervals[index]);
+        if common.find_majority()?.is_none() {
+            break;
+        }
+        first = index;
+    }
+    Ok(first)
 }
 
 /// Returns the client hosts that can reach a connected majority after the last change of the faults, or `None` if there
@@ -106,11 +143,9 @@ pub(crate) fn find_final_clients(
     trace: &Trace,
     slack_ns: u64,
 ) -> Result<Option<HostSet>, SearchLimitReached> {
-    let majority = connectivity_intervals(spec, trace, slack_ns)
-        .last()
-        .map(Connectivity::find_majority)
-        .transpose()?;
-    Ok(majority.flatten().map(|(_, clients)| clients))
+    let intervals = connectivity_intervals(spec, trace, slack_ns);
+    let Some(last) = intervals.last() else { return Ok(None) };
+    Ok(last.find_majority()?.map(|majority| majority.clients))
 }
 
 /// Returns the connectivity of each interval between fault changes, starting at the first fault.
@@ -120,75 +155,97 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
     };
     let spans = fault_spans(trace);
     let tenures = tenures(trace);
-    let leaders_during = |from_ns: u64, until_ns: u64| -> HostSet {
-        let during = tenures
-            .iter()
-            .filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
-        during.map(|tenure| tenure.node).collect()
-    };
     let losses = loss_times(spec, trace);
-    let mut previous = active.members().voters;
-    let mut voters = vec![previous];
-    let uses_commands = trace.events.iter().any(|event| event.kind == EventKind::CommandStart);
-    let mut intervals: Vec<Connectivity> = Vec::new();
-    let mut writes = SlowWrites::default();
     let timeline = spec.timeline();
-    let mut edges = timeline.transitions.iter().peekable();
-    let mut now_ns = 0;
-    while let Some(next_ns) = edges
-        .peek()
-        .map(|edge| edge.t_ns)
-        .into_iter()
-        .chain(writes.next_end_ns(now_ns))
-        .min()
-    {
-        now_ns = next_ns;
-        while let Some(edge) = edges.next_if(|edge| edge.t_ns == now_ns) {
-            active.apply(
-                edge,
-                spans
-                    .get(&(edge.fault as usize))
-                    .map(|span| span.role_holders)
-                    .unwrap_or_default(),
-            );
+
+    let mut voters = VoterSets::new(active.members().voters, trace);
+    let mut writes = SlowWrites::default();
+    let mut transitions = timeline.transitions.iter().peekable();
+    let mut intervals = Vec::new();
+
+    let mut next_ns = transitions.peek().map(|transition| transition.t_ns);
+    while let Some(now_ns) = next_ns {
+        while let Some(transition) = transitions.next_if(|transition| transition.t_ns == now_ns) {
+            active.apply(transition, role_holders(&spans, transition.fault as usize));
         }
-        let requested = active.members().voters;
-        // Commands change one member at a time, so any set in between may be in effect.
-        for node in previous
-            .union(requested)
-            .difference(previous.intersection(requested))
-            .iter()
-            .filter(|_| uses_commands)
-        {
-            let node = HostSet::singleton(node);
-            let neighbours = Vec::from_iter(voters.iter().flat_map(|set| [set.union(node), set.difference(node)]));
-            neighbours.into_iter().for_each(|set| add_once(&mut voters, set));
-        }
-        add_once(&mut voters, requested);
-        previous = requested;
+        voters.request(active.members().voters);
         writes.update(&active, now_ns);
-        let until_ns = edges.peek().map_or(u64::MAX, |edge| edge.t_ns);
-        let lost = losses
-            .iter()
-            .filter(|(lost_ns, _)| *lost_ns < until_ns)
-            .map(|(_, node)| *node)
-            .collect();
-        intervals.push(Connectivity::new(
-            &active,
+
+        let next_transition_ns = transitions.peek().map(|transition| transition.t_ns);
+        let until_ns = next_transition_ns.unwrap_or(u64::MAX);
+        let leaders = leaders_during(&tenures, now_ns, until_ns);
+        let health = Health {
+            active: &active,
+            writes: &writes,
+            lost: lost_before(&losses, until_ns),
             now_ns,
-            &voters,
-            &writes,
             slack_ns,
-            leaders_during(now_ns, until_ns),
-            lost,
-        ));
+        };
+        intervals.push(Connectivity::new(&health, &voters.possible, leaders));
+
+        // An interval also ends when the last slow write of a node completes.
+        next_ns = [next_transition_ns, writes.next_end_ns(now_ns)]
+            .into_iter()
+            .flatten()
+            .min();
     }
     intervals
 }
 
-fn add_once(sets: &mut Vec<HostSet>, set: HostSet) {
-    if !sets.contains(&set) {
-        sets.push(set);
+fn leaders_during(tenures: &[LeaderTenure], from_ns: u64, until_ns: u64) -> HostSet {
+    let during = tenures
+        .iter()
+        .filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
+    during.map(|tenure| tenure.node).collect()
+}
+
+fn lost_before(losses: &[(u64, HostId)], until_ns: u64) -> HostSet {
+    losses
+        .iter()
+        .filter(|(lost_ns, _)| *lost_ns < until_ns)
+        .map(|(_, node)| *node)
+        .collect()
+}
+
+/// The sets of voters that may be in effect after the membership changes that have been requested so far.
+struct VoterSets {
+    possible: Vec<HostSet>,
+    last_requested: HostSet,
+    /// Whether an operator's commands make the changes.
+    uses_commands: bool,
+}
+
+impl VoterSets {
+    fn new(initial: HostSet, trace: &Trace) -> VoterSets {
+        let uses_commands = trace.events.iter().any(|event| event.kind == EventKind::CommandStart);
+        VoterSets {
+            possible: vec![initial],
+            last_requested: initial,
+            uses_commands,
+        }
+    }
+
+    fn request(&mut self, requested: HostSet) {
+        // Commands change one member at a time, so any set in between may be in effect.
+        if self.uses_commands {
+            let added = requested.difference(self.last_requested);
+            let removed = self.last_requested.difference(requested);
+            for node in added.union(removed).iter().map(HostSet::singleton) {
+                for set in self.possible.clone() {
+                    self.add(set.union(node));
+                    self.add(set.difference(node));
+                }
+            }
+        }
+
+        self.add(requested);
+        self.last_requested = requested;
+    }
+
+    fn add(&mut self, set: HostSet) {
+        if !self.possible.contains(&set) {
+            self.possible.push(set);
+        }
     }
 }
 
@@ -203,11 +260,13 @@ pub(crate) fn describe_faulty_leader(
         .into_iter()
         .find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?
         .node;
-    let (topology, spans) = (&spec.topology, fault_spans(trace));
+
+    let topology = &spec.topology;
+    let spans = fault_spans(trace);
     let affects_leader_disk = |(index, fault): &(usize, &Fault)| {
         let resolver = TargetResolver {
             topology,
-            role_holders: spans.get(index).map(|span| span.role_holders).unwrap_or_default(),
+            role_holders: role_holders(&spans, *index),
         };
         fault.kind.is_disk_fault()
             && fault.at_ms * 1_000_000 <= from_ns
@@ -215,10 +274,12 @@ pub(crate) fn describe_faulty_leader(
             && fault.kind.effect(&resolver).nodes().contains(leader)
     };
     let (_, fault) = spec.schedule.faults.iter().enumerate().find(affects_leader_disk)?;
+
     let name = topology.host_name(leader);
-    let kind = TargetRole::ALL
-        .iter()
-        .fold(fault.kind.clone(), |kind, role| kind.with_role(*role, name));
+    let mut kind = fault.kind.clone();
+    for role in TargetRole::ALL.iter() {
+        kind = kind.with_role(*role, name);
+    }
     Some(format!("{name} was the leader throughout, despite a fault: {kind}"))
 }
 
@@ -259,7 +320,7 @@ impl SlowWrites {
 fn reachable_hosts(host: HostId, among: HostSet, is_connected: impl Fn(HostId, HostId) -> bool) -> HostSet {
     among
         .iter()
-        .filter(|other| *other == host || is_connected(host, *other) && is_connected(*other, host))
+        .filter(|other| *other == host || (is_connected(host, *other) && is_connected(*other, host)))
         .collect()
 }
 
@@ -268,59 +329,85 @@ fn is_majority(nodes: HostSet, voters: &[HostSet]) -> bool {
     voters.iter().all(|voters| nodes.is_majority_of(*voters))
 }
 
-/// Returns `true` if `chaos` is at most negligibly worse than `baseline_chaos`.
+/// Returns `true` if `chaos` is at most negligibly worse than `baseline`.
 fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack_ns: u64) -> bool {
     let delay_ms = |chaos: MessageChaos| chaos.jitter_ms + if chaos.reorder_ppm > 0 { chaos.reorder_ms } else { 0 };
-    chaos.loss_ppm <= baseline.loss_ppm + NEGLIGIBLE_PPM
-        && chaos.duplicate_ppm <= baseline.duplicate_ppm + NEGLIGIBLE_PPM
-        && (chaos.reorder_ppm <= baseline.reorder_ppm + NEGLIGIBLE_PPM
-            || delay_ms(chaos) * 1_000_000 <= delay_ms(baseline) * 1_000_000 + slack_ns)
-        && chaos.jitter_ms * 1_000_000 <= baseline.jitter_ms * 1_000_000 + slack_ns
+    let is_rare = |ppm: u32, baseline_ppm: u32| ppm <= baseline_ppm + NEGLIGIBLE_PPM;
+    let is_short = |ms: u64, baseline_ms: u64| ms.saturating_sub(baseline_ms) * 1_000_000 <= slack_ns;
+
+    is_rare(chaos.loss_ppm, baseline.loss_ppm)
+        && is_rare(chaos.duplicate_ppm, baseline.duplicate_ppm)
+        && (is_rare(chaos.reorder_ppm, baseline.reorder_ppm) || is_short(delay_ms(chaos), delay_ms(baseline)))
+        && is_short(chaos.jitter_ms, baseline.jitter_ms)
+}
+
+/// The condition of the nodes and links at one instant.
+struct Health<'a> {
+    active: &'a ActiveFaults,
+    writes: &'a SlowWrites,
+    /// The nodes that have lost data.
+    lost: HostSet,
+    now_ns: u64,
+    /// The longest delay that is negligible.
+    slack_ns: u64,
+}
+
+impl Health<'_> {
+    /// Returns the nodes that have a process, even if it is paused.
+    fn alive_nodes(&self) -> HostSet {
+        let nodes = self.active.topology().node_ids();
+        nodes
+            .filter(|node| !self.active.process_state(*node).is_down())
+            .collect()
+    }
+
+    fn is_node_healthy(&self, node: HostId) -> bool {
+        let is_running = self.active.process_state(node) == ProcessState::Running
+            && self.active.named_process_states(node).is_empty();
+
+        let disk = self.active.disk_state(node);
+        let is_disk_fast = disk.extra_ns <= self.slack_ns && !self.writes.is_delayed(node, self.now_ns, self.slack_ns);
+        let is_disk_intact = DiskState { extra_ns: 0, ..disk } == DiskState::default() && !self.lost.contains(node);
+
+        let clock = self.active.clock_state(node);
+        let is_clock_right = clock.offset_ns.unsigned_abs() <= self.slack_ns
+            && clock.drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM);
+
+        is_running && is_disk_fast && is_disk_intact && is_clock_right
+    }
+
+    fn is_link_healthy(&self, from: HostId, to: HostId) -> bool {
+        let Health { active, slack_ns, .. } = *self;
+        let is_baseline = |kind: &MessageKind| {
+            is_negligibly_worse(active.message_chaos(from, to, *kind), active.baseline_chaos(), slack_ns)
+        };
+
+        let link = active.link_state(from, to);
+        link.extra_ns <= slack_ns
+            && LinkState { extra_ns: 0, ..link } == LinkState::default()
+            && MessageKind::ALL.iter().all(is_baseline)
+    }
+
+    fn is_link_open(&self, from: HostId, to: HostId) -> bool {
+        matches!(self.active.link_state(from, to).status(), LinkStatus::Open { .. })
+    }
 }
 
 impl Connectivity {
-    /// Computes the connectivity under the `active` faults. `leaders_in_interval` holds the nodes that were leader at
-    /// some point between `from_ns` and the next change to the faults. `lost` holds those that have lost data.
-    fn new(
-        active: &ActiveFaults,
-        from_ns: u64,
-        voters: &[HostSet],
-        writes: &SlowWrites,
-        slack_ns: u64,
-        leaders_in_interval: HostSet,
-        lost: HostSet,
-    ) -> Connectivity {
-        let topology = active.topology();
-        let is_normal = |from: HostId, to: HostId| {
-            let is_baseline = |kind: &MessageKind| {
-                is_negligibly_worse(active.message_chaos(from, to, *kind), active.baseline_chaos(), slack_ns)
-            };
-            let link = active.link_state(from, to);
-            link.extra_ns <= slack_ns
-                && LinkState { extra_ns: 0, ..link } == LinkState::default()
-                && MessageKind::ALL.iter().all(is_baseline)
-        };
-        let is_open =
-            |from: HostId, to: HostId| matches!(active.link_state(from, to).status(), LinkStatus::Open { .. });
-        let is_healthy = |node: &HostId| {
-            let (disk, ClockSkew { offset_ns, drift_ppm }) = (active.disk_state(*node), active.clock_state(*node));
-            active.process_state(*node) == ProcessState::Running
-                && active.named_process_states(*node).is_empty()
-                && disk.extra_ns <= slack_ns
-                && !writes.is_delayed(*node, from_ns, slack_ns)
-                && DiskState { extra_ns: 0, ..disk } == DiskState::default()
-                && offset_ns.unsigned_abs() <= slack_ns
-                && drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM)
-        };
-        let alive: HostSet = topology
-            .node_ids()
-            .filter(|node| !active.process_state(*node).is_down())
-            .collect();
-        let healthy: HostSet = alive.difference(lost).iter().filter(is_healthy).collect();
+    /// Computes the connectivity of the interval that starts with `health`. `leaders_in_interval` holds the nodes that were
+    /// leader at some point before the next change to the faults.
+    fn new(health: &Health<'_>, voters: &[HostSet], leaders_in_interval: HostSet) -> Connectivity {
+        let topology = health.active.topology();
+        let is_healthy = |from, to| health.is_link_healthy(from, to);
+        let is_open = |from, to| health.is_link_open(from, to);
+        let alive = health.alive_nodes();
+        let healthy: HostSet = alive.iter().filter(|node| health.is_node_healthy(*node)).collect();
+
         let mut links = vec![HostSet::EMPTY; topology.host_count()];
         for node in healthy.iter() {
-            links[node.index()] = reachable_hosts(node, healthy, is_normal);
+            links[node.index()] = reachable_hosts(node, healthy, is_healthy);
         }
+
         // A leader that can reach a majority may legitimately remain leader. The system is therefore not required to
         // serve clients that cannot reach such a leader.
         let reaches_majority = |node: &HostId| is_majority(reachable_hosts(*node, alive, is_open), voters);
@@ -329,21 +416,18 @@ impl Connectivity {
             .iter()
             .filter(reaches_majority)
             .collect();
-        let clients = topology.all_clients().iter().map(|client| {
-            let nodes = reachable_hosts(client, alive, is_normal);
-            (
-                client,
-                if leaders.difference(nodes).is_empty() {
-                    nodes
-                } else {
-                    HostSet::EMPTY
-                },
-            )
-        });
+
+        let mut clients = Vec::new();
+        for client in topology.all_clients().iter() {
+            let nodes = reachable_hosts(client, alive, is_healthy);
+            let reaches_leaders = leaders.difference(nodes).is_empty();
+            clients.push((client, if reaches_leaders { nodes } else { HostSet::EMPTY }));
+        }
+
         Connectivity {
-            from_ns,
+            from_ns: health.now_ns,
             links,
-            clients: clients.collect(),
+            clients,
             voters: voters.to_vec(),
         }
     }
@@ -360,6 +444,7 @@ impl Connectivity {
         let clients = both
             .map(|((client, own), (_, other))| (*client, own.intersection(*other)))
             .collect();
+
         let later = if self.from_ns > other.from_ns { self } else { other };
         Connectivity {
             from_ns: later.from_ns,
@@ -371,32 +456,38 @@ impl Connectivity {
 
     /// Returns a fully connected majority that at least one client host can reach, together with all client hosts that
     /// can reach it.
-    fn find_majority(&self) -> Result<Option<(HostSet, HostSet)>, SearchLimitReached> {
-        let healthy = (0u16..)
-            .map(HostId)
-            .zip(&self.links)
-            .filter(|(_, links)| !links.is_empty())
-            .map(|(node, _)| node);
-        let healthy: HostSet = healthy.collect();
-        let mut sets = MAX_SETS_EXAMINED;
-        let mut reaches: Vec<HostSet> = self
+    fn find_majority(&self) -> Result<Option<Majority>, SearchLimitReached> {
+        let hosts = (0..self.links.len() as u16).map(HostId);
+        let healthy: HostSet = hosts.filter(|host| !self.links[host.index()].is_empty()).collect();
+
+        let mut reachable_sets: Vec<HostSet> = self
             .clients
             .iter()
             .map(|(_, nodes)| nodes.intersection(healthy))
             .collect();
         // Try the clients that reach the most nodes first.
-        reaches.sort_by_key(|nodes| std::cmp::Reverse(nodes.len()));
-        let Some(nodes) = reaches
-            .into_iter()
-            .find_map(|nodes| self.find_majority_in(nodes, &mut sets))
-        else {
-            return if sets == 0 { Err(SearchLimitReached) } else { Ok(None) };
-        };
+        reachable_sets.sort_by_key(|nodes| std::cmp::Reverse(nodes.len()));
+
+        let mut sets_left = MAX_SETS_EXAMINED;
+        for reachable in reachable_sets {
+            if let Some(nodes) = self.find_majority_in(reachable, &mut sets_left) {
+                let clients = self.clients_that_reach(nodes);
+                return Ok(Some(Majority { nodes, clients }));
+            }
+        }
+        if sets_left == 0 {
+            Err(SearchLimitReached)
+        } else {
+            Ok(None)
+        }
+    }
+
+    fn clients_that_reach(&self, nodes: HostSet) -> HostSet {
         let clients = self
             .clients
             .iter()
             .filter(|(_, reached)| nodes.difference(*reached).is_empty());
-        Ok(Some((nodes, clients.map(|(client, _)| *client).collect())))
+        clients.map(|(client, _)| *client).collect()
     }
 
     /// Searches `nodes` for a fully connected majority.
@@ -408,11 +499,13 @@ impl Connectivity {
         if !is_majority(nodes, &self.voters) {
             return None;
         }
+
         let unreachable_from = |node: HostId| nodes.difference(self.links[node.index()]);
         let least_connected = nodes.iter().max_by_key(|node| unreachable_from(*node).len())?;
         if unreachable_from(least_connected).is_empty() {
             return Some(nodes);
         }
+
         let without = self.find_majority_in(nodes.difference(HostSet::singleton(least_connected)), sets_left);
         without.or_else(|| self.find_majority_in(nodes.difference(unreachable_from(least_connected)), sets_left))
     }
@@ -424,15 +517,23 @@ mod tests {
     use crate::run::RunPlan;
     use crate::scenario::Scenario;
     use crate::trace::{Event, KeyScope, Role};
+    use std::ops::Range;
 
-    /// Returns the interval, the nodes and the number of client hosts of each connected majority. The cluster has one
-    /// site with three nodes and one with two.
-    fn majorities(faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
+    /// A summary of a connected majority.
+    #[derive(Debug, PartialEq)]
+    struct Found {
+        span_ms: Range<u64>,
+        nodes: String,
+        client_hosts: usize,
+    }
+
+    /// Returns the connected majorities of a cluster that has one site with three nodes and one with two.
+    fn majorities(faults: &str, min_ms: u64) -> Vec<Found> {
         majorities_after(None, faults, min_ms)
     }
 
     /// Like `majorities`, with the given node as leader.
-    fn majorities_with_leader(leader: Option<u16>, faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
+    fn majorities_with_leader(leader: Option<u16>, faults: &str, min_ms: u64) -> Vec<Found> {
         let role = EventKind::Role {
             role: Role::Leader,
             scope: KeyScope::All,
@@ -442,7 +543,7 @@ mod tests {
     }
 
     /// Like `majorities`, with an event on a node at the start of the run.
-    fn majorities_after(event: Option<(u16, EventKind)>, faults: &str, min_ms: u64) -> Vec<(u64, u64, String, usize)> {
+    fn majorities_after(event: Option<(u16, EventKind)>, faults: &str, min_ms: u64) -> Vec<Found> {
         let text = format!(
             r#"
 version = 1
@@ -451,8 +552,26 @@ title = "Faults"
 sites = [{{ name = "east", nodes = 3, clients = 3 }}, {{ name = "west", nodes = 2, clients = 3 }}]
 faults = [{faults}]"#
         );
-        let run_spec = Scenario::parse("faults", &text).unwrap().generate(1).unwrap();
-        let spec = RunPlan::new(&run_spec).spec;
+        let spec = simulation_spec(&text);
+
+        let all = find_connected_majorities(&spec, &trace_with(event), min_ms * 1_000_000, 25_000_000).unwrap();
+        let ms = |ns: u64| ns / 1_000_000;
+        all.iter()
+            .map(|majority| Found {
+                span_ms: ms(majority.from_ns)..ms(majority.until_ns),
+                nodes: majority.nodes.to_string(),
+                client_hosts: majority.clients.len(),
+            })
+            .collect()
+    }
+
+    fn simulation_spec(scenario: &str) -> SimulationSpec {
+        let run_spec = Scenario::parse("test", scenario).unwrap().generate(1).unwrap();
+        RunPlan::new(&run_spec).spec
+    }
+
+    /// Returns a trace of 30 s that starts with an event on a node, if one is given.
+    fn trace_with(event: Option<(u16, EventKind)>) -> Trace {
         let first = event.map(|(node, kind)| Event {
             t_ns: 0,
             host: HostId(node),
@@ -465,28 +584,21 @@ faults = [{faults}]"#
             seq: 0,
             kind: EventKind::FaultEnd { fault: 0 },
         };
-        let trace = Trace {
+
+        Trace {
             events: first.into_iter().chain([end]).collect(),
             ..Trace::default()
-        };
-        let all = find_connected_majorities(&spec, &trace, min_ms * 1_000_000, 25_000_000).unwrap();
-        let ms = |ns: u64| ns / 1_000_000;
-        all.iter()
-            .map(|majority| {
-                (
-                    ms(majority.from_ns),
-                    ms(majority.until_ns),
-                    majority.nodes.to_string(),
-                    majority.clients.len(),
-                )
-            })
-            .collect()
+        }
     }
 
     const PARTITION: &str = r#"{ at_ms = 2000, for_ms = 9000, fault = "partition", groups = [["east"], ["west"]] }"#;
 
-    fn east(from_ms: u64, until_ms: u64) -> [(u64, u64, String, usize); 1] {
-        [(from_ms, until_ms, "n1, n2, n3".to_owned(), 1)]
+    fn east(from_ms: u64, until_ms: u64) -> [Found; 1] {
+        [Found {
+            span_ms: from_ms..until_ms,
+            nodes: "n1, n2, n3".to_owned(),
+            client_hosts: 1,
+        }]
     }
 
     #[test]
@@ -508,7 +620,9 @@ faults = [{faults}]"#
                 4000,
             )
         };
+
         assert_eq!(with(r#"fault = "crash", target = "n5""#), east(2000, 11_000));
+
         let within = [
             r#"fault = "pause", target = "n2""#,
             r#"fault = "crash_process", target = "n2", process = "agent""#,
@@ -523,11 +637,13 @@ faults = [{faults}]"#
         for fault in within {
             assert_eq!(with(fault), east(5000, 11_000), "{fault}");
         }
+
         // Writes started on the slow disk finish after the fault ends.
         assert_eq!(
             with(r#"fault = "slow_disk", target = "n2", extra_ms = 900"#),
             east(5900, 11_000)
         );
+
         let negligible = [
             r#"fault = "slow_disk", target = "n2", extra_ms = 25"#,
             r#"fault = "clock", target = "n2", drift_ppm = 10, offset_ms = 5"#,
@@ -550,11 +666,12 @@ faults = [{faults}]"#
             &[isolate("n1", 1000), isolate("n2", 6000), isolate("n3", 11_000)].join(", "),
             8000,
         );
-        let nodes = |index: usize| (both[index].0, both[index].1, both[index].2.as_str());
-        assert_eq!(
-            (nodes(0), nodes(1), both.len()),
-            ((1000, 11_000, "n3, n4, n5"), (7000, 17_000, "n1, n4, n5"), 2)
-        );
+
+        assert_eq!(both.len(), 2);
+        assert_eq!(both[0].span_ms, 1000..11_000);
+        assert_eq!(both[0].nodes, "n3, n4, n5");
+        assert_eq!(both[1].span_ms, 7000..17_000);
+        assert_eq!(both[1].nodes, "n1, n4, n5");
     }
 
     #[test]
@@ -563,19 +680,14 @@ faults = [{faults}]"#
             let members = format!(r#"{{ at_ms = 1000, for_ms = 500, fault = "membership", voters = [{voters}] }}"#);
             majorities_after(event, &format!("{members}, {PARTITION}"), 5000).len()
         };
-        assert_eq!(
-            (with(r#""n1", "n2", "n4""#, None), with(r#""n3", "n4", "n5""#, None)),
-            (1, 0)
-        );
+
+        assert_eq!(with(r#""n1", "n2", "n4""#, None), 1);
+        assert_eq!(with(r#""n3", "n4", "n5""#, None), 0);
+
         // Commands may have removed n3 but not yet n5.
         let command = Some((1, EventKind::CommandStart));
-        assert_eq!(
-            (
-                with(r#""n1", "n2", "n4""#, command),
-                with(r#""n1", "n2", "n3""#, command)
-            ),
-            (0, 1)
-        );
+        assert_eq!(with(r#""n1", "n2", "n4""#, command), 0);
+        assert_eq!(with(r#""n1", "n2", "n3""#, command), 1);
     }
 
     #[test]
@@ -584,9 +696,15 @@ faults = [{faults}]"#
             let groups = format!(r#"[["{node}"], ["east.clients", "west.clients"]]"#);
             format!(r#"{{ at_ms = 2000, for_ms = 9000, fault = "partition", groups = {groups} }}"#)
         };
-        let rest = [(2000, 11_000, "n2, n3, n4, n5".to_owned(), 2)];
+        let rest = [Found {
+            span_ms: 2000..11_000,
+            nodes: "n2, n3, n4, n5".to_owned(),
+            client_hosts: 2,
+        }];
+
         assert_eq!(majorities(&hide("n1"), 5000), rest);
         assert_eq!(majorities_with_leader(Some(2), &hide("n1"), 5000), rest);
+
         assert_eq!(
             majorities_with_leader(Some(1), &hide("n1"), 5000),
             [],
@@ -624,10 +742,10 @@ title = "Cuts"
 sites = [{{ name = "east", nodes = {nodes}, clients = 1 }}]
 faults = [{faults}]"#
             );
-            let run_spec = Scenario::parse("cuts", &text).unwrap().generate(1).unwrap();
-            let spec = RunPlan::new(&run_spec).spec;
-            find_connected_majorities(&spec, &Trace::default(), 1_000_000_000, 0).is_err()
+            find_connected_majorities(&simulation_spec(&text), &Trace::default(), 1_000_000_000, 0).is_err()
         };
-        assert_eq!((is_limited(9), is_limited(45)), (false, true));
+
+        assert!(!is_limited(9));
+        assert!(is_limited(45));
     }
 }

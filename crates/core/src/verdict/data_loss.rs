@@ -108,6 +108,7 @@ fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
             .any(|upto| upto.term == at.term && upto.leader == at.leader && upto.index >= at.index)
     };
     let last_committed = voter_sets.iter().map(|(at, _)| *at).filter(is_committed).max();
-    voter_sets.retain(|(at, voters)| Some(*at) >= last_committed && !voters.is_empty());
+
+    voter_sets.retain(|(at, voters)| last_committed.is_none_or(|last| *at >= last) && !voters.is_empty());
     voter_sets.iter().all(|(_, voters)| intact.is_majority_of(*voters))
 }

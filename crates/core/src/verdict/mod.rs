@@ -1,6 +1,7 @@
 //! Checks the output of a simulation, and decides the verdict.
 //!
 //! * [`checks`]: runs all checks.
+//! * `recovery_checks`: those of availability during the faults, and of recovery after them.
 //! * `warm_up_trial`: finds violations that point to a wrong description of the system.
 //! * `process_failures`: checks of panics and of nodes that cannot start.
 //! * `exit_causes`: the faults that explain an exit.
@@ -21,4 +22,5 @@ pub(crate) mod outcome;
 pub(crate) mod process_failures;
 mod promised_properties;
 pub(crate) mod property_table;
+mod recovery_checks;
 mod warm_up_trial;

@@ -110,12 +110,8 @@ impl CompletedRun {
             .iter()
             .map(|violation| violation.certificate.at_ns.unwrap_or(u64::MAX));
         let Some(until_ns) = times.min() else {
-            return self
-                .spec
-                .requirements
-                .recorded_leaders
-                .clone()
-                .filter(|leaders| leaders.system == *system);
+            let required = self.spec.requirements.recorded_leaders.clone();
+            return required.filter(|leaders| leaders.system == *system);
         };
 
         let nodes = reported_leaders(&self.spec.faults, &self.trace, until_ns);
@@ -382,8 +378,9 @@ impl RunOutcome {
     /// Returns the operation counts for a period (see [`SiteAvailability::during`]), summed over all sites.
     pub fn operation_counts(&self, during: &str) -> OperationCounts {
         let mut total = OperationCounts::default();
-        let rows = self.availability.iter().filter(|row| row.during == during);
-        rows.for_each(|row| total += row.served);
+        for row in self.availability.iter().filter(|row| row.during == during) {
+            total += row.served;
+        }
         total
     }
 
@@ -419,18 +416,19 @@ impl RunOutcome {
 
     /// Returns the reasons for an inconclusive verdict. There is at least one, and none for any other verdict.
     pub fn inconclusive_reasons(&self) -> Vec<InconclusiveReason> {
-        let reasons = self.unmet_requirements.iter().zip(&self.inconclusive);
-        let reasons = Vec::from_iter(reasons.map(|(unmet, message)| InconclusiveReason::new(*unmet, message.clone())));
-        match self.verdict {
-            Verdict::Pass | Verdict::Violation => Vec::new(),
-            Verdict::Inconclusive if reasons.is_empty() => {
-                vec![InconclusiveReason::new(
-                    UnmetRequirement::Evidence(self.model),
-                    "no property was checked".into(),
-                )]
-            }
-            Verdict::Inconclusive => reasons,
+        if self.verdict != Verdict::Inconclusive {
+            return Vec::new();
         }
+
+        let mut reasons = Vec::new();
+        for (requirement, message) in self.unmet_requirements.iter().zip(&self.inconclusive) {
+            reasons.push(InconclusiveReason::new(*requirement, message.clone()));
+        }
+        if reasons.is_empty() {
+            let requirement = UnmetRequirement::Evidence(self.model);
+            reasons.push(InconclusiveReason::new(requirement, "no property was checked".into()));
+        }
+        reasons
     }
 
     /// Returns the failed checks, sorted and without duplicates.

@@ -3,6 +3,7 @@
 use super::exit_causes::ExitCauses;
 use super::findings::{FailedStart, ProcessPanic, UnexplainedExit};
 use crate::check::{Certificate, CheckName, Finding, Violation};
+use crate::error::{ErrorClass, RunError};
 use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin, RefusedCall};
 use crate::fault::effect::TargetResolver;
 use crate::fault::kinds::FaultKind;
@@ -45,19 +46,15 @@ pub(super) fn follows_disk_error(output: &SimOutput, node: HostId, from_ns: u64,
 /// stop a process on an injected disk error are not violations.
 pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<Violation> {
     let is_fail_stop = |panic: &NodePanic| {
-        follows_disk_error(
-            output,
-            panic.host,
-            panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS),
-            panic.t_ns,
-        )
+        let from_ns = panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS);
+        follows_disk_error(output, panic.host, from_ns, panic.t_ns)
     };
     let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
     let first = *panics.first()?;
 
-    let mut starts = start_times(output, first.host).filter(|start_ns| *start_ns <= first.t_ns);
-    let start_ns = starts.next().unwrap_or(0);
-    let is_restart = starts.next().is_some();
+    let mut starts_latest_first = start_times(output, first.host).filter(|start_ns| *start_ns <= first.t_ns);
+    let start_ns = starts_latest_first.next().unwrap_or(0);
+    let is_restart = starts_latest_first.next().is_some();
 
     let finding = ProcessPanic {
         first: first.clone(),
@@ -66,7 +63,7 @@ pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
         prevents_restart: is_restart && start_ns == first.t_ns,
         follows_disk_error: follows_disk_error(output, first.host, start_ns, first.t_ns),
     };
-    Some(process_violation(first.host, first.t_ns, finding))
+    Some(node_violation(CheckName::Panic, first.host, first.t_ns, finding))
 }
 
 /// Returns the source locations of `panics`, without that of `first`.
@@ -79,17 +76,15 @@ fn other_locations(first: &NodePanic, panics: &[&NodePanic]) -> BTreeSet<String>
     locations.collect()
 }
 
-fn process_violation(node: HostId, t_ns: u64, finding: impl Finding) -> Violation {
+/// Returns a violation of `check` by a single node.
+pub(super) fn node_violation(check: CheckName, node: HostId, t_ns: u64, finding: impl Finding) -> Violation {
     let certificate = Certificate {
         finding: finding.into(),
         nodes: vec![node],
         at_ns: Some(t_ns),
         ..Certificate::default()
     };
-    Violation {
-        check: CheckName::Panic,
-        certificate,
-    }
+    Violation { check, certificate }
 }
 
 /// Returns the nodes of the fault that `event` starts, if `is_selected` holds for it.
@@ -97,18 +92,16 @@ pub(super) fn targets(spec: &SimulationSpec, event: &Event, is_selected: impl Fn
     let EventKind::FaultStart { fault, resolved } = event.kind else {
         return HostSet::EMPTY;
     };
-    let (kind, resolver) = (
-        &spec.schedule.faults[fault as usize].kind,
-        TargetResolver {
-            topology: &spec.topology,
-            role_holders: resolved.into(),
-        },
-    );
-    if is_selected(kind) {
-        kind.effect(&resolver).nodes()
-    } else {
-        HostSet::EMPTY
+    let kind = &spec.schedule.faults[fault as usize].kind;
+    if !is_selected(kind) {
+        return HostSet::EMPTY;
     }
+
+    let resolver = TargetResolver {
+        topology: &spec.topology,
+        role_holders: resolved.into(),
+    };
+    kind.effect(&resolver).nodes()
 }
 
 /// Returns a violation for the first exit that nothing explains.
@@ -125,53 +118,36 @@ pub(crate) fn check_exits(causes: &ExitCauses<'_>) -> Option<Violation> {
         first: first.clone(),
         total: exits.len(),
     };
-    Some(process_violation(first.host, first.t_ns, finding))
+    Some(node_violation(CheckName::Panic, first.host, first.t_ns, finding))
 }
 
 /// Counts the processes that a panic or an exit ended, at most `tick_ns` later.
 pub(super) fn count_own_stops(output: &SimOutput, tick_ns: u64) -> u64 {
     let exits = output.exits.iter().map(|exit| (exit.host, exit.t_ns));
-    let stops: Vec<(HostId, u64)> = exits
-        .chain(output.panics.iter().map(|panic| (panic.host, panic.t_ns)))
-        .collect();
-    let crashes = output
-        .trace
-        .events
-        .iter()
-        .filter(|event| event.kind == EventKind::Crash);
-    crashes
-        .filter(|crash| {
-            stops
-                .iter()
-                .any(|(host, t_ns)| *host == crash.host && (*t_ns..=t_ns + tick_ns).contains(&crash.t_ns))
-        })
+    let panics = output.panics.iter().map(|panic| (panic.host, panic.t_ns));
+    let stops: Vec<(HostId, u64)> = exits.chain(panics).collect();
+    let follows_stop = |crash: &Event| {
+        stops
+            .iter()
+            .any(|(host, t_ns)| *host == crash.host && (*t_ns..=t_ns + tick_ns).contains(&crash.t_ns))
+    };
+
+    let events = output.trace.events.iter();
+    events
+        .filter(|event| event.kind == EventKind::Crash && follows_stop(event))
         .count() as u64
 }
 
 /// Returns the refused system calls that a node may depend on: no process acknowledged a request after it had made
 /// such a call.
 pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<RefusedCall> {
-    let is_tolerated = |call: &&RefusedCall| {
-        let mut crashes = output
-            .trace
-            .events
-            .iter()
-            .filter(|event| event.host == call.host && event.kind == EventKind::Crash);
-        let until_ns = crashes
-            .find(|crash| crash.t_ns >= call.t_ns)
-            .map_or(u64::MAX, |crash| crash.t_ns);
-        call.has_fallback
-            || history.operations.iter().any(|operation| {
-                operation.acknowledger().is_some_and(|by| by.node == call.host)
-                    && (call.t_ns..until_ns).contains(&operation.start_ns)
-            })
-    };
     let calls = &output.limits.refused_calls;
     let tolerated: BTreeSet<&str> = calls
         .iter()
-        .filter(is_tolerated)
+        .filter(|call| call.has_fallback || has_served_after(call, output, history))
         .map(|call| call.name.as_str())
         .collect();
+
     calls
         .iter()
         .filter(|call| call.host.index() <= output.trace.nodes && !tolerated.contains(call.name.as_str()))
@@ -179,21 +155,43 @@ pub(crate) fn suspect_calls(output: &SimOutput, history: &History) -> Vec<Refuse
         .collect()
 }
 
+/// Returns `true` if the process that made `call` went on to acknowledge a request.
+fn has_served_after(call: &RefusedCall, output: &SimOutput, history: &History) -> bool {
+    let mut crashes = output
+        .trace
+        .events
+        .iter()
+        .filter(|event| event.host == call.host && event.kind == EventKind::Crash);
+    let until_ns = crashes
+        .find(|crash| crash.t_ns >= call.t_ns)
+        .map_or(u64::MAX, |crash| crash.t_ns);
+
+    history.operations.iter().any(|operation| {
+        operation.acknowledger().is_some_and(|by| by.node == call.host)
+            && (call.t_ns..until_ns).contains(&operation.start_ns)
+    })
+}
+
 /// Returns an error if `suspect_calls` may have caused all `violations`. They cannot excuse a wrong response.
-pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall]) -> Result<(), String> {
+pub(crate) fn check_blame(violations: &[Violation], suspect_calls: &[RefusedCall]) -> Result<(), RunError> {
+    let Some(first) = violations.first() else { return Ok(()) };
+
     let may_be_caused = |Violation { check, certificate }: &Violation| {
         let is_concerned = |call: &RefusedCall| certificate.nodes.is_empty() || certificate.nodes.contains(&call.host);
         (*check == CheckName::Panic || !check.is_safety()) && suspect_calls.iter().any(is_concerned)
     };
-    let names: BTreeSet<&str> = suspect_calls.iter().map(|call| call.name.as_str()).collect();
-    match violations.first().filter(|_| violations.iter().all(may_be_caused)) {
-        Some(first) => Err(format!(
-            "the simulator refused system calls that it does not implement ({}), which may be why {}",
-            Vec::from_iter(names).join(", "),
-            first.certificate
-        )),
-        None => Ok(()),
+    if !violations.iter().all(may_be_caused) {
+        return Ok(());
     }
+
+    let names: BTreeSet<&str> = suspect_calls.iter().map(|call| call.name.as_str()).collect();
+    let names: Vec<&str> = names.into_iter().collect();
+    let message = format!(
+        "the simulator refused system calls that it does not implement ({}), which may be why {}",
+        names.join(", "),
+        first.certificate
+    );
+    Err(RunError::new(ErrorClass::SimulatorLimit, message))
 }
 
 /// Returns a liveness violation for the first node that, at the end of the run, repeatedly exits while it starts.
@@ -206,47 +204,72 @@ pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) 
         .map(|exit| exit.host)
         .filter(|node| !excused.contains(*node))
         .collect();
-    nodes.into_iter().find_map(|node| {
-        let failed_start = |start_ns: u64| {
-            let startup = start_ns..start_ns + STARTUP_WINDOW_NS;
-            Some((
-                start_ns,
-                output
-                    .exits
-                    .iter()
-                    .find(|exit| exit.host == node && startup.contains(&exit.t_ns))?,
-            ))
-        };
-        let mut starts = start_times(output, node).peekable();
-        let running_since_ns = starts.next_if(|start_ns| failed_start(*start_ns).is_none());
-        let failures: Vec<_> = starts.map_while(failed_start).collect();
-        let [(start_ns, exit), _, ..] = failures[..] else {
-            return None;
-        };
-        let has_recovered = running_since_ns.is_some_and(|since_ns| output.ended_ns - since_ns > exit.t_ns - start_ns);
-        let spans = fault_spans(&output.trace);
-        let has_fault = spans
-            .values()
-            .any(|span| span.from_ns <= exit.t_ns && start_ns < span.until_ns);
-        if has_recovered || has_fault && is_live {
-            return None;
+
+    for node in nodes {
+        let failures = final_failed_starts(output, node);
+        if failures.len() < 2 {
+            continue;
+        }
+
+        let last = &failures[0];
+        if last.is_outlasted(output) || (is_live && last.overlaps_fault(output)) {
+            continue;
         }
 
         let finding = FailedStart {
-            last: exit.clone(),
+            last: last.exit.clone(),
             attempts: failures.len(),
         };
-        let certificate = Certificate {
-            finding: finding.into(),
-            nodes: vec![node],
-            at_ns: Some(exit.t_ns),
-            ..Certificate::default()
-        };
-        Some(Violation {
-            check: CheckName::Liveness,
-            certificate,
-        })
-    })
+        return Some(node_violation(CheckName::Liveness, node, last.exit.t_ns, finding));
+    }
+    None
+}
+
+/// A process that exited within [`STARTUP_WINDOW_NS`].
+struct StartFailure<'a> {
+    start_ns: u64,
+    exit: &'a NodeExit,
+    /// The start of the next process of the node, if there is one.
+    next_start_ns: Option<u64>,
+}
+
+impl StartFailure<'_> {
+    /// Returns `true` if the run went on for longer after the next start than this process had lasted.
+    fn is_outlasted(&self, output: &SimOutput) -> bool {
+        let lifetime_ns = self.exit.t_ns - self.start_ns;
+        self.next_start_ns
+            .is_some_and(|since_ns| output.ended_ns - since_ns > lifetime_ns)
+    }
+
+    fn overlaps_fault(&self, output: &SimOutput) -> bool {
+        let spans = fault_spans(&output.trace);
+        spans
+            .values()
+            .any(|span| span.from_ns <= self.exit.t_ns && self.start_ns < span.until_ns)
+    }
+}
+
+/// Returns the last starts of `node` that have failed in a row, latest first.
+fn final_failed_starts(output: &SimOutput, node: HostId) -> Vec<StartFailure<'_>> {
+    let mut failures = Vec::new();
+    let mut next_start_ns = None;
+
+    for start_ns in start_times(output, node) {
+        let startup = start_ns..start_ns + STARTUP_WINDOW_NS;
+        let mut exits = output.exits.iter();
+        match exits.find(|exit| exit.host == node && startup.contains(&exit.t_ns)) {
+            Some(exit) => failures.push(StartFailure {
+                start_ns,
+                exit,
+                next_start_ns,
+            }),
+            // The run may have ended before the very last process could fail.
+            None if next_start_ns.is_none() => {}
+            None => break,
+        }
+        next_start_ns = Some(start_ns);
+    }
+    failures
 }
 
 #[cfg(test)]
@@ -267,8 +290,9 @@ mod tests {
                 reason,
                 is_intended: false,
             };
-            process_violation(HostId(1), 0, UnexplainedExit { first, total: 1 }).symptom()
+            node_violation(CheckName::Panic, HostId(1), 0, UnexplainedExit { first, total: 1 }).symptom()
         };
+
         assert_eq!(symptom("12:01 record 7 is invalid"), "panic: record is invalid");
         assert_eq!(symptom("12:09 record 31 is invalid"), "panic: record is invalid");
         assert_eq!(symptom("12:01 file 7 is missing"), "panic: file is missing");

@@ -58,14 +58,12 @@ pub(super) fn list(
     builder.add_history_properties();
     builder.add_protocol_properties();
     builder.add_recovery_properties(recovery);
-    builder.require(
-        &[Panic],
-        builder.count_events(|kind| *kind == EventKind::Start),
-        "node start",
-    );
+
+    let starts = builder.count_events(|kind| *kind == EventKind::Start);
+    builder.require(&[Panic], starts, "node start");
     builder.add_if_observed(&[Assertion], input.output.assertions.held, "reported evaluation");
 
-    let tested_faults = faults.iter().filter(|fault| fault.cause().is_none()).count();
+    let tested_faults = faults.iter().filter(|fault| fault.is_tested()).count();
     if input.clients.has_ended_early {
         builder.not_applicable(&[FaultCoverage], "the run ended early");
     } else {
@@ -107,121 +105,136 @@ impl TableBuilder<'_> {
     }
 
     fn not_applicable(&mut self, checks: &[CheckName], reason: &str) {
-        self.set(
-            checks,
-            &PropertyStatus::NotApplicable {
-                reason: reason.to_owned(),
-            },
-        );
+        let reason = reason.to_owned();
+        self.set(checks, &PropertyStatus::NotApplicable { reason });
     }
 
     fn not_observable(&mut self, check: CheckName, reason: &str) {
-        self.set(
-            &[check],
-            &PropertyStatus::NotObservable {
-                reason: reason.to_owned(),
-            },
-        );
+        let reason = reason.to_owned();
+        self.set(&[check], &PropertyStatus::NotObservable { reason });
     }
 
     /// Adds properties that a system promises by recording their evidence.
     fn add_if_observed(&mut self, checks: &[CheckName], count: usize, unit: &str) {
         if count > 0 {
-            self.set(
-                checks,
-                &PropertyStatus::Held {
-                    count: count as u64,
-                    unit: unit.to_owned(),
-                },
-            );
+            let status = PropertyStatus::Held {
+                count: count as u64,
+                unit: unit.to_owned(),
+            };
+            self.set(checks, &status);
         }
     }
 
     /// Adds properties that apply to the system, but for which a single run need not have evidence.
     fn add_optional(&mut self, checks: &[CheckName], count: usize, unit: &str, remedy: &str) {
         if count == 0 {
-            self.set(
-                checks,
-                &PropertyStatus::NoEvidence {
-                    reason: format!("no {unit}; {remedy}"),
-                },
-            );
+            let reason = format!("no {unit}; {remedy}");
+            self.set(checks, &PropertyStatus::NoEvidence { reason });
         }
         self.add_if_observed(checks, count, unit);
     }
 
     /// Adds properties for which a run must have evidence.
     fn require(&mut self, checks: &[CheckName], count: usize, unit: &str) {
-        self.add_if_observed(checks, count, unit);
-        match (count, self.input.spec.requirements.acknowledgements) {
-            (0, AckScope::None) => self.add_optional(checks, count, unit, "add operations to the test"),
-            (0, _) => self.reasons.extend(checks.iter().map(|check| {
+        if count > 0 {
+            self.add_if_observed(checks, count, unit);
+        } else if self.input.spec.requirements.acknowledgements == AckScope::None {
+            self.add_optional(checks, count, unit, "add operations to the test");
+        } else {
+            for check in checks {
                 let message = format!("{} was not checked, because the run has no {unit}", check.name());
-                InconclusiveReason::new(UnmetRequirement::Evidence(*check), message)
-            })),
-            _ => {}
+                self.reasons
+                    .push(InconclusiveReason::new(UnmetRequirement::Evidence(*check), message));
+            }
         }
     }
 
+    fn count_operations(&self, predicate: fn(&Operation) -> bool) -> usize {
+        let operations = self.input.history.operations.iter();
+        operations.filter(|operation| predicate(operation)).count()
+    }
+
+    /// Counts the times that the lock went to another client than before.
+    fn count_lock_handovers(&self) -> usize {
+        let mut holders = Vec::new();
+        for event in &self.input.output.trace.events {
+            if let EventKind::Lock { client, .. } = event.kind {
+                holders.push(client);
+            }
+        }
+        holders.windows(2).filter(|pair| pair[0] != pair[1]).count()
+    }
+
+    /// Adds the properties that are checked on the responses to the clients.
     fn add_history_properties(&mut self) {
-        let CheckInput {
-            target, history, plan, ..
-        } = *self.input;
-        let responses = history
-            .operations
-            .iter()
-            .filter(|operation| operation.outcome().is_some())
-            .count();
+        let responses = self.count_operations(|operation| operation.outcome().is_some());
         self.require(&[ValidResponse], responses, "response");
+
+        let model = self.input.model_property();
         if self.input.clients.invalid_response.is_some() {
             let reason = "the history lacks the invalid responses".to_owned();
-            return self.set(&[self.input.model_property()], &PropertyStatus::NotChecked { reason });
+            self.set(&[model], &PropertyStatus::NotChecked { reason });
+            return;
         }
-        if self.input.model_property() == LeaseExclusivity {
-            let holder = |kind: EventKind| {
-                if let EventKind::Lock { client, .. } = kind {
-                    Some(client)
-                } else {
-                    None
-                }
-            };
-            let holders: Vec<u32> = self
-                .input
-                .output
-                .trace
-                .events
-                .iter()
-                .filter_map(|event| holder(event.kind))
-                .collect();
-            let handovers = holders.windows(2).filter(|pair| pair[0] != pair[1]).count();
-            return self.require(&[LeaseExclusivity], handovers, "lock handover");
+        if model == LeaseExclusivity {
+            self.require(&[model], self.count_lock_handovers(), "lock handover");
+            return;
         }
-        self.require(&[self.input.model_property()], responses, "response");
-        if target.checker.is_none() {
-            let writes = history
-                .operations
-                .iter()
-                .filter(|operation| operation.is_acknowledged_write())
-                .count();
+        self.require(&[model], responses, "response");
+
+        let is_key_value = self.input.target.checker.is_none();
+        if is_key_value {
+            let writes = self.count_operations(Operation::is_acknowledged_write);
             self.require(&[LostWrite, SplitBrain], writes, "acknowledged write");
-            if plan.spec.topology.node_count == 1 {
+            if self.input.plan.spec.topology.node_count == 1 {
                 self.not_applicable(&[SplitBrain], "there is only one node");
             }
         }
     }
 
+    /// Adds the properties that are checked on the events of the nodes. A later step may replace an earlier status.
     fn add_protocol_properties(&mut self) {
-        let properties = self.input.properties;
         let appended = self.count_events(|kind| matches!(kind, EventKind::Append { .. }));
         let applied = self.count_events(|kind| matches!(kind, EventKind::ApplyEntry { .. }));
 
-        if appended > 0 || properties.has_unique_terms || !properties.exposes_state && properties.capabilities.leader {
-            self.not_observable(ElectionSafety, &format!("no leader reports its term; {RECORD_EVENTS}"));
-        }
-        if appended > 0 || properties.has_unique_terms {
-            self.add_if_observed(&[ElectionSafety], self.count_events(is_election), "election");
+        self.add_election_safety(appended);
+        self.add_log_properties(appended, applied);
+
+        let has_log = appended + applied > 0;
+        if has_log && !self.input.uses_node_protocol() {
+            let commands = self.count_events(|kind| matches!(kind, EventKind::Apply { .. }));
+            self.add_optional(&[StateMachineSafety], applied, "log application", RECORD_EVENTS);
+            self.add_optional(&[ExactlyOnce], commands, "applied command", RECORD_EVENTS);
         }
 
+        if has_log {
+            self.add_read_index();
+        } else if self.input.spec.workload.reads_at_leaders {
+            self.not_observable(
+                ReadIndex,
+                "`reads_at_leaders` needs nodes that record the entries that they apply",
+            );
+        }
+
+        self.add_observed_properties();
+    }
+
+    fn add_election_safety(&mut self, appended: usize) {
+        let properties = self.input.properties;
+        let is_checked = appended > 0 || properties.has_unique_terms;
+        let may_hide_elections = properties.capabilities.leader && !properties.exposes_state;
+
+        if is_checked || may_hide_elections {
+            self.not_observable(ElectionSafety, &format!("no leader reports its term; {RECORD_EVENTS}"));
+        }
+        if is_checked {
+            self.add_if_observed(&[ElectionSafety], self.count_events(is_election), "election");
+        }
+    }
+
+    /// Adds the properties of a log to which the nodes have `appended`, and from which they have `applied`, so many entries.
+    fn add_log_properties(&mut self, appended: usize, applied: usize) {
+        let properties = self.input.properties;
         if appended > 0 {
             self.add_raft_log_properties(appended);
         } else if applied > 0 {
@@ -236,29 +249,20 @@ impl TableBuilder<'_> {
                 self.add_optional(&[StateMachineSafety], 0, "recorded log", RECORD_EVENTS);
             }
         }
+    }
 
-        if appended + applied > 0 && !self.input.uses_node_protocol() {
-            let commands = self.count_events(|kind| matches!(kind, EventKind::Apply { .. }));
-            self.add_optional(&[StateMachineSafety], applied, "log application", RECORD_EVENTS);
-            self.add_optional(&[ExactlyOnce], commands, "applied command", RECORD_EVENTS);
-        }
-        if appended + applied > 0 {
-            self.add_read_index();
-        } else if self.input.spec.workload.reads_at_leaders {
-            self.not_observable(
-                ReadIndex,
-                "`reads_at_leaders` needs nodes that record the entries that they apply",
-            );
-        }
-
+    /// Adds the properties that any system promises by recording their events.
+    fn add_observed_properties(&mut self) {
         self.add_if_observed(
             &[Membership],
             self.count_events(is_configuration),
             "recorded configuration",
         );
         self.add_if_observed(&[SnapshotAgreement], self.count_events(is_state), "recorded state");
+
         let leases = self.count_events(|kind| matches!(kind, EventKind::Lease { .. } | EventKind::Leased { .. }));
         self.add_if_observed(&[LeaseExclusivity], leases, "lease renewal");
+
         let versions = self.count_events(|kind| matches!(kind, EventKind::Version { returned: true, .. }));
         self.add_if_observed(&[VersionQuorum], versions, "returned version");
     }
@@ -310,38 +314,30 @@ impl TableBuilder<'_> {
     }
 
     fn add_read_index(&mut self) {
-        let CheckInput {
-            spec,
-            target,
-            history,
-            properties,
-            ..
-        } = *self.input;
+        let input = self.input;
         let checks_reported_reads =
-            self.input.uses_node_protocol() && spec.settings.requires_raft_state && target.checker.is_none();
-        if properties.observability != Observability::AppliedLog && !checks_reported_reads {
-            return self.not_observable(ReadIndex, &format!("reads are not related to the log; {RECORD_EVENTS}"));
+            input.uses_node_protocol() && input.spec.settings.requires_raft_state && input.target.checker.is_none();
+        if input.properties.observability != Observability::AppliedLog && !checks_reported_reads {
+            self.not_observable(ReadIndex, &format!("reads are not related to the log; {RECORD_EVENTS}"));
+            return;
         }
 
-        let is_read = |operation: &&Operation| !operation.op.is_write() && operation.outcome().is_some();
-        let reads = history.operations.iter().filter(is_read).count();
+        let reads = self.count_operations(|operation| !operation.op.is_write() && operation.outcome().is_some());
         self.add_optional(&[ReadIndex], reads, "read", "add reads to the workload");
     }
 
     fn add_recovery_properties(&mut self, recovery: &RecoveryEvidence) {
-        let CheckInput {
-            plan,
-            history,
-            properties,
-            ..
-        } = *self.input;
-        if properties.availability == PromisedAvailability::WithMajority {
-            self.not_applicable(
-                &[ConnectedMajority],
-                "no majority stayed connected for long enough during faults; use a longer fault",
-            );
-            self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
+        if self.input.properties.availability == PromisedAvailability::WithMajority {
+            if recovery.majorities > 0 {
+                self.add_if_observed(&[ConnectedMajority], recovery.majorities, "period");
+            } else {
+                self.not_applicable(
+                    &[ConnectedMajority],
+                    "no majority stayed connected for long enough during faults; use a longer fault",
+                );
+            }
         }
+
         if self.input.spec.settings.requires_available_reconfiguration {
             self.require(
                 &[Reconfiguration],
@@ -352,33 +348,51 @@ impl TableBuilder<'_> {
 
         let commits = self.count_events(is_commit);
         if commits > 0 && !self.input.uses_node_protocol() {
-            self.add_optional(&[CatchUp], 0, "idle period after the faults", "use fewer operations");
-            self.add_if_observed(&[CatchUp], if recovery.has_idle_period { commits } else { 0 }, "commit");
+            if recovery.has_idle_period {
+                self.add_if_observed(&[CatchUp], commits, "commit");
+            } else {
+                self.add_optional(&[CatchUp], 0, "idle period after the faults", "use fewer operations");
+            }
         }
 
         match recovery.served_clients {
-            Ok(clients) => self.require(&[Liveness], clients, "served client"),
-            Err(reason) => return self.not_applicable(&[Liveness, Convergence], reason),
+            Ok(clients) => {
+                self.require(&[Liveness], clients, "served client");
+                self.add_convergence(recovery);
+            }
+            Err(reason) => self.not_applicable(&[Liveness, Convergence], reason),
         }
+    }
+
+    /// Counts the replicas whose final state was recorded or, if those are more, that served a final read.
+    fn count_observed_replicas(&self) -> usize {
+        let CheckInput { plan, history, .. } = *self.input;
         let quiet_from_ns = plan.spec.quiet_period_start_ns();
         let final_reads = history
             .operations
             .iter()
             .filter(|read| !read.op.is_write() && read.start_ns >= quiet_from_ns);
         let responders: HostSet = final_reads.filter_map(|read| Some(read.acknowledger()?.node)).collect();
-        let replicas = self
-            .count_events(|kind| matches!(kind, EventKind::Final { .. }))
-            .max(responders.len());
+
+        let recorded = self.count_events(|kind| matches!(kind, EventKind::Final { .. }));
+        recorded.max(responders.len())
+    }
+
+    /// Requires evidence that the replicas converge, or else records why the run cannot show that.
+    fn add_convergence(&mut self, recovery: &RecoveryEvidence) {
+        let CheckInput { plan, properties, .. } = *self.input;
+        let replicas = self.count_observed_replicas();
+        let is_eventual = properties.consistency != PromisedConsistency::Linearizable;
+        let reads_show_agreement =
+            replicas > 1 && self.input.model_property() == Linearizability && !properties.reads_consume;
+
         if plan.spec.topology.node_count == 1 {
             self.not_applicable(&[Convergence], "there is only one node");
         } else if !plan.spec.schedule.all_faults_end() {
             self.not_applicable(&[Convergence], "a fault never ends");
         } else if !properties.exposes_state && !recovery.conforms_to_model {
             self.not_observable(Convergence, "only a valid history shows that the replicas agree");
-        } else if properties.exposes_state
-            || properties.consistency != PromisedConsistency::Linearizable
-            || replicas > 1 && self.input.model_property() == Linearizability && !properties.reads_consume
-        {
+        } else if properties.exposes_state || is_eventual || reads_show_agreement {
             self.require(&[Convergence], replicas, "replica");
         } else {
             self.not_observable(

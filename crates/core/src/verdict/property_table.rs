@@ -59,24 +59,16 @@ pub struct PropertyTable(pub BTreeMap<CheckName, PropertyStatus>);
 impl PropertyTable {
     /// Marks the properties that `reasons` concern as not checked, and then those of `violations` as violated.
     pub(super) fn apply(&mut self, reasons: &[InconclusiveReason], model: CheckName, violations: &[Violation]) {
-        for InconclusiveReason {
-            requirement, message, ..
-        } in reasons.iter().rev()
-        {
-            self.0.insert(
-                requirement.property(model),
-                PropertyStatus::NotChecked {
-                    reason: message.clone(),
-                },
-            );
+        // In reverse order, so that the first entry for a property replaces the others.
+        for InconclusiveReason { requirement, message } in reasons.iter().rev() {
+            let reason = message.clone();
+            self.0
+                .insert(requirement.property(model), PropertyStatus::NotChecked { reason });
         }
-        for Violation { check, certificate } in violations.iter().rev() {
-            self.0.insert(
-                *check,
-                PropertyStatus::Violated {
-                    certificate: certificate.clone(),
-                },
-            );
+
+        for violation in violations.iter().rev() {
+            let certificate = violation.certificate.clone();
+            self.0.insert(violation.check, PropertyStatus::Violated { certificate });
         }
     }
 
@@ -111,33 +103,29 @@ mod tests {
 
     #[test]
     fn violation_overrides_a_reason_and_a_reason_overrides_evidence() {
-        let (model, mut table) = (CheckName::Linearizability, PropertyTable::default());
+        let model = CheckName::Linearizability;
+        let mut table = PropertyTable::default();
         assert_eq!(table.verdict(), Verdict::Inconclusive);
-        table.0.insert(
-            model,
-            PropertyStatus::Held {
-                count: 3,
-                unit: "operation".into(),
-            },
-        );
-        assert_eq!((table.verdict(), table.has_held(model)), (Verdict::Pass, Some(true)));
+
+        let unit = "operation".into();
+        table.0.insert(model, PropertyStatus::Held { count: 3, unit });
+        assert_eq!(table.verdict(), Verdict::Pass);
+        assert_eq!(table.has_held(model), Some(true));
+
         let reasons = [InconclusiveReason::new(
             UnmetRequirement::Acknowledgements,
             "too few".into(),
         )];
         table.apply(&reasons, model, &[]);
-        assert_eq!((table.verdict(), table.has_held(model)), (Verdict::Inconclusive, None));
-        table.apply(
-            &reasons,
-            model,
-            &[Violation {
-                check: model,
-                certificate: Certificate::default(),
-            }],
-        );
-        assert_eq!(
-            (table.verdict(), table.has_held(model)),
-            (Verdict::Violation, Some(false))
-        );
+        assert_eq!(table.verdict(), Verdict::Inconclusive);
+        assert_eq!(table.has_held(model), None);
+
+        let violation = Violation {
+            check: model,
+            certificate: Certificate::default(),
+        };
+        table.apply(&reasons, model, &[violation]);
+        assert_eq!(table.verdict(), Verdict::Violation);
+        assert_eq!(table.has_held(model), Some(false));
     }
 }

@@ -12,30 +12,9 @@ const MAX_EXCHANGES: usize = 8;
 
 /// Returns a violation if the operations for which there are `exchanges` are not linearizable.
 pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget: SearchBudget) -> Option<Violation> {
-    let position = |operation: &Operation| exchanges.iter().position(|(id, _)| *id == operation.request_id);
-    // The scenario's clock has not started, but the warm-up makes one request at a time.
-    let in_sequence = |operation: &Operation| {
-        let start_ns = 2 * position(operation)? as u64;
-        let end_ns = if operation.status == OperationStatus::Info {
-            u64::MAX
-        } else {
-            start_ns + 1
-        };
-        Some(Operation {
-            start_ns,
-            end_ns,
-            ..*operation
-        })
-    };
-    let mut trial = History {
-        operations: history.operations.iter().filter_map(in_sequence).collect(),
-    };
-    trial.sort();
-    let operations = linearizability::check(&trial, budget)
-        .witnesses()
-        .next()?
-        .operations
-        .clone();
+    let trial = sequential_history(history, exchanges);
+    let report = linearizability::check(&trial, budget);
+    let operations = report.witnesses().next()?.operations.clone();
 
     let mut cited = trial.operations;
     cited.retain(|operation| operations.contains(&operation.id));
@@ -58,11 +37,41 @@ pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget
     })
 }
 
+/// Returns the operations for which there are `exchanges`, with times that put them in that order. The scenario's clock
+/// has not started in the warm-up, but it makes one request at a time.
+fn sequential_history(history: &History, exchanges: &[(RequestId, String)]) -> History {
+    let mut trial = History::default();
+    for operation in &history.operations {
+        let Some(position) = exchanges.iter().position(|(id, _)| *id == operation.request_id) else {
+            continue;
+        };
+
+        let start_ns = 2 * position as u64;
+        let end_ns = if operation.status == OperationStatus::Info {
+            u64::MAX
+        } else {
+            start_ns + 1
+        };
+        trial.operations.push(Operation {
+            start_ns,
+            end_ns,
+            ..*operation
+        });
+    }
+
+    trial.sort();
+    trial
+}
+
 /// Returns a reason for each check that is left out if one of the `violations` is that of [`check`].
 pub(super) fn skipped_checks(violations: &[Violation]) -> Vec<InconclusiveReason> {
     let has_failed = violations
         .iter()
         .any(|violation| violation.certificate.finding.is::<WrongWarmUpResult>());
+    if !has_failed {
+        return Vec::new();
+    }
+
     let reason = |check: CheckName| {
         let message = format!(
             "{} was not checked, because the warm-up already had a wrong result",
@@ -70,11 +79,7 @@ pub(super) fn skipped_checks(violations: &[Violation]) -> Vec<InconclusiveReason
         );
         InconclusiveReason::new(UnmetRequirement::Evidence(check), message)
     };
-    [CheckName::LostWrite, CheckName::SplitBrain]
-        .into_iter()
-        .filter(|_| has_failed)
-        .map(reason)
-        .collect()
+    vec![reason(CheckName::LostWrite), reason(CheckName::SplitBrain)]
 }
 
 /// Operations of the warm-up that are not linearizable.

@@ -25,11 +25,11 @@ impl LogTable {
     /// Returns the table for a violation, or `None` if the system records no log.
     pub(super) fn new(context: &ViolationContext) -> Option<LogTable> {
         let trace = &context.run.trace;
-        if !trace
+        let records_log = trace
             .events
             .iter()
-            .any(|event| matches!(event.kind, EventKind::Append { .. }))
-        {
+            .any(|event| matches!(event.kind, EventKind::Append { .. }));
+        if !records_log {
             return None;
         }
 
@@ -40,6 +40,7 @@ impl LogTable {
             .position(|event| event.kind == EventKind::Panic && event.t_ns == context.at_ns);
         let summaries = summarize_nodes(&events[..panic.unwrap_or(events.len())], trace.node_ids().collect());
 
+        // The nodes that the violation concerns have priority, and then leaders.
         let mut nodes: Vec<_> = summaries.into_iter().collect();
         nodes.sort_by_key(|(id, node)| (!context.nodes.contains(*id), node.role != Some(Role::Leader)));
         nodes.truncate(MAX_NODES);
@@ -87,12 +88,13 @@ impl NodeColumns<'_> {
             self.row("vote", describe_vote),
             self.row("commit", describe_commit_index),
         ];
+
         let all_nodes = self.context.run.plan.spec.topology.all_nodes();
-        if self
+        let has_other_voters = self
             .nodes
             .iter()
-            .any(|(_, node)| node.voters.is_some_and(|voters| voters != all_nodes))
-        {
+            .any(|(_, node)| node.voters.is_some_and(|voters| voters != all_nodes));
+        if has_other_voters {
             rows.push(self.row("voters", |node| Some(node.voters?.to_string().replace(", ", ","))));
         }
         rows

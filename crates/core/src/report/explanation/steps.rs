@@ -43,8 +43,10 @@ enum StepOrder {
     Fault(usize),
     /// The position of an event in the trace.
     Event(usize),
-    /// The start of an operation in nanoseconds, and its ID.
-    Operation(u64, u32),
+    Operation {
+        start_ns: u64,
+        id: u32,
+    },
 }
 
 /// Returns the steps in order of time, and a description of the faults and the evidence that they omit, if any.
@@ -110,10 +112,9 @@ impl ViolationContext<'_> {
     fn evidence(&self) -> Vec<Step> {
         let cited = last(&self.cited, MAX_CITED_OPERATIONS);
         let mut steps: Vec<Step> = cited.iter().map(|operation| self.operation_step(operation)).collect();
-        steps.extend(
-            self.violating_event
-                .map(|event| self.event_step(self.earlier_events.len(), event)),
-        );
+        if let Some(event) = self.violating_event {
+            steps.push(self.event_step(self.earlier_events.len(), event));
+        }
 
         for step in &mut steps {
             step.is_evidence = true;
@@ -137,6 +138,7 @@ impl ViolationContext<'_> {
             if span.until_ns < u64::MAX {
                 text += &format!(", until {}", format_seconds(span.until_ns));
             }
+
             steps.push(Step {
                 t_ns: span.from_ns,
                 actor: "fault".into(),
@@ -151,37 +153,54 @@ impl ViolationContext<'_> {
     /// Returns the elections, and the ends of the leaders' terms.
     fn elections(&self) -> Vec<Step> {
         let mut leaders = BTreeSet::new();
-        self.latest_events(MAX_STEPS, |event| match event.kind {
-            EventKind::Role {
-                role: Role::Leader,
-                scope,
-                ..
-            } => {
-                leaders.insert((event.host, scope));
-                true
+        let mut positions = Vec::new();
+
+        for (position, event) in self.earlier_events.iter().enumerate() {
+            match event.kind {
+                EventKind::Role {
+                    role: Role::Leader,
+                    scope,
+                    ..
+                } => {
+                    leaders.insert((event.host, scope));
+                    positions.push(position);
+                }
+                EventKind::Role { scope, .. } => {
+                    let was_leader = leaders.remove(&(event.host, scope));
+                    if was_leader {
+                        positions.push(position);
+                    }
+                }
+                EventKind::Crash => leaders.retain(|(leader, _)| *leader != event.host),
+                _ => {}
             }
-            EventKind::Role { scope, .. } => leaders.remove(&(event.host, scope)),
-            EventKind::Crash => {
-                leaders.retain(|(leader, _)| *leader != event.host);
-                false
-            }
-            _ => false,
-        })
+        }
+        self.event_steps(last(&positions, MAX_STEPS))
     }
 
     /// Returns the new configurations, and the rare events of the nodes concerned, such as restarts.
     fn node_changes(&self) -> Vec<Step> {
         let mut configurations = BTreeSet::new();
-        self.latest_events(MAX_STEPS, |event| match event.kind {
-            EventKind::Members { at, .. } => configurations.insert(at) && at.index > 0,
-            _ if event.t_ns == 0 || !self.nodes.contains(event.host) => false,
+        let mut positions = Vec::new();
+
+        for (position, event) in self.earlier_events.iter().enumerate() {
+            if let EventKind::Members { at, .. } = event.kind {
+                let is_new = configurations.insert(at);
+                if is_new && at.index > 0 {
+                    positions.push(position);
+                }
+            } else if event.t_ns > 0 && self.nodes.contains(event.host) && self.is_notable(event) {
+                positions.push(position);
+            }
+        }
+        self.event_steps(last(&positions, MAX_STEPS))
+    }
+
+    fn is_notable(&self, event: &Event) -> bool {
+        let faults = self.run.plan.faults();
+        match event.kind {
             // A fault that starts with a crash already says so.
-            EventKind::Crash => self
-                .run
-                .plan
-                .faults()
-                .iter()
-                .all(|fault| fault.at_ms * 1_000_000 != event.t_ns),
+            EventKind::Crash => faults.iter().all(|fault| fault.at_ms * 1_000_000 != event.t_ns),
             EventKind::Panic
             | EventKind::Wipe
             | EventKind::PowerOff { .. }
@@ -189,7 +208,7 @@ impl ViolationContext<'_> {
             | EventKind::Truncate { .. }
             | EventKind::SnapshotInstalled { .. } => true,
             _ => false,
-        })
+        }
     }
 
     /// Returns the events of the reads in the evidence at the nodes, whose state may have changed before the response.
@@ -275,17 +294,20 @@ impl ViolationContext<'_> {
         })
     }
 
-    /// Passes each earlier event to `is_wanted` in order, and returns the last `count` that it accepts.
-    fn latest_events(&self, count: usize, mut is_wanted: impl FnMut(&Event) -> bool) -> Vec<Step> {
-        let events: Vec<_> = self
-            .earlier_events
-            .iter()
-            .enumerate()
-            .filter(|(_, event)| is_wanted(event))
+    /// Returns the last `count` of the earlier events that are wanted.
+    fn latest_events(&self, count: usize, is_wanted: impl Fn(&Event) -> bool) -> Vec<Step> {
+        let events = self.earlier_events;
+        let positions: Vec<usize> = (0..events.len())
+            .filter(|position| is_wanted(&events[*position]))
             .collect();
-        last(&events, count)
+        self.event_steps(last(&positions, count))
+    }
+
+    /// Returns the steps for the earlier events at `positions`.
+    fn event_steps(&self, positions: &[usize]) -> Vec<Step> {
+        positions
             .iter()
-            .map(|(position, event)| self.event_step(*position, event))
+            .map(|position| self.event_step(*position, &self.earlier_events[*position]))
             .collect()
     }
 
@@ -373,7 +395,10 @@ impl ViolationContext<'_> {
         } else {
             operation.end_ns
         };
-        let order = StepOrder::Operation(operation.start_ns, operation.id);
+        let order = StepOrder::Operation {
+            start_ns: operation.start_ns,
+            id: operation.id,
+        };
         Step {
             t_ns,
             actor: format!("client {}", operation.client),

@@ -14,30 +14,22 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
     let Some(first) = runs.first() else {
         return String::new();
     };
-    let (scenario, outcome) = (&first.spec, &first.outcome);
-    let cards: String = runs.iter().map(render_card).collect();
-    let paragraphs: String = scenario
-        .settings
-        .description
-        .trim()
-        .split("\n\n")
-        .map(|text| format!("<p>{}</p>", escape_html(text)))
-        .collect();
-    let description = if paragraphs.is_empty() {
-        String::new()
+    let settings = &first.spec.settings;
+    let outcome = &first.outcome;
+
+    let title = if settings.title.is_empty() {
+        &outcome.scenario
     } else {
-        format!("<details class=\"description\"><summary>Description</summary>{paragraphs}</details>")
+        &settings.title
     };
-    let compared = runs.iter().filter(|run| comparison.is_some() && has_expectation(run));
-    let notes: String = compared
-        .flat_map(|run| unmet_expectations(&run.spec.settings, &run.outcome))
-        .map(|reason| {
-            format!(
-                "<p class=\"note\">{}</p>",
-                escape_html(&format!("Not as expected: {reason}"))
-            )
-        })
-        .collect();
+    let description = render_description(&settings.description);
+    let notes = if comparison.is_some() {
+        render_unmet_expectations(runs)
+    } else {
+        String::new()
+    };
+    let cards: String = runs.iter().map(render_card).collect();
+
     format!(
         "<header><p class=\"where\"><b>{}</b> <span>seed {}</span> \
          <span>schedule <code title=\"{schedule}\">{}</code></span></p><h1>{}</h1>{description}\
@@ -47,14 +39,30 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
         escape_html(&outcome.scenario),
         outcome.seed,
         &outcome.schedule_digest.to_string()[..12],
-        escape_html(if scenario.settings.title.is_empty() {
-            &outcome.scenario
-        } else {
-            &scenario.settings.title
-        }),
+        escape_html(title),
         escape_html(command),
         schedule = outcome.schedule_digest,
     )
+}
+
+fn render_description(description: &str) -> String {
+    let paragraphs: String = description.trim().split("\n\n").map(render_paragraph).collect();
+    format!("<details class=\"description\"><summary>Description</summary>{paragraphs}</details>")
+}
+
+fn render_paragraph(text: &str) -> String {
+    format!("<p>{}</p>", escape_html(text))
+}
+
+fn render_unmet_expectations(runs: &[CompletedRun]) -> String {
+    let mut notes = String::new();
+    for run in runs.iter().filter(|run| has_expectation(run)) {
+        for reason in unmet_expectations(&run.spec.settings, &run.outcome) {
+            let text = escape_html(&format!("Not as expected: {reason}"));
+            notes += &format!("<p class=\"note\">{text}</p>");
+        }
+    }
+    notes
 }
 
 fn render_card(run: &CompletedRun) -> String {
@@ -71,36 +79,18 @@ fn render_card(run: &CompletedRun) -> String {
         _ if unmet_expectations(&run.spec.settings, outcome).is_empty() => ", as expected",
         _ => ", not as expected",
     };
-    let because = run
-        .spec
-        .settings
-        .expect
-        .get(&outcome.system)
-        .map_or("", |expectation| expectation.because.as_str());
-    let because = if because.is_empty() {
-        String::new()
-    } else {
-        format!("<p>{}</p>", escape_html(because))
+
+    let because = match run.spec.settings.expect.get(&outcome.system) {
+        Some(expectation) if !expectation.because.is_empty() => render_paragraph(&expectation.because),
+        _ => String::new(),
     };
     // A card with a safety violation needs the room for its witness.
     let availability = if outcome.violations.iter().any(|violation| violation.check.is_safety()) {
         String::new()
     } else {
-        format!("<p>{}</p>", escape_html(&describe_availability(run)))
+        render_paragraph(&describe_availability(run))
     };
-    let witness = outcome.violations.first().map_or_else(String::new, |violation| {
-        format!(
-            "<blockquote><b>Witness ({}).</b> {}.</blockquote>",
-            violation.check.name().replace('_', " "),
-            escape_html(
-                run.spec
-                    .settings
-                    .names
-                    .substitute(&violation.certificate.to_string())
-                    .trim_end_matches('.')
-            )
-        )
-    });
+
     format!(
         "<section class=\"card {verdict}\" data-system=\"{system}\" data-verdict=\"{verdict}\"><h2>{system} \
          <span class=\"badge\">{mark} {verdict}{expected}</span> \
@@ -108,11 +98,24 @@ fn render_card(run: &CompletedRun) -> String {
          <p class=\"sentence\">{explanation}</p>{availability}{because}{witness}{more}{properties}</section>",
         system = escape_html(&outcome.system),
         explanation = escape_html(&(summarize(outcome) + &describe_early_end(outcome))),
+        witness = render_witness(run),
         more = render_other_certificates(run),
         properties = render_properties(outcome),
         digest = outcome.digest,
         short = &outcome.digest.to_string()[..12],
     )
+}
+
+/// Renders the certificate of the first violation, if there is one.
+fn render_witness(run: &CompletedRun) -> String {
+    let Some(violation) = run.outcome.violations.first() else {
+        return String::new();
+    };
+
+    let check = violation.check.name().replace('_', " ");
+    let certificate = run.spec.settings.names.substitute(&violation.certificate.to_string());
+    let text = escape_html(certificate.trim_end_matches('.'));
+    format!("<blockquote><b>Witness ({check}).</b> {text}.</blockquote>")
 }
 
 fn render_properties(outcome: &RunOutcome) -> String {
@@ -132,6 +135,7 @@ fn render_other_certificates(run: &CompletedRun) -> String {
     if all.len() < 2 {
         return String::new();
     }
+
     let items: String = all[1..]
         .iter()
         .map(|text| format!("<li>{}</li>", escape_html(&run.spec.settings.names.substitute(text))))
@@ -148,10 +152,13 @@ fn summarize(outcome: &RunOutcome) -> String {
         Verdict::Pass => "No violations.".into(),
         Verdict::Inconclusive => format!("Inconclusive: {}.", outcome.inconclusive.join("; ")),
         Verdict::Violation if outcome.conflicting_acks + outcome.lost_acked_writes > 0 => {
-            let (conflicting, lost) = (outcome.conflicting_acks, outcome.lost_acked_writes);
-            let conflicting = (conflicting > 0).then(|| format!("Conflicting acknowledgements: {conflicting}."));
-            let lost = (lost > 0).then(|| format!("Acknowledged writes lost: {lost}."));
-            let problems: Vec<String> = conflicting.into_iter().chain(lost).collect();
+            let mut problems = Vec::new();
+            if outcome.conflicting_acks > 0 {
+                problems.push(format!("Conflicting acknowledgements: {}.", outcome.conflicting_acks));
+            }
+            if outcome.lost_acked_writes > 0 {
+                problems.push(format!("Acknowledged writes lost: {}.", outcome.lost_acked_writes));
+            }
             problems.join(" ")
         }
         Verdict::Violation => {
@@ -176,10 +183,9 @@ fn describe_availability(run: &CompletedRun) -> String {
         .map(|entry| format!("{}, {}", describe_site(run, &entry.site), format_served(entry.served)))
         .collect();
     let total = format_served(run.outcome.operation_counts("run"));
-    let (period, sites, definition) = (
-        describe_period(run, period),
-        sites.join("; "),
-        availability::definition(run),
-    );
+
+    let period = describe_period(run, period);
+    let sites = sites.join("; ");
+    let definition = availability::definition(run);
     format!("Availability {period}: {sites}. All sites in the whole run: {total}. {definition}")
 }

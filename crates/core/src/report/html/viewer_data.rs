@@ -3,15 +3,15 @@
 //! The data is columnar JSON (see [`columns`](schism_viewer::columnar_encoding)), compressed with zlib and encoded as base64. A
 //! new kind of event needs only an [`event_template`], which is embedded with it.
 
-use crate::check::CheckName;
 use crate::check::leader_tenures::{LeaderOverlap, concurrent_writers_ns, overlaps};
+use crate::check::{Certificate, CheckName};
 use crate::compare::unmet_expectations;
 use crate::fault::active_faults::affected_links;
-use crate::fault::schedule::{Fault, FaultKind};
+use crate::fault::schedule::FaultKind;
 use crate::fault::timeline::TransitionKind;
 use crate::fault::topology::{RoleHolders, Topology};
 use crate::history::columnar::MAX_TIME_NS;
-use crate::history::{Operation, OperationStatus};
+use crate::history::{History, Operation, OperationStatus};
 use crate::kv::{Op, Response};
 use crate::metrics::fault_spans::fault_spans;
 use crate::metrics::operation_spans::operation_timelines;
@@ -48,18 +48,20 @@ pub fn encode_runs(runs: &[CompletedRun], comparison: Option<&SystemComparison>)
 /// Panics if compression fails, which cannot happen for an in-memory buffer.
 pub fn compress_to_base64(text: &str) -> String {
     // The best compression takes six times as long, and saves about a tenth.
-    let mut compressed = ZlibEncoder::new(Vec::new(), Compression::new(3));
-    let compressed = compressed
+    let mut encoder = ZlibEncoder::new(Vec::new(), Compression::new(3));
+    encoder
         .write_all(text.as_bytes())
-        .and_then(|()| compressed.finish())
         .expect("writing to a Vec cannot fail");
+    let compressed = encoder.finish().expect("writing to a Vec cannot fail");
     STANDARD.encode(compressed)
 }
 
 /// Returns the viewer data for `runs` as JSON.
 pub fn runs_to_json(runs: &[CompletedRun], comparison: Option<&SystemComparison>) -> Value {
     let Some(first) = runs.first() else { return Value::Null };
-    let (scenario, plan) = (&first.spec, &first.plan);
+    let scenario = &first.spec;
+    let plan = &first.plan;
+
     json!({
         "format": 1,
         "scenario": {
@@ -87,29 +89,29 @@ fn difference_to_json(difference: &OperationDifference) -> Value {
 
 fn sites_to_json(settings: &RunSettings, topology: &Topology) -> Vec<Value> {
     let client_sites = settings.client_sites();
-    let clients = |index| {
-        client_sites
-            .iter()
-            .enumerate()
-            .filter(move |(_, site)| **site == index)
-            .map(|(id, _)| id)
-    };
-    let site = |(index, site): (usize, &crate::fault::topology::SiteHosts)| {
-        json!({
+
+    let mut sites = Vec::new();
+    for (index, site) in topology.sites.iter().enumerate() {
+        let clients: Vec<usize> = (0..client_sites.len())
+            .filter(|client| client_sites[*client] == index)
+            .collect();
+        sites.push(json!({
             "name": site.name,
             "nodes": site.nodes,
             "client_host": site.client_host,
-            "clients": clients(index).collect::<Vec<_>>(),
+            "clients": clients,
             "witness": site.is_witness,
             "standby": settings.sites[index].standby,
-        })
-    };
-    topology.sites.iter().enumerate().map(site).collect()
+        }));
+    }
+    sites
 }
 
 fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
     let timeline = plan.spec.timeline();
-    let fault = |(index, fault): (usize, &Fault)| {
+
+    let mut faults = Vec::new();
+    for (index, fault) in plan.faults().iter().enumerate() {
         // The times at which a flapping link goes up (0) or down (1).
         let edges = timeline.transitions.iter().filter(|edge| edge.fault as usize == index);
         let flaps = edges.filter_map(|edge| match edge.kind {
@@ -117,7 +119,8 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
             TransitionKind::FlapDown => Some(json!([edge.t_ns, 1])),
             TransitionKind::Start | TransitionKind::End => None,
         });
-        json!({
+
+        faults.push(json!({
             "name": fault.kind.descriptor().title,
             "kind": fault.kind.name(),
             "text": fault.to_string(),
@@ -127,9 +130,9 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
             "flaps": flaps.collect::<Vec<_>>(),
             "target": fault.kind.target().map(|target| target.0.as_str()).or(fault.kind.role().map(|role| role.name())),
             "links": blocked_links(&fault.kind, &plan.spec.topology, RoleHolders::default()),
-        })
-    };
-    plan.faults().iter().enumerate().map(fault).collect()
+        }));
+    }
+    faults
 }
 
 /// Returns the directed links that a partition blocks, or an empty list for other kinds of fault.
@@ -143,13 +146,16 @@ fn blocked_links(kind: &FaultKind, topology: &Topology, role_holders: RoleHolder
 
 fn run_to_json(run: &CompletedRun) -> Value {
     let mut hashes = HashInterner::default();
-    let (faults, topology) = (run.plan.faults(), &run.plan.spec.topology);
+    let faults = run.plan.faults();
+    let topology = &run.plan.spec.topology;
+
     // If a fault targets a role, its links are known only after it has started.
     let resolved = fault_spans(&run.trace).into_iter().filter_map(|(fault, span)| {
         let kind = &faults.get(fault)?.kind;
         let host = span.role_holders.get(kind.role()?)?;
         Some(json!({ "fault": fault, "host": host, "links": blocked_links(kind, topology, span.role_holders) }))
     });
+
     json!({
         "outcome": run.outcome,
         "because": run.spec.settings.expect.get(&run.outcome.system).map(|expected| &expected.because),
@@ -174,23 +180,25 @@ fn run_to_json(run: &CompletedRun) -> Value {
 /// Returns `true` if a split-brain certificate refers to `overlap`, or if several of its leaders acknowledged writes at
 /// the same time. Certificates alone would miss overlaps, because there is at most one for each key.
 fn is_split_brain(run: &CompletedRun, overlap: &LeaderOverlap) -> bool {
-    let violations = run
+    let is_certified = run
         .outcome
         .violations
         .iter()
-        .filter(|violation| violation.check == CheckName::SplitBrain);
-    let is_certified = violations.map(|violation| &violation.certificate).any(|certificate| {
-        let cited = || {
-            run.history
-                .operations
-                .iter()
-                .filter(|operation| certificate.operations.contains(&operation.id))
-        };
-        certificate.nodes.iter().all(|node| overlap.nodes.contains(*node))
-            && cited().any(|operation| operation.start_ns < overlap.until_ns)
-            && cited().any(|operation| operation.end_ns >= overlap.from_ns)
-    });
+        .filter(|violation| violation.check == CheckName::SplitBrain)
+        .any(|violation| refers_to(&violation.certificate, overlap, &run.history));
     is_certified || concurrent_writers_ns(std::slice::from_ref(overlap), &run.history) > 0
+}
+
+/// Returns `true` if `certificate` names only leaders of `overlap`, and the span of its operations intersects it.
+fn refers_to(certificate: &Certificate, overlap: &LeaderOverlap, history: &History) -> bool {
+    let operations = history.operations.iter();
+    let cited: Vec<&Operation> = operations
+        .filter(|operation| certificate.operations.contains(&operation.id))
+        .collect();
+
+    certificate.nodes.iter().all(|node| overlap.nodes.contains(*node))
+        && cited.iter().any(|operation| operation.start_ns < overlap.until_ns)
+        && cited.iter().any(|operation| operation.end_ns >= overlap.from_ns)
 }
 
 /// Encodes all events.
@@ -204,6 +212,7 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
     let mut tables: BTreeMap<String, ColumnTable> = BTreeMap::new();
     let mut kind_indices = Vec::with_capacity(events.len());
     let mut labels = LabelTracker::default();
+
     for event in events {
         let (name, mut fields) = split_variant(&event.kind);
         if let Some(label) = labels.label(run, event) {
@@ -214,17 +223,12 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
         {
             fields["fields"] = json.as_str().into();
         }
-        let template = event_template(&event.kind);
-        let kind = kinds
-            .iter()
-            .position(|known| (known.0.as_str(), known.1) == (&name, template));
-        let kind = kind.unwrap_or_else(|| {
-            kinds.push((name.clone(), template));
-            kinds.len() - 1
-        });
+
+        let kind = find_or_add_kind(&mut kinds, &name, event_template(&event.kind));
         kind_indices.push(kind);
         tables.entry(name).or_default().push(&fields);
     }
+
     let tables: BTreeMap<_, _> = tables
         .iter()
         .map(|(name, table)| (name, table.encode(hashes)))
@@ -237,6 +241,19 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
         "kinds": kinds.iter().map(|(name, text)| json!({ "name": name, "template": text })).collect::<Vec<_>>(),
         "tables": tables,
     })
+}
+
+/// Returns the index of a name and a template in `kinds`, to which they are added if they are new.
+fn find_or_add_kind<'a>(kinds: &mut Vec<(String, &'a str)>, name: &str, template: &'a str) -> usize {
+    let known = kinds
+        .iter()
+        .position(|(other_name, other_template)| other_name == name && *other_template == template);
+    if let Some(index) = known {
+        return index;
+    }
+
+    kinds.push((name.to_owned(), template));
+    kinds.len() - 1
 }
 
 /// Looks up the system-specific labels of roles and messages. The label of a sent message is reused for the event that
@@ -298,6 +315,7 @@ fn operation_to_row(operation: &Operation) -> Value {
         Some(Response::Unmatched) => (Some("unmatched"), None),
         None => (None, None),
     };
+
     json!({
         "id": operation.id,
         "client": operation.client,

@@ -18,21 +18,26 @@ const NO_FAULT_MESSAGE: &str =
 
 /// Returns a reason for each way in which `faults` miss the `requirements`.
 pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirements) -> Vec<InconclusiveReason> {
+    // The weaker rules ignore the faults that are untested only because of their timing.
     let is_relevant = |fault: &&FaultResult| {
         requirements.faults == FaultRule::Exercised || fault.cause().is_none_or(Cause::is_lack_of_support)
     };
     let faults: Vec<&FaultResult> = faults.iter().filter(is_relevant).collect();
     let is_any_tested = faults
         .iter()
-        .any(|fault| fault.origin != Origin::Background && fault.cause().is_none());
+        .any(|fault| fault.origin != Origin::Background && fault.is_tested());
 
     let mut unmet = faults.clone();
     unmet.retain(|fault| is_required(fault, requirements, is_any_tested));
 
     // A generator cannot know which of its faults will matter, so one is enough.
-    let mut generated = faults.iter().filter(|fault| fault.origin == Origin::Generated);
-    if generated.clone().all(|fault| fault.cause().is_some()) && !is_left_to_other_seeds(&faults, requirements) {
-        unmet.extend(generated.next());
+    let mut generated = faults.clone();
+    generated.retain(|fault| fault.origin == Origin::Generated);
+    if let Some(first) = generated.first()
+        && !generated.iter().any(|fault| fault.is_tested())
+        && !is_left_to_other_seeds(&faults, requirements)
+    {
+        unmet.push(first);
     }
 
     let mut reasons = Vec::new();
@@ -149,7 +154,13 @@ mod tests {
             (&[(Background, TESTED), (Generated, Some(TooShort))], &[FaultExercised]),
             (&[(Generated, Some(Unsupported))], &[FaultEffective]),
             (&[(Background, Some(UnusedDisk)), (Enumerated, Some(NoEffect))], &[]),
-            // The exceptions.
+        ];
+        assert_rows(&Requirements::for_listed_faults(), rows);
+    }
+
+    #[test]
+    fn some_causes_are_exceptions_to_the_rule_for_their_origin() {
+        let rows: &[Row<'_>] = &[
             (&[(Background, TESTED), (Generated, Some(Unsupported))], &[]),
             (&[(Listed, TESTED), (Listed, Some(VacantRole))], &[]),
             (&[(Listed, Some(VacantRole))], &[FaultExercised]),
@@ -173,14 +184,13 @@ mod tests {
             (&[(Background, TESTED)], &[FaultExercised]),
             (&[(Generated, TESTED), (Generated, Some(UnusedDisk))], &[]),
         ];
-        assert_rows(
-            &Requirements {
-                needs_fault: true,
-                needs_disk_use: false,
-                ..Requirements::for_listed_faults()
-            },
-            rows,
-        );
+
+        let requirements = Requirements {
+            needs_fault: true,
+            needs_disk_use: false,
+            ..Requirements::for_listed_faults()
+        };
+        assert_rows(&requirements, rows);
     }
 
     #[test]
@@ -212,12 +222,11 @@ mod tests {
             ),
             (&[(Background, Some(Unsupported))], &[]),
         ];
-        assert_rows(
-            &Requirements {
-                faults: FaultRule::AllSupported,
-                ..Requirements::for_listed_faults()
-            },
-            rows,
-        );
+
+        let requirements = Requirements {
+            faults: FaultRule::AllSupported,
+            ..Requirements::for_listed_faults()
+        };
+        assert_rows(&requirements, rows);
     }
 }

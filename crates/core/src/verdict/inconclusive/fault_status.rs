@@ -77,6 +77,10 @@ impl Cause {
 }
 
 impl FaultResult {
+    pub(crate) fn is_tested(&self) -> bool {
+        self.cause().is_none()
+    }
+
     /// Returns the reason why the fault was not tested, if it was not.
     pub(crate) fn cause(&self) -> Option<Cause> {
         match self.status {
@@ -104,32 +108,7 @@ impl FaultEvidence<'_> {
     /// Returns the result of each fault in the schedule, followed by those of the faults that are missing from it.
     pub(crate) fn results(&self) -> Vec<FaultResult> {
         let features = ObservedFeatures::new(self);
-        let exercise = ExerciseCheck::new(self);
-
-        // Comparing the effects of overlapping faults is costly, and a shrinker has no use for it.
-        let examines_effects = self.spec.requirements.faults == FaultRule::Exercised;
-        let mut without_effect = if examines_effects {
-            no_effect_faults::find(self)
-        } else {
-            BTreeMap::new()
-        };
-
-        let mut results = Vec::new();
-        for (index, fault) in self.spec.faults.iter().enumerate() {
-            let status = match self
-                .reported_status(index)
-                .or_else(|| features.unsupported_status(&fault.kind))
-            {
-                Some(unsupported) => unsupported,
-                None if examines_effects => without_effect.remove(&index).unwrap_or_else(|| exercise.status(fault)),
-                None => FaultStatus::Supported,
-            };
-            results.push(FaultResult {
-                kind: fault.kind.id(),
-                origin: fault.origin,
-                status,
-            });
-        }
+        let mut results = self.scheduled_results(&features);
 
         for SkippedFault { kind, origin, reason } in self.spec.skipped_faults.iter().cloned() {
             results.push(FaultResult {
@@ -151,6 +130,38 @@ impl FaultEvidence<'_> {
             results.push(FaultResult {
                 kind: FaultKindId::Messages,
                 origin,
+                status,
+            });
+        }
+        results
+    }
+
+    fn scheduled_results(&self, features: &ObservedFeatures<'_>) -> Vec<FaultResult> {
+        let exercise = ExerciseCheck::new(self);
+
+        // Comparing the effects of overlapping faults is costly, and a shrinker has no use for it.
+        let examines_effects = self.spec.requirements.faults == FaultRule::Exercised;
+        let mut without_effect = if examines_effects {
+            no_effect_faults::find(self)
+        } else {
+            BTreeMap::new()
+        };
+
+        let mut results = Vec::new();
+        for (index, fault) in self.spec.faults.iter().enumerate() {
+            let status = if let Some(reported) = self.reported_status(index) {
+                reported
+            } else if let Some(unsupported) = features.unsupported_status(&fault.kind) {
+                unsupported
+            } else if examines_effects {
+                without_effect.remove(&index).unwrap_or_else(|| exercise.status(fault))
+            } else {
+                FaultStatus::Supported
+            };
+
+            results.push(FaultResult {
+                kind: fault.kind.id(),
+                origin: fault.origin,
                 status,
             });
         }
@@ -219,7 +230,7 @@ pub(crate) fn untested_kinds(results: &[FaultResult]) -> BTreeMap<FaultKindId, S
         }
     }
 
-    for tested in results.iter().filter(|result| result.cause().is_none()) {
+    for tested in results.iter().filter(|result| result.is_tested()) {
         untested.remove(&tested.kind);
     }
     untested

@@ -15,13 +15,13 @@ use crate::trace::{EventKind, HostId, MessageKind, Role};
 use std::collections::BTreeSet;
 
 /// Help text for a fault that targets a role that no node reports.
-const ROLE_HELP: &str = "call Host::record_role(Role::Leader, KeyScope::All, term) when a node becomes leader, and with Role::Follower when \
- it steps down, or target a node by name";
+const ROLE_HELP: &str = "call Host::record_role(Role::Leader, KeyScope::All, term) when a node becomes leader, and \
+    with Role::Follower when it steps down, or target a node by name";
 /// The equivalent of [`ROLE_HELP`] for an external program.
 const EXTERNAL_ROLE_HELP: &str = "write a `role` line (see docs/reference/node-protocol.md), or target a node by name";
 /// The message for a duplication-only fault in a system that uses only byte streams.
-const DUPLICATION_ON_STREAMS: &str = "duplication has no effect on byte streams, which discard duplicates; also set `loss_ppm`, `reorder_ppm` or \
- `jitter_ms`";
+const DUPLICATION_ON_STREAMS: &str = "duplication has no effect on byte streams, which discard duplicates; also set \
+    `loss_ppm`, `reorder_ppm` or `jitter_ms`";
 
 /// The two classes of link.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,20 +103,15 @@ impl<'a> ObservedFeatures<'a> {
         }
 
         // Without roles, the last writer is the leader. The fault may just have started while there was none.
-        let FaultEvidence {
-            history,
-            capabilities,
-            uses_node_protocol,
-            ..
-        } = *self.evidence;
-        let infers_leader = !self.has_roles && history.operations.iter().any(Operation::is_acknowledged_write);
-        let cause = if capabilities.leader && !infers_leader {
+        let operations = &self.evidence.history.operations;
+        let infers_leader = !self.has_roles && operations.iter().any(Operation::is_acknowledged_write);
+        let cause = if self.evidence.capabilities.leader && !infers_leader {
             Cause::UnreportedLeader
         } else {
             Cause::Leaderless
         };
 
-        let help = if uses_node_protocol {
+        let help = if self.evidence.uses_node_protocol {
             EXTERNAL_ROLE_HELP
         } else {
             ROLE_HELP

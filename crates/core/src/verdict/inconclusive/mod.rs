@@ -29,8 +29,8 @@ use crate::systems::{Observability, PromisedAvailability, PromisedConsistency, S
 use fault_status::{FaultEvidence, FaultResult};
 use std::collections::BTreeMap;
 
-const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search exhausted its budget of steps or memory; raise check_steps or \
- check_memory_mb, or reduce the number of operations per key";
+const BUDGET_EXHAUSTED_MESSAGE: &str = "not checked: the linearizability search exhausted its budget of steps or \
+    memory; raise check_steps or check_memory_mb, or reduce the number of operations per key";
 
 /// The inputs and outputs of a completed simulation, as needed by the checks.
 pub(super) struct CheckInput<'a> {
@@ -102,8 +102,8 @@ impl CheckInput<'_> {
         };
         let mut reasons = too_few_acks::check(self.history, &params);
 
-        if self.properties.consistency != PromisedConsistency::Linearizable && !self.plan.spec.schedule.all_faults_end()
-        {
+        let is_eventual = self.properties.consistency != PromisedConsistency::Linearizable;
+        if is_eventual && !self.plan.spec.schedule.all_faults_end() {
             let message = "convergence was not checked, because a fault never ends; give each fault a `for_ms`";
             reasons.push(InconclusiveReason::new(
                 UnmetRequirement::Evidence(CheckName::Convergence),
@@ -126,9 +126,8 @@ impl CheckInput<'_> {
 
         // An external program reports these itself, under the names of its requests.
         if !self.uses_node_protocol() {
-            untested.extend(too_few_acks::find_unacknowledged_kinds(self.history, &|op| {
-                cluster.operation_name(op)
-            }));
+            let kinds = too_few_acks::find_unacknowledged_kinds(self.history, &|op| cluster.operation_name(op));
+            untested.extend(kinds);
         }
         untested
     }
@@ -170,16 +169,20 @@ pub(super) fn find_reasons(
     }
     reasons.extend(input.find_missing_responses());
     reasons.extend(fault_policy::unmet_requirements(faults, requirements));
-    reasons.extend(required_leader::check(input).or_else(|| required_leader::check_replay(input)));
-    reasons.extend(input.find_absent_node());
 
-    for point in requirements
-        .coverage
-        .iter()
-        .filter(|point| coverage.get(*point).is_none_or(|hits| *hits == 0))
-    {
-        let message = format!("required coverage point {} was not hit", point.name());
-        reasons.push(InconclusiveReason::new(UnmetRequirement::Coverage(*point), message));
+    if let Some(reason) = required_leader::check(input).or_else(|| required_leader::check_replay(input)) {
+        reasons.push(reason);
+    }
+    if let Some(reason) = input.find_absent_node() {
+        reasons.push(reason);
+    }
+
+    for point in &requirements.coverage {
+        let hits = coverage.get(point).copied().unwrap_or(0);
+        if hits == 0 {
+            let message = format!("required coverage point {} was not hit", point.name());
+            reasons.push(InconclusiveReason::new(UnmetRequirement::Coverage(*point), message));
+        }
     }
 
     if let Some(message) = input.target.cluster.find_nondeterminism() {

@@ -4,76 +4,23 @@
 //! the fault is redundant, such as a clock offset on a crashed node.
 
 use super::fault_status::{Cause, FaultEvidence, FaultStatus};
-use crate::fault::combined_effects::DiskState;
+use crate::fault::active_faults::ActiveFaults;
 use crate::fault::definition::FaultTiming;
 use crate::fault::effect::{FaultEffect, TargetResolver};
 use crate::fault::schedule::Fault;
 use crate::fault::topology::RoleHolders;
-use crate::metrics::fault_spans::{FaultSpan, fault_spans};
+use crate::metrics::fault_spans::{FaultSpan, fault_spans, role_holders};
 use crate::sim::{SimulationSpec, SimulatorKind};
 use crate::trace::{Event, EventKind, HostId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the status of each fault that started but had no effect, by its index in the schedule.
 pub(super) fn find(evidence: &FaultEvidence<'_>) -> BTreeMap<usize, FaultStatus> {
-    let FaultEvidence {
-        simulation: spec,
-        output,
-        uses_node_protocol,
-        ..
-    } = *evidence;
+    let spec = evidence.simulation;
+    let output = evidence.output;
     let started = fault_spans(&output.trace);
-    let powered_off = output
-        .trace
-        .events
-        .iter()
-        .filter(|event| matches!(event.kind, EventKind::PowerOff { .. }));
-    let powered_off: Vec<(u64, HostId)> = powered_off.map(|event| (event.t_ns, event.host)).collect();
-    let has_fired = |(fault, span): (&usize, &FaultSpan)| {
-        let during = |all: &[(u64, HostId)], is_target: &dyn Fn(HostId) -> bool| {
-            all.iter()
-                .any(|(at_ns, host)| (span.from_ns..=span.until_ns).contains(at_ns) && is_target(*host))
-        };
-        let resolver = TargetResolver {
-            topology: &spec.topology,
-            role_holders: span.role_holders,
-        };
-        let effect = spec.schedule.faults[*fault].kind.effect(&resolver);
-        let nodes = effect.nodes();
-        match effect {
-            // No node holds the targeted role. `redundant_faults` reports this case.
-            _ if nodes.is_empty() && effect.links().is_empty() => true,
-            FaultEffect::PowerLoss {
-                at_operation: Some(_), ..
-            } => during(&powered_off, &|host| nodes.contains(host)),
-            FaultEffect::DiskError(..) => during(&output.disk_failures, &|host| nodes.contains(host)),
-            FaultEffect::Disk(
-                _,
-                DiskState {
-                    fails,
-                    full,
-                    corrupt_ppm,
-                    ..
-                },
-            ) if fails || full || corrupt_ppm > 0 => during(&output.disk_failures, &|host| nodes.contains(host)),
-            // Jitter is not recorded in the message faults.
-            FaultEffect::Messages { chaos, .. } if chaos.jitter_ms == 0 => {
-                let links = effect.links();
-                let uses_link = |event: &Event| match event.kind {
-                    EventKind::Send { to, .. } => links.contains(&(event.host, to)),
-                    _ => false,
-                };
-                output
-                    .message_faults
-                    .iter()
-                    .any(|fault| links.contains(&(fault.key.from, fault.key.to)))
-                    || uses_node_protocol && !output.trace.events.iter().any(uses_link)
-            }
-            _ => true,
-        }
-    };
-
     let redundant = redundant_faults(spec, &started);
+
     let mut statuses = BTreeMap::new();
     for (index, span) in &started {
         let fault = &spec.schedule.faults[*index];
@@ -92,7 +39,7 @@ pub(super) fn find(evidence: &FaultEvidence<'_>) -> BTreeMap<usize, FaultStatus>
             )
         } else if redundant.contains(index) {
             explain_redundancy(fault, span)
-        } else if !has_fired((index, span)) {
+        } else if !has_fired(evidence, fault, span) {
             (Cause::NoEffect, "never took effect")
         } else {
             continue;
@@ -100,6 +47,58 @@ pub(super) fn find(evidence: &FaultEvidence<'_>) -> BTreeMap<usize, FaultStatus>
         statuses.insert(*index, FaultStatus::Untested(cause, format!("{reason}: {fault}")));
     }
     statuses
+}
+
+/// Returns `false` if `fault` waits for a disk operation or acts on random messages, and never did so.
+fn has_fired(evidence: &FaultEvidence<'_>, fault: &Fault, span: &FaultSpan) -> bool {
+    let output = evidence.output;
+    let resolver = TargetResolver {
+        topology: &evidence.simulation.topology,
+        role_holders: span.role_holders,
+    };
+    let effect = fault.kind.effect(&resolver);
+    let nodes = effect.nodes();
+
+    // No node holds the targeted role. `redundant_faults` reports this case.
+    if nodes.is_empty() && effect.links().is_empty() {
+        return true;
+    }
+
+    let is_affected = |t_ns: u64, host: HostId| (span.from_ns..=span.until_ns).contains(&t_ns) && nodes.contains(host);
+    let has_disk_failed = || {
+        output
+            .disk_failures
+            .iter()
+            .any(|(t_ns, host)| is_affected(*t_ns, *host))
+    };
+    match effect {
+        FaultEffect::PowerLoss {
+            at_operation: Some(_), ..
+        } => {
+            let mut events = output.trace.events.iter();
+            events.any(|event| matches!(event.kind, EventKind::PowerOff { .. }) && is_affected(event.t_ns, event.host))
+        }
+        FaultEffect::DiskError(..) => has_disk_failed(),
+        FaultEffect::Disk(_, disk) if disk.fails || disk.full || disk.corrupt_ppm > 0 => has_disk_failed(),
+        // Jitter is not recorded in the message faults.
+        FaultEffect::Messages { chaos, .. } if chaos.jitter_ms == 0 => has_message_fault_fired(evidence, &effect),
+        _ => true,
+    }
+}
+
+fn has_message_fault_fired(evidence: &FaultEvidence<'_>, effect: &FaultEffect) -> bool {
+    let links = effect.links();
+    let mut faults = evidence.output.message_faults.iter();
+    if faults.any(|fault| links.contains(&(fault.key.from, fault.key.to))) {
+        return true;
+    }
+
+    // With the node protocol, an idle link is one that the nodes do not need, so nothing is left untested.
+    let uses_link = |event: &Event| match event.kind {
+        EventKind::Send { to, .. } => links.contains(&(event.host, to)),
+        _ => false,
+    };
+    evidence.uses_node_protocol && !evidence.output.trace.events.iter().any(uses_link)
 }
 
 fn explain_redundancy(fault: &Fault, span: &FaultSpan) -> (Cause, &'static str) {
@@ -117,6 +116,7 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
     let Ok(mut active) = spec.initial_fault_state() else {
         return BTreeSet::new();
     };
+
     // A fault that acts once changes no state. The simulator reports if it has no effect on its node.
     let has_acted_once = |fault: usize| {
         let kind = &spec.schedule.faults[fault].kind;
@@ -130,33 +130,33 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
         .collect();
 
     // No host observes the states between the transitions of one instant.
-    for edges in spec.timeline().transitions.chunk_by(|a, b| a.t_ns == b.t_ns) {
-        for edge in edges {
-            active.apply(
-                edge,
-                started
-                    .get(&(edge.fault as usize))
-                    .map(|span| span.role_holders)
-                    .unwrap_or_default(),
-            );
+    for transitions in spec.timeline().transitions.chunk_by(|a, b| a.t_ns == b.t_ns) {
+        for transition in transitions {
+            active.apply(transition, role_holders(started, transition.fault as usize));
         }
-
-        // Skip the comparison if every active fault is already known to have an effect.
-        if !active
-            .active_indices()
-            .any(|fault| redundant.contains(&(fault as usize)))
-        {
-            continue;
-        }
-        let mut with = active.clone();
-        for fault in active.active_indices().collect::<Vec<_>>().into_iter().rev() {
-            let mut without = with.clone();
-            without.end(fault);
-            if redundant.contains(&(fault as usize)) && !with.is_equivalent(&without) {
-                redundant.remove(&(fault as usize));
-            }
-            with = without;
-        }
+        remove_effective_faults(&active, &mut redundant);
     }
     redundant
+}
+
+/// Removes from `redundant` each active fault that adds to the effects of the active faults before it.
+fn remove_effective_faults(active: &ActiveFaults, redundant: &mut BTreeSet<usize>) {
+    // Skip the comparison if every active fault is already known to have an effect.
+    if !active
+        .active_indices()
+        .any(|fault| redundant.contains(&(fault as usize)))
+    {
+        return;
+    }
+
+    let faults: Vec<u32> = active.active_indices().collect();
+    let mut with = active.clone();
+    for fault in faults.into_iter().rev() {
+        let mut without = with.clone();
+        without.end(fault);
+        if redundant.contains(&(fault as usize)) && !with.is_equivalent(&without) {
+            redundant.remove(&(fault as usize));
+        }
+        with = without;
+    }
 }

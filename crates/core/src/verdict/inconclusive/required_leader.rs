@@ -24,18 +24,21 @@ pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
         role_holders: Default::default(),
     };
     let leaders = leaders_at(input, at_ns);
-    leaders.intersection(resolver.resolve(required)).is_empty().then(|| {
-        let actual = leaders
-            .iter()
-            .next()
-            .map_or("no node".to_owned(), |leader| leader.to_string());
-        let message = format!(
-            "the scenario requires the leader to be {}, but {actual} was the leader when the first fault started at {}",
-            required.0,
-            format_seconds(at_ns)
-        );
-        InconclusiveReason::new(UnmetRequirement::RequiredLeader, message)
-    })
+    let is_met = !leaders.intersection(resolver.resolve(required)).is_empty();
+    if is_met {
+        return None;
+    }
+
+    let actual = match leaders.iter().next() {
+        Some(leader) => leader.to_string(),
+        None => "no node".to_owned(),
+    };
+    let message = format!(
+        "the scenario requires the leader to be {}, but {actual} was the leader when the first fault started at {}",
+        required.0,
+        format_seconds(at_ns)
+    );
+    Some(InconclusiveReason::new(UnmetRequirement::RequiredLeader, message))
 }
 
 /// Returns a reason if a run replays a violation, and a fault started under another leader than in the recording.
@@ -47,11 +50,18 @@ pub(super) fn check_replay(input: &CheckInput<'_>) -> Option<InconclusiveReason>
     if recorded.system != input.target.name || recorded.nodes.len() != faults.len() {
         return None;
     }
+
     let leaders = reported_leaders(faults, &input.output.trace, u64::MAX);
-    let mut rows = faults.iter().zip(recorded.nodes.iter().zip(&leaders));
-    let (fault, (recorded, actual)) =
-        rows.find(|(_, (recorded, actual))| !recorded.is_empty() && recorded != actual)?;
-    let actual = if actual.is_empty() { "no node" } else { actual };
+    let mut pairs = recorded.nodes.iter().zip(&leaders);
+    let index = pairs.position(|(recorded, actual)| !recorded.is_empty() && recorded != actual)?;
+
+    let fault = &faults[index];
+    let recorded = &recorded.nodes[index];
+    let actual = if leaders[index].is_empty() {
+        "no node"
+    } else {
+        &leaders[index]
+    };
     let message = format!(
         "the replay did not reach the recorded situation: {actual} instead of {recorded} was the leader at the start \
          of {fault}; run more seeds to test a fix"
@@ -64,7 +74,11 @@ pub(super) fn check_replay(input: &CheckInput<'_>) -> Option<InconclusiveReason>
 pub(crate) fn reported_leaders(faults: &[Fault], trace: &Trace, until_ns: u64) -> Vec<String> {
     let tenures = leader_tenures::tenures(trace);
     let leader = |fault: &Fault| {
-        let at_ns = Some(fault.at_ms * 1_000_000).filter(|at_ns| *at_ns <= until_ns && fault.kind.role().is_none())?;
+        let at_ns = fault.at_ms * 1_000_000;
+        if at_ns > until_ns || fault.kind.role().is_some() {
+            return None;
+        }
+
         let current = tenures
             .iter()
             .filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
@@ -85,12 +99,12 @@ fn leaders_at(input: &CheckInput<'_>, at_ns: u64) -> HostSet {
         let last = writes
             .filter(|write| write.end_ns <= at_ns)
             .max_by_key(|write| write.end_ns);
-        return last
-            .and_then(|write| write.acknowledger())
-            .map(|by| by.node)
-            .into_iter()
-            .collect();
+        return match last.and_then(|write| write.acknowledger()) {
+            Some(by) => HostSet::singleton(by.node),
+            None => HostSet::EMPTY,
+        };
     }
+
     let current = tenures
         .iter()
         .filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));

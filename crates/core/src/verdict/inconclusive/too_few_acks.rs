@@ -3,7 +3,7 @@
 use super::reason::{InconclusiveReason, UnmetRequirement};
 use crate::history::{History, Operation};
 use crate::kv::Key;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 /// At least one in this many scheduled operations must be acknowledged. The threshold is low because long faults block
@@ -30,84 +30,132 @@ pub(super) struct AckRequirements {
 /// Returns a reason for each requirement that the run did not meet.
 pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<InconclusiveReason> {
     let mut reasons = Vec::new();
-    let acked = history
-        .operations
-        .iter()
-        .filter(|operation| operation.outcome().is_some());
-    let planned = |operation: &&Operation| operation.id <= params.last_planned;
-    let sent = history.operations.iter().filter(planned).count();
-    let acked_count = acked.clone().filter(planned).count();
-    // High load alone can leave operations unsent, which is acceptable. To distinguish that case from blocked clients,
-    // compare the time spent on acknowledged and unacknowledged operations.
-    let waited_ns = |is_acknowledged: bool| {
-        let scheduled = history.operations.iter().filter(planned);
-        let matching = scheduled.filter(|operation| operation.outcome().is_some() == is_acknowledged);
-        matching.fold(0u64, |sum, operation| {
-            sum.saturating_add(operation.end_ns - operation.start_ns)
-        })
-    };
-    if sent == 0 || acked_count * 2 < sent {
-        let message = format!("only {acked_count} of {sent} operations were acknowledged, less than half");
-        reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
-    } else if acked_count * MIN_ACKED_ONE_IN < params.planned && waited_ns(false) >= waited_ns(true) {
-        let message = format!(
-            "only {acked_count} of {} planned operations were acknowledged, less than one in {MIN_ACKED_ONE_IN}; most \
-             were never sent because their clients were blocked on earlier operations",
-            params.planned
-        );
+    if let Some(message) = describe_too_few_acks(history, params) {
         reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
     }
-    if params.needs_two_leaders {
-        let leaders: BTreeSet<_> = acked.clone().filter_map(|operation| operation.acknowledger()).collect();
-        if leaders.len() < 2 {
-            let message = format!(
-                "this test needs acknowledgements from at least two leaders, but got them from {}",
-                leaders.len()
-            );
-            reasons.push(InconclusiveReason::new(UnmetRequirement::SecondLeader, message));
-        }
+    if params.needs_two_leaders
+        && let Some(message) = describe_missing_second_leader(history)
+    {
+        reasons.push(InconclusiveReason::new(UnmetRequirement::SecondLeader, message));
     }
-    let mut served_after: BTreeMap<Key, bool> = BTreeMap::new();
-    for operation in &history.operations {
-        let after = operation.outcome().is_some() && operation.start_ns >= params.last_fault_end_ns;
-        *served_after.entry(operation.key()).or_default() |= after;
-    }
-    if let Some((key, _)) = served_after.iter().find(|(_, served)| !**served) {
-        let count = served_after.values().filter(|served| !**served).count();
-        // A workload without keys records all its operations on one key.
-        let (on_key, affected) = match served_after.len() {
-            1 => Default::default(),
-            _ => (format!(" on {key}"), format!(" (keys affected: {count})")),
-        };
-        let message =
-            format!("recovery was not tested: no operation{on_key} was acknowledged after the last fault{affected}");
+    if let Some(message) = describe_untested_recovery(history, params.last_fault_end_ns) {
         reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
     }
     reasons
 }
 
+/// Explains the problem if too few of the scheduled operations were acknowledged.
+fn describe_too_few_acks(history: &History, params: &AckRequirements) -> Option<String> {
+    let (acked, unacked): (Vec<&Operation>, Vec<&Operation>) = history
+        .operations
+        .iter()
+        .filter(|operation| operation.id <= params.last_planned)
+        .partition(|operation| operation.outcome().is_some());
+    let acked_count = acked.len();
+    let sent = acked_count + unacked.len();
+
+    if sent == 0 || acked_count * 2 < sent {
+        return Some(format!(
+            "only {acked_count} of {sent} operations were acknowledged, less than half"
+        ));
+    }
+
+    // High load alone can leave operations unsent, which is acceptable. To distinguish that case from blocked clients,
+    // compare the time spent on acknowledged and unacknowledged operations.
+    let were_clients_blocked = || total_duration_ns(&unacked) >= total_duration_ns(&acked);
+    if acked_count * MIN_ACKED_ONE_IN < params.planned && were_clients_blocked() {
+        return Some(format!(
+            "only {acked_count} of {} planned operations were acknowledged, less than one in {MIN_ACKED_ONE_IN}; most \
+             were never sent because their clients were blocked on earlier operations",
+            params.planned
+        ));
+    }
+    None
+}
+
+fn total_duration_ns(operations: &[&Operation]) -> u64 {
+    let durations = operations.iter().map(|operation| operation.end_ns - operation.start_ns);
+    durations.fold(0, u64::saturating_add)
+}
+
+fn describe_missing_second_leader(history: &History) -> Option<String> {
+    let leaders: BTreeSet<_> = history.operations.iter().filter_map(Operation::acknowledger).collect();
+    if leaders.len() >= 2 {
+        return None;
+    }
+    Some(format!(
+        "this test needs acknowledgements from at least two leaders, but got them from {}",
+        leaders.len()
+    ))
+}
+
+/// Explains the problem if some key has no acknowledged operation after the last fault.
+fn describe_untested_recovery(history: &History, last_fault_end_ns: u64) -> Option<String> {
+    let mut keys: BTreeSet<Key> = BTreeSet::new();
+    let mut served_keys = BTreeSet::new();
+    for operation in &history.operations {
+        keys.insert(operation.key());
+        if operation.outcome().is_some() && operation.start_ns >= last_fault_end_ns {
+            served_keys.insert(operation.key());
+        }
+    }
+
+    let key = keys.difference(&served_keys).next()?;
+    // A workload without keys records all its operations on one key.
+    if keys.len() == 1 {
+        return Some("recovery was not tested: no operation was acknowledged after the last fault".to_owned());
+    }
+
+    let count = keys.len() - served_keys.len();
+    Some(format!(
+        "recovery was not tested: no operation on {key} was acknowledged after the last fault (keys affected: {count})"
+    ))
+}
+
+/// The operations of one kind.
+struct KindSummary<'a> {
+    first: &'a Operation,
+    sent: usize,
+    is_any_acked: bool,
+}
+
 /// Describes each kind of operation that was sent but never acknowledged. The checkers see only acknowledged results,
 /// so a system that refuses or ignores one kind would otherwise pass.
 pub(super) fn find_unacknowledged_kinds(history: &History, name: &dyn Fn(&Operation) -> String) -> Vec<String> {
-    // The first operation of each kind, their number, and whether any was acknowledged.
-    let mut kinds: Vec<(&Operation, usize, bool)> = Vec::new();
+    let mut kinds: Vec<KindSummary> = Vec::new();
     for operation in &history.operations {
         let is_acked = operation.outcome().is_some();
-        match kinds
-            .iter_mut()
-            .find(|(first, ..)| discriminant(&first.op) == discriminant(&operation.op))
-        {
-            Some((_, sent, is_any_acked)) => (*sent, *is_any_acked) = (*sent + 1, *is_any_acked || is_acked),
-            None => kinds.push((operation, 1, is_acked)),
+        let kind = discriminant(&operation.op);
+        match kinds.iter_mut().find(|known| discriminant(&known.first.op) == kind) {
+            Some(known) => {
+                known.sent += 1;
+                known.is_any_acked |= is_acked;
+            }
+            None => kinds.push(KindSummary {
+                first: operation,
+                sent: 1,
+                is_any_acked: is_acked,
+            }),
         }
     }
+
     // `check` already reports a run without any acknowledgement.
-    let has_acks = kinds.iter().any(|(.., is_acked)| *is_acked);
-    kinds.retain(|(first, sent, is_acked)| {
-        has_acks && !is_acked && (!first.op.is_write() || *sent > MAX_UNACKED_UPDATES)
-    });
-    let describe = |(first, sent, _)| format!("no `{}` of the workload was acknowledged ({sent} sent)", name(first));
-    kinds.into_iter().map(describe).collect()
+    if !kinds.iter().any(|kind| kind.is_any_acked) {
+        return Vec::new();
+    }
+
+    let mut messages = Vec::new();
+    for kind in kinds {
+        let may_be_due_to_faults = kind.first.op.is_write() && kind.sent <= MAX_UNACKED_UPDATES;
+        if !kind.is_any_acked && !may_be_due_to_faults {
+            let name = name(kind.first);
+            messages.push(format!(
+                "no `{name}` of the workload was acknowledged ({} sent)",
+                kind.sent
+            ));
+        }
+    }
+    messages
 }
 
 #[cfg(test)]
@@ -117,113 +165,117 @@ mod tests {
     use crate::kv::{Op, Response};
     use crate::trace::HostId;
 
-    fn get(key: u32, start_ns: u64, by: Option<(u16, u64)>) -> Operation {
-        let ok = |(node, term)| OperationStatus::Ok {
-            outcome: Response::Value(None),
-            by: Some(Acknowledger {
-                node: HostId(node),
-                term,
-            }),
-        };
+    const FAULTS_END_NS: u64 = 100;
+
+    const FIRST_LEADER: Acknowledger = Acknowledger {
+        node: HostId(1),
+        term: 1,
+    };
+    const SECOND_LEADER: Acknowledger = Acknowledger {
+        node: HostId(2),
+        term: 2,
+    };
+
+    fn failed_get(key: u32, start_ns: u64) -> Operation {
         Operation::new(
             0,
             Op::Get { key: Key(key) },
             start_ns..start_ns + 1,
-            by.map_or(OperationStatus::Fail, ok),
+            OperationStatus::Fail,
         )
     }
 
-    fn reasons(operations: &[Operation]) -> usize {
-        let params = AckRequirements {
-            planned: operations.len(),
-            last_planned: 0,
-            last_fault_end_ns: 100,
-            needs_two_leaders: true,
+    fn served_get(key: u32, start_ns: u64, by: Acknowledger) -> Operation {
+        let status = OperationStatus::Ok {
+            outcome: Response::Value(None),
+            by: Some(by),
         };
-        check(
-            &History {
-                operations: operations.to_vec(),
-            },
-            &params,
-        )
-        .len()
+        Operation {
+            status,
+            ..failed_get(key, start_ns)
+        }
+    }
+
+    fn history(operations: &[Operation]) -> History {
+        History {
+            operations: operations.to_vec(),
+        }
+    }
+
+    fn requirements(planned: usize) -> AckRequirements {
+        AckRequirements {
+            planned,
+            last_planned: 0,
+            last_fault_end_ns: FAULTS_END_NS,
+            needs_two_leaders: false,
+        }
+    }
+
+    /// Counts the unmet requirements of a run that needs two leaders.
+    fn count_reasons(operations: &[Operation]) -> usize {
+        let params = AckRequirements {
+            needs_two_leaders: true,
+            ..requirements(operations.len())
+        };
+        check(&history(operations), &params).len()
     }
 
     #[test]
-    fn run_is_conclusive_only_with_enough_acknowledgements() {
-        let (a, b) = (Some((1, 1)), Some((2, 2)));
+    fn half_of_the_operations_must_be_acknowledged() {
+        let before = served_get(1, 0, FIRST_LEADER);
+        let after = served_get(1, FAULTS_END_NS, SECOND_LEADER);
+        let failed_before = failed_get(1, 0);
+        let failed = failed_get(1, FAULTS_END_NS + 1);
+
+        assert_eq!(count_reasons(&[before, after, failed, failed]), 0);
+        assert_eq!(count_reasons(&[before, after, after, failed, failed, failed]), 0);
         assert_eq!(
-            reasons(&[get(1, 0, a), get(1, 100, b), get(1, 101, None), get(1, 102, None)]),
-            0
+            count_reasons(&[before, after, failed_before, failed_before, failed_before]),
+            1
         );
-        assert_eq!(
-            reasons(&[get(1, 0, a), get(1, 100, Some((1, 3)))]),
-            0,
-            "one node in two terms"
-        );
-        assert_eq!(
-            reasons(&[
-                get(1, 0, a),
-                get(1, 100, b),
-                get(1, 0, None),
-                get(1, 0, None),
-                get(1, 0, None)
-            ]),
-            1,
-            "fewer than half were acknowledged"
-        );
-        assert_eq!(
-            reasons(&[get(1, 0, a), get(1, 100, a)]),
-            1,
-            "only one leader acknowledged"
-        );
-        assert_eq!(
-            reasons(&[get(1, 0, a), get(1, 100, b), get(2, 99, a)]),
-            1,
-            "key 2 was not served after the fault"
-        );
-        assert_eq!(reasons(&[]), 2, "nothing offered, no leader");
-        let half = [
-            get(1, 0, a),
-            get(1, 100, b),
-            get(1, 101, b),
-            get(1, 102, None),
-            get(1, 103, None),
-            get(1, 104, None),
+        assert_eq!(count_reasons(&[]), 2, "nothing offered, no leader");
+    }
+
+    #[test]
+    fn one_node_counts_as_two_leaders_only_in_two_terms() {
+        let before = served_get(1, 0, FIRST_LEADER);
+        let reelected = Acknowledger {
+            term: 3,
+            ..FIRST_LEADER
+        };
+
+        assert_eq!(count_reasons(&[before, served_get(1, FAULTS_END_NS, reelected)]), 0);
+        assert_eq!(count_reasons(&[before, served_get(1, FAULTS_END_NS, FIRST_LEADER)]), 1);
+    }
+
+    #[test]
+    fn every_key_must_be_served_after_the_faults() {
+        let too_early = served_get(2, FAULTS_END_NS - 1, FIRST_LEADER);
+        let one_unserved = [
+            served_get(1, 0, FIRST_LEADER),
+            served_get(1, FAULTS_END_NS, SECOND_LEADER),
+            too_early,
         ];
-        assert_eq!(reasons(&half), 0, "half is enough");
-        let params = AckRequirements {
-            planned: 3,
-            last_planned: 0,
-            last_fault_end_ns: 100,
-            needs_two_leaders: false,
-        };
-        let two_keys = History {
-            operations: vec![get(1, 100, a), get(2, 99, a), get(3, 0, a)],
-        };
+        assert_eq!(count_reasons(&one_unserved), 1);
+
+        let two_unserved = [
+            served_get(1, FAULTS_END_NS, FIRST_LEADER),
+            too_early,
+            served_get(3, 0, FIRST_LEADER),
+        ];
         let message =
             "recovery was not tested: no operation on k2 was acknowledged after the last fault (keys affected: 2)";
-        assert_eq!(
-            check(&two_keys, &params),
-            [InconclusiveReason::new(
-                UnmetRequirement::Acknowledgements,
-                message.to_owned()
-            )]
-        );
+        let expected = InconclusiveReason::new(UnmetRequirement::Acknowledgements, message.to_owned());
+        assert_eq!(check(&history(&two_unserved), &requirements(3)), [expected]);
     }
 
     #[test]
     fn each_kind_of_operation_must_be_acknowledged() {
         let name = |operation: &Operation| operation.op.to_string()[..3].to_owned();
-        let find = |parts: &[&[Operation]]| {
-            find_unacknowledged_kinds(
-                &History {
-                    operations: parts.concat(),
-                },
-                &name,
-            )
-        };
-        let (acked, failed) = (get(1, 0, Some((1, 1))), get(1, 0, None));
+        let find = |parts: &[&[Operation]]| find_unacknowledged_kinds(&history(&parts.concat()), &name);
+
+        let acked = served_get(1, 0, FIRST_LEADER);
+        let failed = failed_get(1, 0);
         let put = Operation {
             op: Op::Put { key: Key(1), value: 1 },
             ..acked
@@ -236,6 +288,7 @@ mod tests {
             },
             ..operation
         };
+
         assert_eq!(
             find(&[&[put, failed]]),
             ["no `get` of the workload was acknowledged (1 sent)"]
@@ -244,6 +297,7 @@ mod tests {
             find(&[&[acked], &[cas(failed); 5]]),
             ["no `cas` of the workload was acknowledged (5 sent)"]
         );
+
         assert!(find(&[&[put, failed, acked, cas(acked)], &[cas(failed); 5]]).is_empty());
         assert!(
             find(&[&[acked], &[cas(failed); 4]]).is_empty(),
@@ -251,34 +305,28 @@ mod tests {
         );
     }
 
+    /// Returns the reasons for a run in which eight probes succeed after the `scripted` operations.
+    fn messages_with_probes(planned: usize, scripted: &[Operation]) -> Vec<String> {
+        let mut history = history(scripted);
+        let probe = served_get(1, FAULTS_END_NS, FIRST_LEADER);
+        history.operations.extend((1..9).map(|id| Operation { id, ..probe }));
+
+        let reasons = check(&history, &requirements(planned));
+        reasons.into_iter().map(|reason| reason.message).collect()
+    }
+
     #[test]
     fn probes_after_the_faults_do_not_count_as_acknowledged_operations() {
-        let message = |planned, before: &[Operation]| {
-            let after = (1..9).map(|id| Operation {
-                id,
-                ..get(1, 100, Some((1, 1)))
-            });
-            let history = History {
-                operations: before.iter().copied().chain(after).collect(),
-            };
-            let params = AckRequirements {
-                planned,
-                last_planned: 0,
-                last_fault_end_ns: 100,
-                needs_two_leaders: false,
-            };
-            check(&history, &params)
-                .into_iter()
-                .map(|reason| reason.message)
-                .collect::<Vec<_>>()
-                .join("; ")
-        };
-        let (acked, failed) = (get(1, 0, Some((1, 1))), get(1, 0, None));
+        let acked = served_get(1, 0, FIRST_LEADER);
+        let failed = failed_get(1, 0);
+
         assert_eq!(
-            message(3, &[acked, failed, failed]),
-            "only 1 of 3 operations were acknowledged, less than half"
+            messages_with_probes(3, &[acked, failed, failed]),
+            ["only 1 of 3 operations were acknowledged, less than half"]
         );
-        assert_eq!(message(10, &[acked, failed]), "");
-        assert!(message(11, &[acked, failed]).starts_with("only 1 of 11 planned operations were acknowledged"));
+        assert!(messages_with_probes(10, &[acked, failed]).is_empty());
+
+        let messages = messages_with_probes(11, &[acked, failed]);
+        assert!(messages[0].starts_with("only 1 of 11 planned operations were acknowledged"));
     }
 }

@@ -77,73 +77,66 @@ impl<'a> ExerciseCheck<'a> {
 
     /// Returns the status of a fault that has taken effect.
     pub(super) fn status(&self, fault: &Fault) -> FaultStatus {
-        let TimingConfig {
-            heartbeat_ms,
-            election_min_ms,
-            election_max_ms,
-            ..
-        } = self.timing;
-        let (at_ms, ends_ms) = (
-            fault.at_ms,
-            fault.end_ms().unwrap_or(u64::MAX).min(self.timing.duration_ms),
-        );
-        // A link fault is exposed only if responses from different nodes contradict each other. A node fault can be
-        // exposed by any operation.
-        let affects_links = fault.kind.descriptor().family.affects_links();
+        let timing = self.timing;
+        let end_ms = fault.end_ms().unwrap_or(u64::MAX).min(timing.duration_ms);
+
         // Whether the fault has an effect however short it is.
         let is_immediate = fault.kind.id().timing() != FaultTiming::AfterTimeout;
-        // The effective duration of a flapping fault is a single down period. If the up periods are shorter than a
-        // heartbeat interval, the fault is treated as continuous instead.
-        let flaps = fault.kind.flap_intervals().filter(|flaps| flaps.up_ms >= *heartbeat_ms);
-        let effective_ms = flaps.map_or(u64::MAX, |flaps| flaps.down_ms).min(ends_ms - at_ms);
-        if !is_immediate && effective_ms < *election_min_ms {
+        let election_min_ms = timing.election_min_ms;
+        if !is_immediate && self.uninterrupted_ms(fault, end_ms) < election_min_ms {
             let message =
                 format!("too short to be detected: {fault} (the minimum election timeout is {election_min_ms} ms)");
             return FaultStatus::Untested(Cause::TooShort, message);
         }
+
         // The effects of a crash can last for up to one election timeout after the restart.
         let until_ms = if is_immediate {
-            ends_ms + election_max_ms
+            end_ms + timing.election_max_ms
         } else {
-            ends_ms
+            end_ms
         };
-        let (from_ns, until_ns) = (at_ms * 1_000_000, until_ms * 1_000_000);
+        self.status_from_operations(fault, fault.at_ms * 1_000_000, until_ms * 1_000_000)
+    }
+
+    /// Returns the time for which a fault that ends at `end_ms` acts without a break.
+    fn uninterrupted_ms(&self, fault: &Fault, end_ms: u64) -> u64 {
+        let duration_ms = end_ms - fault.at_ms;
+        match fault.kind.flap_intervals() {
+            // A link that is up for less than a heartbeat interval at a time counts as down throughout.
+            Some(flaps) if flaps.up_ms >= self.timing.heartbeat_ms => flaps.down_ms.min(duration_ms),
+            _ => duration_ms,
+        }
+    }
+
+    /// Decides whether the operations could have revealed the harm of a fault whose effects last from `from_ns` to `until_ns`.
+    fn status_from_operations(&self, fault: &Fault, from_ns: u64, until_ns: u64) -> FaultStatus {
+        let affects_links = fault.kind.descriptor().family.affects_links();
         let mut keys: BTreeMap<Key, KeyActivity> = BTreeMap::new();
-        let (mut count, mut is_read) = (0, !self.is_key_value);
-        let is_exercised = self
-            .history
-            .operations
-            .iter()
-            .filter(|operation| operation.end_ns > from_ns)
-            .any(|operation| {
-                let activity = keys.entry(operation.key()).or_default();
-                self.record_operation(activity, operation, until_ns);
-                count += usize::from(operation.start_ns < until_ns);
-                is_read |= activity.is_read;
-                if affects_links {
-                    self.may_contradict(activity)
-                } else {
-                    count > 1 && is_read
-                }
-            });
-        if is_exercised {
-            return FaultStatus::Exercised;
+        let mut overlapping = 0;
+        let mut has_read_value = false;
+
+        let operations = self.history.operations.iter();
+        for operation in operations.filter(|operation| operation.end_ns > from_ns) {
+            let activity = keys.entry(operation.key()).or_default();
+            self.record_operation(activity, operation, until_ns);
+            if operation.start_ns < until_ns {
+                overlapping += 1;
+            }
+            has_read_value |= activity.is_read;
+
+            // A link fault is exposed only if responses from different nodes contradict each other. A node fault can be
+            // exposed by any operation.
+            let is_exercised = if affects_links {
+                self.may_contradict(activity)
+            } else {
+                overlapping > 1 && (has_read_value || !self.is_key_value)
+            };
+            if is_exercised {
+                return FaultStatus::Exercised;
+            }
         }
 
-        let message = match (count, affects_links) {
-            (0 | 1, false) => "",
-            (_, true) => ", of which none could contradict another",
-            (_, false) => ", but no written value was read",
-        };
-        let activity = if count == 1 {
-            "1 operation".to_owned()
-        } else {
-            format!("{count} operations")
-        };
-        FaultStatus::Untested(
-            Cause::Unobserved,
-            format!("not exercised: {fault}: the fault overlapped {activity}{message}"),
-        )
+        FaultStatus::Untested(Cause::Unobserved, describe_unobserved(fault, overlapping))
     }
 
     /// Adds an operation to the activity of its key. Operations must be added in order of start time. The fault's
@@ -156,25 +149,32 @@ impl<'a> ExerciseCheck<'a> {
             client,
             ..
         } = *operation;
+
         // An operation cannot observe its own write.
         let by_ns = if op.is_write() { start_ns } else { end_ns };
         let may_hold_value = self
             .first_write_ns
             .get(&op.key())
             .is_some_and(|since_ns| *since_ns < by_ns);
-        if matches!(op, Op::Get { .. } | Op::Cas { .. }) && activity.overwritten_ns.is_none_or(|ns| start_ns < ns) {
+
+        let is_read = matches!(op, Op::Get { .. } | Op::Cas { .. });
+        let is_overwritten = activity.overwritten_ns.is_some_and(|ns| start_ns >= ns);
+        if is_read && !is_overwritten {
             activity.is_read |= may_hold_value;
             if activity.is_changed {
                 activity.is_change_read = true;
                 activity.clients.insert(client);
             }
         }
+
         if start_ns < until_ns {
             activity.count += 1;
             activity.clients.insert(client);
-            activity.is_changed |= op.written_value().is_some() || op.is_write() && may_hold_value;
+            // A delete changes the key only if there is a value to remove.
+            activity.is_changed |= op.written_value().is_some() || (op.is_write() && may_hold_value);
         } else if operation.is_acknowledged_write() {
-            activity.overwritten_ns = Some(activity.overwritten_ns.map_or(end_ns, |ns| ns.min(end_ns)));
+            let earlier_ns = activity.overwritten_ns.unwrap_or(u64::MAX);
+            activity.overwritten_ns = Some(earlier_ns.min(end_ns));
         }
     }
 
@@ -189,6 +189,19 @@ impl<'a> ExerciseCheck<'a> {
     }
 }
 
+/// Explains why the `overlapping` operations did not exercise `fault`.
+fn describe_unobserved(fault: &Fault, overlapping: usize) -> String {
+    let noun = if overlapping == 1 { "operation" } else { "operations" };
+    let detail = if fault.kind.descriptor().family.affects_links() {
+        ", of which none could contradict another"
+    } else if overlapping > 1 {
+        ", but no written value was read"
+    } else {
+        ""
+    };
+    format!("not exercised: {fault}: the fault overlapped {overlapping} {noun}{detail}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -196,23 +209,20 @@ mod tests {
     use crate::verdict::inconclusive::fault_status::FaultResult;
     use crate::verdict::inconclusive::fault_status::tests::HandwrittenRun;
 
-    /// Returns the reasons for a history of (client, key, is write, start in seconds) tuples.
-    fn reasons(faults: &str, operations: &[(u32, u32, bool, u64)]) -> String {
-        let op = |key, is_write| {
-            if is_write {
-                Op::Put { key, value: 1 }
-            } else {
-                Op::Get { key }
-            }
-        };
-        let ops = operations
-            .iter()
-            .map(|(client, key, is_write, s)| (*client, op(Key(*key), *is_write), *s));
-        reasons_for_ops(faults, &ops.collect::<Vec<_>>())
-    }
+    const KEY: Key = Key(1);
+    const OTHER_KEY: Key = Key(2);
 
-    /// Like `reasons`, but accepts any kind of operation.
-    fn reasons_for_ops(faults: &str, operations: &[(u32, Op, u64)]) -> String {
+    const GET: Op = Op::Get { key: KEY };
+    const PUT: Op = Op::Put { key: KEY, value: 1 };
+    const DELETE: Op = Op::Delete { key: KEY };
+    const CAS: Op = Op::Cas {
+        key: KEY,
+        expected: None,
+        new: 2,
+    };
+
+    /// Returns the reasons for a history of (client, operation, start in seconds) tuples.
+    fn reasons(faults: &str, operations: &[(u32, Op, u64)]) -> String {
         let run = HandwrittenRun::new(faults).with_operations(operations);
         let check = ExerciseCheck::new(&run.evidence());
         let result = |fault: &Fault| FaultResult {
@@ -238,19 +248,21 @@ mod tests {
 
     #[test]
     fn partition_needs_two_operations_that_could_conflict() {
-        let reasons_for = |operations: &[(u32, u32, bool, u64)]| reasons(&partition(5000, 12_000), operations);
-        assert_eq!(reasons_for(&[(0, 1, true, 6), (1, 1, false, 9)]), "");
+        // Each operation is given as (client, operation, start in seconds).
+        let reasons_for = |operations: &[(u32, Op, u64)]| reasons(&partition(5000, 12_000), operations);
+        assert_eq!(reasons_for(&[(0, PUT, 6), (1, GET, 9)]), "");
         assert_eq!(
-            reasons_for(&[(0, 1, true, 6)]),
-            "not exercised: partition n1 | n2, from 5.000 s to 17.000 s: the fault overlapped 1 operation, of which none could contradict \
-             another"
+            reasons_for(&[(0, PUT, 6)]),
+            "not exercised: partition n1 | n2, from 5.000 s to 17.000 s: the fault overlapped 1 operation, of which \
+             none could contradict another"
         );
-        let too_little: [&[(u32, u32, bool, u64)]; 5] = [
+
+        let too_little: [&[(u32, Op, u64)]; 5] = [
             &[],
-            &[(0, 1, true, 6), (1, 2, false, 9)],
-            &[(0, 1, true, 6), (0, 1, false, 9)],
-            &[(0, 1, false, 6), (1, 1, false, 9)],
-            &[(0, 1, true, 4), (1, 1, false, 9)],
+            &[(0, PUT, 6), (1, GET.with_key(OTHER_KEY), 9)],
+            &[(0, PUT, 6), (0, GET, 9)],
+            &[(0, GET, 6), (1, GET, 9)],
+            &[(0, PUT, 4), (1, GET, 9)],
         ];
         for operations in too_little {
             assert!(
@@ -262,40 +274,34 @@ mod tests {
 
     #[test]
     fn fault_is_not_exercised_unless_a_write_is_read() {
-        let key = Key(1);
-        let (put, get, delete) = (Op::Put { key, value: 1 }, Op::Get { key }, Op::Delete { key });
-        let cas = Op::Cas {
-            key,
-            expected: None,
-            new: 2,
-        };
+        let partition = partition(5000, 12_000);
         let crash = r#"faults = [{ at_ms = 5000, for_ms = 12000, fault = "crash", target = "n1" }]"#;
-        let both_reasons = |ops: &[(u32, Op, u64)]| {
-            (
-                reasons_for_ops(&partition(5000, 12_000), ops),
-                reasons_for_ops(crash, ops),
-            )
-        };
+
+        // Each operation is given as (client, operation, start in seconds).
         let exercised: [&[(u32, Op, u64)]; 4] = [
-            &[(0, put, 6), (1, put, 7), (0, get, 20)],
-            &[(0, put, 1), (0, delete, 6), (1, get, 7)],
-            &[(0, cas, 6), (1, cas, 7)],
-            &[(0, put, 6), (1, cas, 7)],
+            &[(0, PUT, 6), (1, PUT, 7), (0, GET, 20)],
+            &[(0, PUT, 1), (0, DELETE, 6), (1, GET, 7)],
+            &[(0, CAS, 6), (1, CAS, 7)],
+            &[(0, PUT, 6), (1, CAS, 7)],
         ];
         for operations in exercised {
-            assert_eq!(both_reasons(operations), Default::default(), "{operations:?}");
+            assert_eq!(reasons(&partition, operations), "", "{operations:?}");
+            assert_eq!(reasons(crash, operations), "", "{operations:?}");
         }
+
         let unexercised: [&[(u32, Op, u64)]; 3] = [
-            &[(0, put, 6), (1, put, 7)],
-            &[(0, put, 6), (1, put, 7), (0, put, 20), (0, get, 21)],
-            &[(0, delete, 6), (1, get, 7), (0, put, 20), (0, get, 21)],
+            &[(0, PUT, 6), (1, PUT, 7)],
+            &[(0, PUT, 6), (1, PUT, 7), (0, PUT, 20), (0, GET, 21)],
+            &[(0, DELETE, 6), (1, GET, 7), (0, PUT, 20), (0, GET, 21)],
         ];
         for operations in unexercised {
-            let (partitioned, crash) = both_reasons(operations);
+            let partitioned = reasons(&partition, operations);
             assert!(
                 partitioned.ends_with("2 operations, of which none could contradict another"),
                 "{operations:?}: {partitioned}"
             );
+
+            let crash = reasons(crash, operations);
             assert!(
                 crash.ends_with("2 operations, but no written value was read"),
                 "{operations:?}: {crash}"
@@ -303,15 +309,21 @@ mod tests {
         }
     }
 
+    /// Returns a write by one client and a read by another in every second.
+    fn busy_history() -> Vec<(u32, Op, u64)> {
+        (0..30).flat_map(|s| [(0, PUT, s), (1, GET, s)]).collect()
+    }
+
     #[test]
-    fn partition_needs_a_minimum_duration_but_crash_does_not() {
-        let busy: Vec<_> = (0..30).flat_map(|s| [(0, 1, true, s), (1, 1, false, s)]).collect();
+    fn partition_needs_a_minimum_duration() {
+        let busy = busy_history();
         assert_eq!(reasons(&partition(5000, 600), &busy), "");
         assert!(
             reasons(&partition(5000, 599), &busy)
                 .starts_with("too short to be detected: partition n1 | n2, from 5.000 s to 5.599 s")
         );
         assert!(reasons(&partition(29_900, 100), &busy).starts_with("too short to be detected"));
+
         let flaps = |down_ms: u64, up_ms: u64| {
             let flaps = format!(r#"fault = "flapping", down_ms = {down_ms}, up_ms = {up_ms}, groups"#);
             reasons(
@@ -319,21 +331,28 @@ mod tests {
                 &busy,
             )
         };
+
         assert!(flaps(599, 1000).starts_with("too short to be detected"));
-        assert_eq!((flaps(600, 1000), flaps(599, 199)), (String::new(), String::new()));
+        assert_eq!(flaps(600, 1000), "");
+        assert_eq!(flaps(599, 199), "");
+    }
+
+    #[test]
+    fn crash_needs_no_minimum_duration() {
         let crash = r#"faults = [{ at_ms = 4500, for_ms = 1, fault = "crash", target = "n1" }]"#;
+
         assert_eq!(
-            reasons(crash, &busy),
+            reasons(crash, &busy_history()),
             "",
             "operations shortly after a crash exercise it"
         );
         assert_eq!(
-            reasons(crash, &[(0, 1, true, 5), (0, 2, true, 5), (0, 1, false, 9)]),
+            reasons(crash, &[(0, PUT, 5), (0, PUT.with_key(OTHER_KEY), 5), (0, GET, 9)]),
             "",
             "a later read could reveal a lost write"
         );
         assert_eq!(
-            reasons(crash, &[(0, 1, true, 5)]),
+            reasons(crash, &[(0, PUT, 5)]),
             "not exercised: crash of n1, from 4.500 s to 4.501 s: the fault overlapped 1 operation"
         );
     }
@@ -341,7 +360,7 @@ mod tests {
     #[test]
     fn one_exercised_nemesis_fault_is_enough() {
         let nemesis = "[nemesis]\nfaults = 9\nstart_ms = 4000\nuntil_ms = 25000\nmin_ms = 1000\nmax_ms = 3000";
-        assert_eq!(reasons(nemesis, &[(0, 1, true, 5), (1, 1, false, 5)]), "");
+        assert_eq!(reasons(nemesis, &[(0, PUT, 5), (1, GET, 5)]), "");
         assert_eq!(
             reasons(nemesis, &[]).matches("not exercised").count(),
             1,

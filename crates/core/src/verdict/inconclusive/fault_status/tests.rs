@@ -3,7 +3,7 @@
 use super::*;
 use crate::fault::schedule::IneffectiveFault;
 use crate::history::{Operation, OperationStatus};
-use crate::kv::{Key, Op, RequestId, Response};
+use crate::kv::{Key, Op, Response};
 use crate::plan::RunPlan;
 use crate::scenario::Scenario;
 use crate::trace::{Event, EventKind, HostId, KeyScope, MessageId, MessageKind, Role};
@@ -62,30 +62,17 @@ impl HandwrittenRun {
 
     /// Replaces the history with acknowledged operations, given as (client, operation, start in seconds).
     pub(crate) fn with_operations(mut self, operations: &[(u32, Op, u64)]) -> HandwrittenRun {
-        let operation = |&(client, op, start_s): &(u32, Op, u64)| {
-            let start_ns = start_s * 1_000_000_000;
-            let end_ns = start_ns + 5_000_000;
-            let request_id = RequestId {
-                session: 0,
-                sequence: 0,
-            };
-            let status = OperationStatus::Ok {
-                outcome: Response::Done,
-                by: None,
-            };
-            Operation {
-                id: 0,
-                client,
-                request_id,
-                op,
-                planned_ns: start_ns,
-                start_ns,
-                end_ns,
-                status,
-                attempts: 1,
-            }
+        let status = OperationStatus::Ok {
+            outcome: Response::Done,
+            by: None,
         };
-        self.history.operations = operations.iter().map(operation).collect();
+
+        self.history.operations.clear();
+        for &(client, op, start_s) in operations {
+            let start_ns = start_s * 1_000_000_000;
+            let operation = Operation::new(0, op, start_ns..start_ns + 5_000_000, status);
+            self.history.operations.push(Operation { client, ..operation });
+        }
         self
     }
 
@@ -212,6 +199,7 @@ fn fault_on_a_role_needs_a_reported_or_inferred_leader() {
         fault: 0,
         resolved: Some(HostId(1)),
     };
+
     assert_rows(&[
         (crash().with_role(Role::Leader), [untested(VacantRole)]),
         (crash().with_role(Role::Follower), [untested(UnreportedLeader)]),
@@ -280,14 +268,18 @@ fn streams_do_not_support_duplication() {
         ),
         (run(&[LOSS]).with_message(MessageKind::Segment), [untested(NoEffect)]),
     ]);
+}
 
+#[test]
+fn duplication_on_streams_throughout_a_run_counts_as_an_unsupported_fault() {
     for (needs_fault, origin) in [(false, Origin::Listed), (true, Origin::Background)] {
         let mut run =
             HandwrittenRun::new("messages = { duplicate_ppm = 1, reorder_ms = 5 }").with_message(MessageKind::Segment);
         run.spec.requirements.needs_fault = needs_fault;
 
         let [result] = run.evidence().results().try_into().unwrap();
-        assert_eq!((result.origin, result.cause()), (origin, Some(Unsupported)));
+        assert_eq!(result.origin, origin);
+        assert_eq!(result.cause(), Some(Unsupported));
         assert!(untested_kinds(&[result])[&FaultKindId::Messages].starts_with("duplication has no effect"));
 
         run.spec.settings.messages.loss_ppm = 1;
