@@ -407,7 +407,7 @@ impl SweepState<'_> {
             }
 
             let text = recording?;
-            let name = recording_file::file_name_from_parts((&scenario, &system, seed), "", &text);
+            let name = recording_file::file_name_from_parts(&scenario, &system, seed, "", &text);
             let path = recording_files::default_path(&name);
             match write_atomic(&path, text) {
                 Ok(()) => Some(recording_files::format_replay_command(&path, &system)),

@@ -107,7 +107,9 @@ fn check_output(
         run_spec,
         &target,
         plan,
-        (sim_output, output.history, output.clients),
+        sim_output,
+        output.history,
+        output.clients,
         options,
     )?;
     run.outcome.system_version = Some(output.version);

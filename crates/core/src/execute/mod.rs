@@ -102,7 +102,7 @@ fn simulate_and_check(
     plan.spec.schedule = std::mem::take(&mut output.schedule);
 
     let refused_calls = process_failures::suspect_calls(&output, &history);
-    let run = checks::check_run(spec, target, plan, (output, history, report), options)?;
+    let run = checks::check_run(spec, target, plan, output, history, report, options)?;
 
     check_external_failure(target)?;
     process_failures::check_blame(&run.outcome.violations, &refused_calls)?;

@@ -53,7 +53,9 @@ struct EncodedTrace {
 /// `split-brain-raft-17-shrunk-5e20c9d7.toml`.
 pub fn recording_file_name(recorded: &Recording, suffix: &str) -> String {
     file_name_from_parts(
-        (&recorded.spec.settings.name, &recorded.system, recorded.spec.seed),
+        &recorded.spec.settings.name,
+        &recorded.system,
+        recorded.spec.seed,
         suffix,
         &recorded.to_toml(),
     )
@@ -63,7 +65,7 @@ pub fn recording_file_name(recorded: &Recording, suffix: &str) -> String {
 ///
 /// Characters other than ASCII letters, digits and underscores in the system name are replaced by hyphens, because the
 /// name may be a command line.
-pub fn file_name_from_parts((scenario, system, seed): (&str, &str, u64), suffix: &str, text: &str) -> String {
+pub fn file_name_from_parts(scenario: &str, system: &str, seed: u64, suffix: &str, text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let parts: Vec<&str> = system.split(|c| !is_plain(c)).filter(|part| !part.is_empty()).collect();
     let system: String = parts.join("-").chars().take(80).collect();

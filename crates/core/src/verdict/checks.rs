@@ -33,9 +33,12 @@ pub fn check_run(
     spec: &RunSpec,
     target: &RunTarget,
     mut plan: RunPlan,
-    (output, history, clients): (SimOutput, History, ClientReport),
+    output: SimOutput,
+    history: History,
+    clients: ClientReport,
     options: &RunOptions,
 ) -> Result<CompletedRun, RunError> {
+    // A long warm-up has extended the time to recover.
     plan.load.recovery_ms = plan.load.recovery_ms.max(clients.recovery_ns / 1_000_000);
     let spec = as_executed(spec, &plan, &output);
 

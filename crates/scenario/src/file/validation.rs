@@ -4,7 +4,7 @@ use crate::name_suggestions::allowed_names_help;
 use crate::system_names::{BUG_PREFIX, is_injected_bug, is_program, is_system_file};
 use crate::{
     AvailabilityBound, RunInput, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SiteConfig, SwarmConfig,
-    SystemExpectation, size_limits,
+    SystemExpectation, TimingConfig, size_limits,
 };
 use schism_sim::fault::nemesis::Nemesis;
 use schism_sim::fault::schedule::{Fault, Target};
@@ -475,6 +475,12 @@ fn validate_timing(settings: &RunSettings) -> ValidationResult {
         }
     }
 
+    validate_timeout_order(timing)
+}
+
+fn validate_timeout_order(timing: &TimingConfig) -> ValidationResult {
+    let field_path = |field| path!["timing", field];
+
     if timing.heartbeat_ms >= timing.election_min_ms {
         let problem = format!(
             "the heartbeat interval ({} ms) must be less than the minimum election timeout ({} ms)",
@@ -665,15 +671,16 @@ fn validate_nemesis(nemesis: &Nemesis, topology: &Topology, duration_ms: u64) ->
         );
     }
 
-    validate_nemesis_times(nemesis, duration_ms)?;
+    validate_nemesis_end(nemesis, duration_ms)?;
+    validate_fault_durations(nemesis)?;
     validate_percentage(field_path("triggered_percent"), nemesis.triggered_percent)?;
     validate_percentage(field_path("correlated_percent"), nemesis.correlated_percent)?;
     validate_percentage(field_path("torn_percent"), nemesis.torn_percent)?;
     validate_nemesis_kinds(nemesis, topology)
 }
 
-/// Checks that the faults of `nemesis` fit into its window, and that the window fits into the run.
-fn validate_nemesis_times(nemesis: &Nemesis, duration_ms: u64) -> ValidationResult {
+/// Checks that the faults of `nemesis` end within the run.
+fn validate_nemesis_end(nemesis: &Nemesis, duration_ms: u64) -> ValidationResult {
     let field_path = |field| path!["nemesis", field];
 
     if nemesis.until_ms > duration_ms {
@@ -696,6 +703,12 @@ fn validate_nemesis_times(nemesis: &Nemesis, duration_ms: u64) -> ValidationResu
             help,
         );
     }
+    Ok(())
+}
+
+/// Checks that each fault of `nemesis` fits between its `start_ms` and its `until_ms`.
+fn validate_fault_durations(nemesis: &Nemesis) -> ValidationResult {
+    let field_path = |field| path!["nemesis", field];
 
     if nemesis.min_ms == 0 || nemesis.min_ms > nemesis.max_ms {
         let help = format!("allowed: 1 to `max_ms`, which is {}", nemesis.max_ms);

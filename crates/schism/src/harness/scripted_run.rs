@@ -114,7 +114,7 @@ where
         invalid_response: target.cluster.invalid_response(),
         ..ClientReport::default()
     };
-    let run = check_run(&spec, target, plan, (sim_output, history, report), options)?;
+    let run = check_run(&spec, target, plan, sim_output, history, report, options)?;
     Ok(CompletedRun {
         attempts: state.attempts.take(),
         ..run
