@@ -230,7 +230,11 @@ impl PatternContext {
     }
 
     /// Waits for the next event for which `select` returns a value, but for at most `limit_ms`.
-    pub(super) async fn event<T>(&self, limit_ms: u64, mut select: impl FnMut(&Event) -> Option<T>) -> Option<T> {
+    pub(super) async fn wait_for_event<T>(
+        &self,
+        limit_ms: u64,
+        mut select: impl FnMut(&Event) -> Option<T>,
+    ) -> Option<T> {
         let recorder = self.sim_state.recorder();
         let mut examined = recorder.event_count();
         let scan = || {
@@ -244,8 +248,8 @@ impl PatternContext {
     }
 
     /// Waits for the next event for which `is_wanted` holds, but for at most `limit_ms`, and returns its host.
-    pub(super) async fn event_host(&self, limit_ms: u64, is_wanted: impl Fn(&Event) -> bool) -> Option<HostId> {
-        self.event(limit_ms, |event| is_wanted(event).then_some(event.host))
+    pub(super) async fn wait_for_match(&self, limit_ms: u64, is_wanted: impl Fn(&Event) -> bool) -> Option<HostId> {
+        self.wait_for_event(limit_ms, |event| is_wanted(event).then_some(event.host))
             .await
     }
 
@@ -262,7 +266,7 @@ impl PatternContext {
 
     /// Waits until a message is in flight from one node to another, and returns its sender and receiver. If `from` is
     /// set, waits for that sender.
-    pub(super) async fn peer_message(&self, from: Option<HostId>) -> Option<(HostId, HostId)> {
+    pub(super) async fn wait_for_peer_message(&self, from: Option<HostId>) -> Option<(HostId, HostId)> {
         let select = |event: &Event| {
             let to = self.data_receiver(event)?;
             let is_wanted_sender = match from {
@@ -271,19 +275,19 @@ impl PatternContext {
             };
             (is_wanted_sender && self.sim_state.is_node(to)).then_some((event.host, to))
         };
-        self.event(self.election_wait_ms(), select).await
+        self.wait_for_event(self.election_wait_ms(), select).await
     }
 
     /// Waits until `node` has sent a response to a client.
-    pub(super) async fn response(&self, node: HostId) {
+    pub(super) async fn wait_for_response(&self, node: HostId) {
         let is_response = |event: &Event| {
             event.host == node && self.data_receiver(event).is_some_and(|to| !self.sim_state.is_node(to))
         };
-        self.event_host(self.schedule.attempt_timeout_ms, is_response).await;
+        self.wait_for_match(self.schedule.attempt_timeout_ms, is_response).await;
     }
 
     /// Waits until `node` has read a client's request, and returns the client's host.
-    pub(super) async fn request(&self, node: HostId) -> Option<HostId> {
+    pub(super) async fn wait_for_request(&self, node: HostId) -> Option<HostId> {
         let mut sent = Vec::new();
         let select = |event: &Event| match event.kind {
             EventKind::Send { message, .. } if !self.sim_state.is_node(event.host) => {
@@ -295,16 +299,16 @@ impl PatternContext {
             EventKind::Deliver { from, message, .. } => sent.contains(&message).then_some(from),
             _ => None,
         };
-        self.event(self.schedule.attempt_timeout_ms, select).await
+        self.wait_for_event(self.schedule.attempt_timeout_ms, select).await
     }
 
     /// Waits until a client learns that a node other than `except` has acknowledged its write, and returns that node.
-    pub(super) async fn write_ack(&self, except: Option<HostId>) -> Option<HostId> {
-        self.write_ack_within(self.election_wait_ms(), except).await
+    pub(super) async fn wait_for_write_ack(&self, except: Option<HostId>) -> Option<HostId> {
+        self.wait_for_write_ack_within(self.election_wait_ms(), except).await
     }
 
-    /// Like [`Self::write_ack`], but waits for at most `limit_ms`.
-    pub(super) async fn write_ack_within(&self, limit_ms: u64, except: Option<HostId>) -> Option<HostId> {
+    /// Like [`Self::wait_for_write_ack`], but waits for at most `limit_ms`.
+    pub(super) async fn wait_for_write_ack_within(&self, limit_ms: u64, except: Option<HostId>) -> Option<HostId> {
         let recorder = self.sim_state.recorder();
         let (before, _) = recorder.write_acks();
         let writer = || {
@@ -321,13 +325,13 @@ impl PatternContext {
 
     /// Waits until a node other than `old` reports that it is leader or, in a service without roles, acknowledges a
     /// write. Returns that node.
-    pub(super) async fn new_leader(&self, old: HostId) -> Option<HostId> {
+    pub(super) async fn wait_for_new_leader(&self, old: HostId) -> Option<HostId> {
         if self.has_roles() {
-            return self.election(|node| node != old).await;
+            return self.wait_for_election(|node| node != old).await;
         }
 
         // The writer may have forwarded the request to the leader.
-        let writer = self.write_ack(Some(old)).await?;
+        let writer = self.wait_for_write_ack(Some(old)).await?;
         match self.sim_state.recorder().leader() {
             Some(leader) if leader != old => Some(leader),
             _ => Some(writer),
@@ -335,9 +339,9 @@ impl PatternContext {
     }
 
     /// Waits until a node for which `is_wanted` holds reports that it is leader, and returns that node.
-    pub(super) async fn election(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
+    pub(super) async fn wait_for_election(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
         let is_election =
             |event: &Event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }) && is_wanted(event.host);
-        self.event_host(self.election_wait_ms(), is_election).await
+        self.wait_for_match(self.election_wait_ms(), is_election).await
     }
 }

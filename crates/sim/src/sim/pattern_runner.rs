@@ -90,7 +90,7 @@ async fn run_patterns(context: Rc<PatternContext>) {
     loop {
         sampler.shuffle(&mut patterns);
         for pattern in &patterns {
-            context.write_ack(None).await;
+            context.wait_for_write_ack(None).await;
             let gap_ms = sampler.uniform_in(GAP_MS) * context.schedule.time_scale;
             context.sleep(gap_ms).await;
 

@@ -87,12 +87,12 @@ impl Steps<'_, '_> {
     /// Exposes reads and acknowledgements without a quorum, and leases that last too long.
     async fn stale_leader(&mut self) -> Option<()> {
         // A paused leader cannot step down, and finds old responses from its followers when it resumes.
-        self.context.peer_message(Some(self.leader)).await;
+        self.context.wait_for_peer_message(Some(self.leader)).await;
         let pause = self.pause(self.leader);
         self.context.sleep(MAX_ROUND_TRIPS_MS).await;
 
         let _isolation = self.isolate(self.leader);
-        self.context.write_ack(Some(self.leader)).await;
+        self.context.wait_for_write_ack(Some(self.leader)).await;
         self.sleep_scaled([0, MIN_OBSERVATION_MS]).await;
 
         drop(pause);
@@ -105,10 +105,10 @@ impl Steps<'_, '_> {
     async fn voter_restart(&mut self) -> Option<()> {
         let crash = self.crash(self.leader);
         let winner = if self.context.has_roles() {
-            self.context.new_leader(self.leader).await?
+            self.context.wait_for_new_leader(self.leader).await?
         } else {
-            let (candidate, voter) = self.vote_request().await?;
-            self.context.peer_message(Some(voter)).await?;
+            let (candidate, voter) = self.wait_for_vote_request().await?;
+            self.context.wait_for_peer_message(Some(voter)).await?;
             candidate
         };
 
@@ -122,7 +122,7 @@ impl Steps<'_, '_> {
         // If the old leader connected to a voter without power, TCP would retry only after its first campaign.
         drop(restarts);
         drop(crash);
-        let successor = self.context.write_ack(Some(winner)).await?;
+        let successor = self.context.wait_for_write_ack(Some(winner)).await?;
         self.sleep_scaled(OBSERVATION_MS).await;
 
         // If the winner still counts as leader, let clients see its state.
@@ -135,11 +135,12 @@ impl Steps<'_, '_> {
     /// Exposes a candidate that accepts responses from an earlier term.
     async fn delayed_votes(&mut self) -> Option<()> {
         let crash = self.crash(self.leader);
-        let (candidate, _) = self.vote_request().await?;
+        let (candidate, _) = self.wait_for_vote_request().await?;
 
         let _hold = self.hold(candidate);
         drop(crash);
-        self.context.new_leader(candidate).await.map(drop)
+        self.context.wait_for_new_leader(candidate).await?;
+        Some(())
     }
 
     /// Exposes mistakes in comparing, repairing and committing logs that diverge, and reads by a leader that has not
@@ -158,18 +159,18 @@ impl Steps<'_, '_> {
         let rounds = self.sampler.uniform_between(1, 3);
         for round in 0..rounds {
             let old = leader;
-            leader = self.context.new_leader(old).await?;
+            leader = self.context.wait_for_new_leader(old).await?;
 
             // Let the new leader work for no time, until its first write, or for a few round trips.
             match self.sampler.uniform_between(1, 4) {
                 // The longer log must replace several acknowledged writes, because the first are retries of its own.
                 _ if has_longer_log && round == 0 => {
-                    self.context.write_ack(Some(old)).await;
+                    self.context.wait_for_write_ack(Some(old)).await;
                     self.sleep_scaled([MAX_ROUND_TRIPS_MS, MAX_OBSERVATION_MS / 2]).await;
                 }
                 1 => {}
                 2 | 3 if self.context.has_roles() => {
-                    self.context.write_ack(Some(old)).await;
+                    self.context.wait_for_write_ack(Some(old)).await;
                 }
                 _ => self.sleep_scaled(ROUND_TRIPS_MS).await,
             }
@@ -178,7 +179,8 @@ impl Steps<'_, '_> {
             _isolation = self.isolate(leader);
         }
 
-        self.context.new_leader(leader).await.map(drop)
+        self.context.wait_for_new_leader(leader).await?;
+        Some(())
     }
 
     /// Exposes the election of a node that lacks committed writes.
@@ -190,11 +192,12 @@ impl Steps<'_, '_> {
             self.crash(follower)
         };
         self.sleep_scaled(OBSERVATION_MS).await;
-        self.context.write_ack(None).await;
+        self.context.wait_for_write_ack(None).await;
 
         let _isolation = self.isolate(self.leader);
         drop(lag);
-        self.context.new_leader(self.leader).await.map(drop)
+        self.context.wait_for_new_leader(self.leader).await?;
+        Some(())
     }
 
     /// Exposes retries that take effect twice, and responses that reach the wrong request.
@@ -211,7 +214,7 @@ impl Steps<'_, '_> {
     /// Exposes deduplication that is missing, or that does not survive a restart or a change of leader. The other
     /// clients observe the first attempt in the meantime.
     async fn lost_responses(&mut self) -> Option<()> {
-        let client = self.context.request(self.leader).await?;
+        let client = self.context.wait_for_request(self.leader).await?;
         let _loss = self.context.inject(OneWay {
             from: vec![self.target(self.leader)],
             to: vec![self.target(client)],
@@ -259,7 +262,7 @@ impl Steps<'_, '_> {
         });
 
         self.sleep([reorder_ms, reorder_ms + MAX_OBSERVATION_MS]).await;
-        self.context.write_ack(None).await;
+        self.context.wait_for_write_ack(None).await;
 
         let _crash = self.crash(self.leader);
         self.sleep_scaled(OBSERVATION_MS).await;
@@ -274,8 +277,8 @@ impl Steps<'_, '_> {
 
         // Wait for a request, three times in four at the follower, and then for the leader's next message.
         let contact = self.sampler.choose(&[follower, follower, follower, self.leader]);
-        self.context.request(contact).await;
-        self.context.peer_message(Some(self.leader)).await?;
+        self.context.wait_for_request(contact).await;
+        self.context.wait_for_peer_message(Some(self.leader)).await?;
 
         let delay_ms = self.sampler.uniform_between(failover_ms * 5 / 4, failover_ms * 2);
         let _delays = self.delay_leader_links(delay_ms, follower);
@@ -309,7 +312,7 @@ impl Steps<'_, '_> {
 
         drop(absence);
         self.sleep([failover_ms / 2, failover_ms]).await;
-        context.write_ack(None).await?;
+        context.wait_for_write_ack(None).await?;
         let leader = context.sim_state.recorder().leader()?;
         if leader == follower {
             return None;
@@ -323,11 +326,12 @@ impl Steps<'_, '_> {
             lags.push(self.isolate(node));
         }
         self.sleep_scaled(OBSERVATION_MS).await;
-        context.write_ack(None).await;
+        context.wait_for_write_ack(None).await;
 
         let _isolation = self.isolate(leader);
         drop(lags);
-        context.new_leader(leader).await.map(drop)
+        context.wait_for_new_leader(leader).await?;
+        Some(())
     }
 
     /// Exposes a node that forwards a request again although the leader has executed it.
@@ -336,8 +340,8 @@ impl Steps<'_, '_> {
         let failover_ms = context.schedule.failover_ms;
 
         let follower = self.sampler.choose(&context.peers(self.leader));
-        context.request(follower).await?;
-        context.peer_message(Some(follower)).await?;
+        context.wait_for_request(follower).await?;
+        context.wait_for_peer_message(Some(follower)).await?;
 
         let _loss = context.inject(OneWay {
             from: vec![self.target(self.leader)],
@@ -349,7 +353,7 @@ impl Steps<'_, '_> {
 
     /// Exposes requests that are applied in part, or again after a restart.
     async fn crash_during_request(&mut self) -> Option<()> {
-        self.context.request(self.leader).await;
+        self.context.wait_for_request(self.leader).await;
         if self.sampler.one_in(3) {
             self.sleep_scaled(ROUND_TRIPS_MS).await;
         }
@@ -363,9 +367,9 @@ impl Steps<'_, '_> {
     async fn power_loss_after_ack(&mut self) -> Option<()> {
         // A response that is still in flight leaves the least time for a late sync, but it may belong to a read.
         if self.sampler.one_in(2) {
-            self.context.response(self.leader).await;
+            self.context.wait_for_response(self.leader).await;
         } else {
-            self.context.write_ack(None).await;
+            self.context.wait_for_write_ack(None).await;
         }
 
         self.power_cycle(Vec::new()).await
@@ -394,7 +398,7 @@ impl Steps<'_, '_> {
 
         // The first acknowledgement may belong to a write from before the fault.
         for _ in 0..self.sampler.uniform_between(1, 2) {
-            self.context.write_ack(None).await;
+            self.context.wait_for_write_ack(None).await;
         }
 
         self.power_cycle(faults).await
@@ -419,7 +423,7 @@ impl Steps<'_, '_> {
 
         let timeout_ms = self.context.schedule.attempt_timeout_ms;
         let is_power_off = |event: &Event| matches!(event.kind, EventKind::PowerOff { .. });
-        self.context.event_host(timeout_ms, is_power_off).await?;
+        self.context.wait_for_match(timeout_ms, is_power_off).await?;
         self.sleep_scaled([MAX_ROUND_TRIPS_MS / 2, MAX_ROUND_TRIPS_MS]).await;
 
         self.power_cycle(losses).await
@@ -438,7 +442,7 @@ impl<'a> Steps<'a, '_> {
         drop(earlier);
         drop(followers);
         if self.sampler.one_in(2) {
-            self.context.new_leader(self.leader).await?;
+            self.context.wait_for_new_leader(self.leader).await?;
         }
         Some(())
     }
@@ -464,11 +468,11 @@ impl<'a> Steps<'a, '_> {
 
     /// Waits until a request for a vote is probably in flight, and returns the candidate and the voter. Followers are
     /// silent while the leader is down, so the first message is such a request, or the third if there is a pre-vote.
-    async fn vote_request(&mut self) -> Option<(HostId, HostId)> {
-        let (candidate, voter) = self.context.peer_message(None).await?;
+    async fn wait_for_vote_request(&mut self) -> Option<(HostId, HostId)> {
+        let (candidate, voter) = self.context.wait_for_peer_message(None).await?;
         if self.sampler.one_in(3) {
-            self.context.peer_message(Some(voter)).await?;
-            self.context.peer_message(Some(candidate)).await?;
+            self.context.wait_for_peer_message(Some(voter)).await?;
+            self.context.wait_for_peer_message(Some(candidate)).await?;
         }
         Some((candidate, voter))
     }

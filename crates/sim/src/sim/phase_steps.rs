@@ -39,7 +39,7 @@ pub(super) async fn run(context: &PatternContext) {
         // A phase without an event to wait for lasts until its deadline.
         let remaining_ms = deadline_ms.saturating_sub(context.now_ms.get());
         context
-            .event(remaining_ms, |event| context.firing_node(phase.until?, event))
+            .wait_for_event(remaining_ms, |event| context.firing_node(phase.until?, event))
             .await;
         drop(partitions);
     }

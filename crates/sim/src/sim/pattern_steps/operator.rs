@@ -31,7 +31,7 @@ impl Steps<'_, '_> {
                 None => context.schedule.max_wait_ms,
             };
 
-            let succeeded = self.command_result(command.node, limit_ms).await;
+            let succeeded = self.wait_for_command_result(command.node, limit_ms).await;
             match succeeded {
                 Some(true) => duration_ms = Some(context.now_ms.get() - start_ms),
                 Some(false) => {}
@@ -121,14 +121,14 @@ impl Steps<'_, '_> {
         };
 
         let is_start = |event: &Event| event.kind == EventKind::CommandStart;
-        let node = context.event_host(context.schedule.failover_ms, is_start).await?;
+        let node = context.wait_for_match(context.schedule.failover_ms, is_start).await?;
         Some(RunningCommand { node, peer })
     }
 
     /// Waits for at most `limit_ms` until a command ends on `node`, and returns whether it has succeeded.
-    async fn command_result(&self, node: HostId, limit_ms: u64) -> Option<bool> {
+    async fn wait_for_command_result(&self, node: HostId, limit_ms: u64) -> Option<bool> {
         self.context
-            .event(limit_ms, |event| match event.kind {
+            .wait_for_event(limit_ms, |event| match event.kind {
                 EventKind::CommandEnd { succeeded } if event.host == node => Some(succeeded),
                 _ => None,
             })
@@ -146,7 +146,7 @@ impl Steps<'_, '_> {
         };
 
         if node == self.leader {
-            self.context.new_leader(self.leader).await;
+            self.context.wait_for_new_leader(self.leader).await;
         }
 
         let failover_ms = self.context.schedule.failover_ms;

@@ -34,27 +34,29 @@ impl<'a> Steps<'a, '_> {
             (event.host != first_candidate).then_some(())
         };
         self.context
-            .event(self.context.election_wait_ms() / 2, is_rival)
+            .wait_for_event(self.context.election_wait_ms() / 2, is_rival)
             .await?;
 
         drop(holds);
-        self.context.election(|_| true).await.map(drop)
+        self.context.wait_for_election(|_| true).await?;
+        Some(())
     }
 
     /// Exposes a candidate that counts votes from an earlier term.
     pub(super) async fn stale_votes(&mut self) -> Option<()> {
         let _isolation = self.isolate(self.leader);
         loop {
-            let candidate = self.campaign(|node| node != self.leader).await?;
+            let candidate = self.wait_for_campaign(|node| node != self.leader).await?;
             // The requests are in flight, so only the responses are held.
             let hold = self.hold(candidate);
 
             // After a split vote, try the next campaign.
-            let voter = self.vote_for(candidate, MAX_ROUND_TRIPS_MS, |_| true).await;
+            let voter = self.wait_for_vote(candidate, MAX_ROUND_TRIPS_MS, |_| true).await;
             if voter.is_some() {
-                self.campaign(|node| node == candidate).await?;
+                self.wait_for_campaign(|node| node == candidate).await?;
                 drop(hold);
-                return self.context.new_leader(self.leader).await.map(drop);
+                self.context.wait_for_new_leader(self.leader).await?;
+                return Some(());
             }
         }
     }
@@ -75,12 +77,12 @@ impl<'a> Steps<'a, '_> {
             chaos,
         });
 
-        let candidate = self.campaign(|node| node != self.leader).await?;
+        let candidate = self.wait_for_campaign(|node| node != self.leader).await?;
         let voter = self
-            .vote_for(candidate, MAX_ROUND_TRIPS_MS, |node| node != candidate)
+            .wait_for_vote(candidate, MAX_ROUND_TRIPS_MS, |node| node != candidate)
             .await?;
 
-        let _cut = self.isolate_except(candidate, voter);
+        let _partition = self.isolate_except(candidate, voter);
         self.context.sleep(2 * MAX_ROUND_TRIPS_MS).await;
         Some(())
     }
@@ -93,7 +95,7 @@ impl<'a> Steps<'a, '_> {
         let hold = self.hold(voter);
 
         let isolation = self.isolate(self.leader);
-        let first = self.context.new_leader(self.leader).await?;
+        let first = self.context.wait_for_new_leader(self.leader).await?;
 
         // The first winner's request to the voter stays held while the other nodes elect a second winner.
         let held_request = self.hold_between(first, voter);
@@ -103,12 +105,12 @@ impl<'a> Steps<'a, '_> {
         self.context.sleep(1).await;
         drop(hold);
         drop(isolation);
-        self.context.new_leader(first).await?;
+        self.context.wait_for_new_leader(first).await?;
 
         drop(pause);
         drop(voter_isolation);
         // The voter learns of the second term without voting in it.
-        self.vote_for(HostId::WORLD, self.context.election_wait_ms(), |node| node == voter)
+        self.wait_for_vote(HostId::WORLD, self.context.election_wait_ms(), |node| node == voter)
             .await?;
 
         let _voter_isolation = self.isolate_except(voter, first);
@@ -119,25 +121,26 @@ impl<'a> Steps<'a, '_> {
 
     /// Exposes a leader that counts acknowledgements from an earlier term, or keeps its `matchIndex`.
     pub(super) async fn stale_acks(&mut self) -> Option<()> {
-        let (leader, follower) = self.context.peer_message(Some(self.leader)).await?;
+        let (leader, follower) = self.context.wait_for_peer_message(Some(self.leader)).await?;
         let _hold = self.hold_between(leader, follower);
         let voter = self.other_than([leader, follower]);
-        let _cut = self.cut(voter, follower);
+        let _partition = self.partition(voter, follower);
 
         // The voter's campaign deposes the leader, whose longer log then wins it the next election.
         let isolation = self.isolate(voter);
-        self.campaign(|node| node == voter).await?;
+        self.wait_for_campaign(|node| node == voter).await?;
         self.sleep(ROUND_TRIPS_MS).await;
 
         drop(isolation);
-        self.context.election(|node| node == leader).await.map(drop)
+        self.context.wait_for_election(|node| node == leader).await?;
+        Some(())
     }
 
     /// Exposes a vote for a candidate whose log has the same last term but is shorter.
     pub(super) async fn lagging_candidate(&mut self) -> Option<()> {
         let follower = self.any_follower();
-        let _cut = self.cut(self.leader, follower);
-        self.campaign(|node| node == follower).await?;
+        let _partition = self.partition(self.leader, follower);
+        self.wait_for_campaign(|node| node == follower).await?;
         self.context.sleep(MAX_ROUND_TRIPS_MS).await;
         Some(())
     }
@@ -146,12 +149,12 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn divergent_logs(&mut self) -> Option<()> {
         let old = self.leader;
         let (new, faults) = self.depose_with_long_log().await?;
-        let _cut = self.cut(old, new);
+        let _partition = self.partition(old, new);
         self.context.sleep(1).await;
 
         // The old leader's entries reach a follower, from which it learns of the new term and then asks for a vote.
         drop(faults);
-        self.campaign(|node| node == old).await?;
+        self.wait_for_campaign(|node| node == old).await?;
         self.context.sleep(MAX_ROUND_TRIPS_MS).await;
         Some(())
     }
@@ -169,15 +172,16 @@ impl<'a> Steps<'a, '_> {
         self.context.sleep(MAX_ROUND_TRIPS_MS).await;
 
         // A voter that has just campaigned in vain has no leader, and is unlikely to be the next to time out.
-        let cut = self.cut(old, voter);
+        let partition = self.partition(old, voter);
         let is_campaign =
             |event: &Event| event.host == voter && matches!(event.kind, EventKind::Send { to, .. } if to == new);
         self.context
-            .event_host(self.context.election_wait_ms(), is_campaign)
+            .wait_for_match(self.context.election_wait_ms(), is_campaign)
             .await?;
 
-        drop(cut);
-        self.context.new_leader(new).await.map(drop)
+        drop(partition);
+        self.context.wait_for_new_leader(new).await?;
+        Some(())
     }
 
     /// Exposes a leader that commits entries of an earlier term by counting their replicas. The backlog exceeds a
@@ -190,37 +194,38 @@ impl<'a> Steps<'a, '_> {
             b: self.client_targets(),
         });
         let is_held_request = |event: &Event| matches!(event.kind, EventKind::Hold { to, .. } if to == first);
-        self.count(BACKLOG_REQUESTS, is_held_request).await;
+        self.wait_for_requests(BACKLOG_REQUESTS, is_held_request).await;
 
         // (a) Only the first leader has the backlog.
         let isolation = self.isolate(first);
         drop(hold);
 
         // (b) Only the rival has the entries of its term.
-        let rival = self.context.new_leader(first).await?;
+        let rival = self.context.wait_for_new_leader(first).await?;
         let rival_isolation = self.isolate(rival);
 
         // (c) The first leader returns and replicates a part of the backlog.
         drop(isolation);
-        self.context.election(|node| node == first).await?;
-        self.commit_by(first).await?;
+        self.context.wait_for_election(|node| node == first).await?;
+        self.wait_for_commit_by(first).await?;
 
         // (d) Unless that commit included an entry of the current term, the rival can win and overwrite the backlog.
         let _isolation = self.isolate(first);
         drop(rival_isolation);
-        self.context.new_leader(first).await.map(drop)
+        self.context.wait_for_new_leader(first).await?;
+        Some(())
     }
 
     /// Exposes entries or terms that a leader or a follower counts as stored before they are durable.
     pub(super) async fn power_loss_after_commit(&mut self) -> Option<()> {
         let crash = self.crash(self.leader);
-        let new = self.context.new_leader(self.leader).await?;
+        let new = self.context.wait_for_new_leader(self.leader).await?;
 
         let _isolation = self.isolate(self.other_than([self.leader, new]));
         drop(crash);
-        self.commit_by(new).await?;
+        self.wait_for_commit_by(new).await?;
         if self.sampler.one_in(2) {
-            self.commit_by(new).await;
+            self.wait_for_commit_by(new).await;
         }
 
         let _losses = self.power_off_all(self.context.topology.node_ids().collect(), None);
@@ -232,15 +237,15 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn power_loss_after_truncation(&mut self) -> Option<()> {
         let old = self.leader;
         let isolation = self.isolate(old);
-        let new = self.context.new_leader(old).await?;
-        self.commit_by(new).await;
+        let new = self.context.wait_for_new_leader(old).await?;
+        self.wait_for_commit_by(new).await;
 
         drop(isolation);
         let is_truncation = |event: &Event| event.host == old && matches!(event.kind, EventKind::Truncate { .. });
         self.context
-            .event_host(self.context.election_wait_ms(), is_truncation)
+            .wait_for_match(self.context.election_wait_ms(), is_truncation)
             .await?;
-        self.context.peer_message(Some(old)).await;
+        self.context.wait_for_peer_message(Some(old)).await;
 
         let _loss = self.power_off(old, None);
         self.sleep(RESTART_MS).await;
@@ -259,16 +264,16 @@ impl<'a> Steps<'a, '_> {
             EventKind::Deliver { from, .. } => event.host == old && self.is_client(from),
             _ => false,
         };
-        self.count(UNACKNOWLEDGED_REQUESTS, is_request).await;
+        self.wait_for_requests(UNACKNOWLEDGED_REQUESTS, is_request).await;
 
         let hold = self.hold(old);
-        let new = self.context.new_leader(old).await?;
-        self.commit_by(new).await;
+        let new = self.context.wait_for_new_leader(old).await?;
+        self.wait_for_commit_by(new).await;
         Some((new, [loss, hold]))
     }
 
     /// Waits until a node for which `is_wanted` holds has voted for itself and sent its first request.
-    async fn campaign(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
+    async fn wait_for_campaign(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
         let mut candidate = None;
         let select = |event: &Event| match event.kind {
             EventKind::Vote {
@@ -282,27 +287,34 @@ impl<'a> Steps<'a, '_> {
             EventKind::Send { to, .. } if !self.is_client(to) => candidate.filter(|node| *node == event.host),
             _ => None,
         };
-        self.context.event(self.context.election_wait_ms(), select).await
-    }
-
-    /// Waits until a node for which `is_wanted` holds votes for `candidate`, and returns that node.
-    async fn vote_for(&self, candidate: HostId, limit_ms: u64, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
-        let is_vote = |kind| matches!(kind, EventKind::Vote { candidate: vote, .. } if vote == candidate);
         self.context
-            .event_host(limit_ms, |event| is_vote(event.kind) && is_wanted(event.host))
+            .wait_for_event(self.context.election_wait_ms(), select)
             .await
     }
 
-    async fn commit_by(&self, node: HostId) -> Option<()> {
+    /// Waits until a node for which `is_wanted` holds votes for `candidate`, and returns that node.
+    async fn wait_for_vote(
+        &self,
+        candidate: HostId,
+        limit_ms: u64,
+        is_wanted: impl Fn(HostId) -> bool,
+    ) -> Option<HostId> {
+        let is_vote = |kind| matches!(kind, EventKind::Vote { candidate: vote, .. } if vote == candidate);
+        self.context
+            .wait_for_match(limit_ms, |event| is_vote(event.kind) && is_wanted(event.host))
+            .await
+    }
+
+    async fn wait_for_commit_by(&self, node: HostId) -> Option<()> {
         let is_commit = |event: &Event| event.host == node && matches!(event.kind, EventKind::Commit { .. });
         self.context
-            .event_host(self.context.election_wait_ms(), is_commit)
+            .wait_for_match(self.context.election_wait_ms(), is_commit)
             .await?;
         Some(())
     }
 
     /// Waits for `count` events that concern client requests, but not for so long that the clients give up.
-    async fn count(&self, mut count: usize, is_counted: impl Fn(&Event) -> bool) {
+    async fn wait_for_requests(&self, mut count: usize, is_counted: impl Fn(&Event) -> bool) {
         let select = |event: &Event| {
             if is_counted(event) {
                 count = count.saturating_sub(1);
@@ -310,7 +322,7 @@ impl<'a> Steps<'a, '_> {
             (count == 0).then_some(())
         };
         self.context
-            .event(self.context.schedule.attempt_timeout_ms / 2, select)
+            .wait_for_event(self.context.schedule.attempt_timeout_ms / 2, select)
             .await;
     }
 
@@ -342,7 +354,7 @@ impl<'a> Steps<'a, '_> {
         self.context.inject(Partition { groups })
     }
 
-    fn cut(&self, a: HostId, b: HostId) -> FaultGuard<'a> {
+    fn partition(&self, a: HostId, b: HostId) -> FaultGuard<'a> {
         self.context.inject(Partition {
             groups: vec![vec![self.target(a)], vec![self.target(b)]],
         })

@@ -154,15 +154,15 @@ impl<'a> Steps<'a, '_> {
         let triggers = context.seen_triggers();
 
         match self.sampler.uniform_between(1, 10) {
-            1..=4 => context.write_ack_within(limit_ms, None).await,
+            1..=4 => context.wait_for_write_ack_within(limit_ms, None).await,
             5 => {
-                context.request(node).await?;
+                context.wait_for_request(node).await?;
                 Some(node)
             }
             6..=8 if !triggers.is_empty() => {
                 let trigger = self.sampler.choose(&triggers);
                 context
-                    .event(limit_ms, |event| context.firing_node(trigger, event))
+                    .wait_for_event(limit_ms, |event| context.firing_node(trigger, event))
                     .await
             }
             _ => {
