@@ -12,8 +12,10 @@ pub fn failure(test: &str) -> String {
     }
     // Skip shrinking, because only the failure matters.
     command.env("SCHISM_SHRINK", "0");
+
     let output = command.output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout).into_owned();
+
     assert!(
         !output.status.success(),
         "`{test}` passed unexpectedly:\n{report}\n{}",

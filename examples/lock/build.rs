@@ -4,13 +4,13 @@ use tonic_build::manual::{Builder, Method, Service};
 
 /// Defines a method with its request and response types.
 fn method(name: &str, route: &str, input: &str, output: &str) -> Method {
-    let path = |message| format!("crate::messages::{message}");
-    let method = Method::builder()
+    Method::builder()
         .name(name)
         .route_name(route)
-        .input_type(path(input))
-        .output_type(path(output));
-    method.codec_path("tonic_prost::ProstCodec").build()
+        .input_type(format!("crate::messages::{input}"))
+        .output_type(format!("crate::messages::{output}"))
+        .codec_path("tonic_prost::ProstCodec")
+        .build()
 }
 
 fn main() {
@@ -22,6 +22,7 @@ fn main() {
         .method(method("release", "Release", "Request", "LockStatus"))
         .method(method("inspect", "Inspect", "Request", "LockStatus"))
         .build();
+
     let acceptors = Service::builder()
         .name("Acceptors")
         .package("lock")
@@ -29,5 +30,6 @@ fn main() {
         .method(method("prepare", "Prepare", "Prepare", "Promise"))
         .method(method("accept", "Accept", "Accept", "Accepted"))
         .build();
+
     Builder::new().compile(&[locks, acceptors]);
 }

@@ -13,24 +13,27 @@ struct Journal {
     is_volatile: bool,
 }
 
+fn apply(log: &mut Vec<u64>, op: LogOp) -> LogResponse {
+    match op {
+        LogOp::Append(record) => {
+            let index = log.len() as u64;
+            log.push(record);
+            LogResponse::Appended(Some(index))
+        }
+        LogOp::Read { from } => LogResponse::Records(log.iter().copied().skip(from as usize).collect()),
+    }
+}
+
 /// Serves one connection. Each request and each response is one line.
 async fn serve(stream: TcpStream, log: Arc<Mutex<Vec<u64>>>) -> io::Result<()> {
     let (requests, mut responses) = stream.into_split();
     let mut requests = BufReader::new(requests).lines();
+
     while let Some(line) = requests.next_line().await? {
-        let response = {
-            let mut log = log.lock().unwrap();
-            match serde_json::from_str(&line)? {
-                LogOp::Append(record) => {
-                    log.push(record);
-                    LogResponse::Appended(Some(log.len() as u64 - 1))
-                }
-                LogOp::Read { from } => LogResponse::Records(log.iter().copied().skip(from as usize).collect()),
-            }
-        };
-        responses
-            .write_all(format!("{}\n", serde_json::to_string(&response)?).as_bytes())
-            .await?;
+        let op = serde_json::from_str(&line)?;
+        let response = apply(&mut log.lock().unwrap(), op);
+        let response_line = serde_json::to_string(&response)? + "\n";
+        responses.write_all(response_line.as_bytes()).await?;
     }
     Ok(())
 }
@@ -48,6 +51,7 @@ impl Service for Journal {
         } else {
             self.disk.clone()
         };
+
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
         while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(serve(stream, log.clone()));
@@ -60,16 +64,21 @@ impl Service for Journal {
                 leader_hint: Some("n1".into()),
             };
         }
+
         let mut stream = match TcpStream::connect("n1:80").await {
             Ok(stream) => BufReader::new(stream),
             Err(error) => return error.into(),
         };
-        let (request, mut response) = (serde_json::to_string(call.op).unwrap() + "\n", String::new());
-        match stream.write_all(request.as_bytes()).await {
-            Ok(()) if stream.read_line(&mut response).await.is_ok_and(|length| length > 0) => {
-                CallResult::Ok(serde_json::from_str(&response).unwrap())
-            }
-            _ => CallResult::Unknown,
+
+        let request = serde_json::to_string(call.op).unwrap() + "\n";
+        if stream.write_all(request.as_bytes()).await.is_err() {
+            return CallResult::Unknown;
+        }
+
+        let mut response = String::new();
+        match stream.read_line(&mut response).await {
+            Ok(0) | Err(_) => CallResult::Unknown,
+            Ok(_) => CallResult::Ok(serde_json::from_str(&response).unwrap()),
         }
     }
 }
@@ -93,12 +102,12 @@ fn kept_in_memory() -> Journal {
 #[schism::test(nodes = 3)]
 async fn crash_loses_no_record(cluster: Cluster<Journal>) -> Result<(), ClientError> {
     cluster.call("n1", LogOp::Append(7)).await?;
+
     cluster.crash("n1");
     assert!(cluster.call("n1", LogOp::Append(8)).await.is_err());
+
     cluster.restart("n1");
-    assert_eq!(
-        cluster.call_any(LogOp::Read { from: 0 }).await?,
-        LogResponse::Records(vec![7])
-    );
+    let response = cluster.call_any(LogOp::Read { from: 0 }).await?;
+    assert_eq!(response, LogResponse::Records(vec![7]));
     Ok(())
 }

@@ -4,14 +4,35 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The files that the guides quote, relative to `examples/`.
+const QUOTED_FILES: [&str; 8] = [
+    "journal/tests/chaos.rs",
+    "lock/tests/chaos.rs",
+    "files/tests/files/logs.rs",
+    "files/tests/files/votes.rs",
+    "quorum-kv/tests/chaos.rs",
+    "../crates/schism/tests/library/harness/instrumentation.rs",
+    "../crates/schism/tests/programs/main.rs",
+    "../crates/node-protocol/tests/nodes/test_attribute.rs",
+];
+
+/// Replaces the digest at the end of a recording's name, which changes whenever any event does.
+const PLACEHOLDER_DIGEST: &str = "0a1b2c3d";
+
 fn tutorial_path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guides/test-a-service.md")
 }
 
-/// Runs a shell command in this package's directory and returns its standard output.
-fn run(command: &str) -> String {
+/// Returns a shell that will run `command` in this package's directory.
+fn shell(command: &str) -> Command {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).current_dir(env!("CARGO_MANIFEST_DIR"));
+    shell
+}
+
+/// Runs a shell command in this package's directory and returns its standard output.
+fn run(command: &str) -> String {
+    let mut shell = shell(command);
     for variable in [
         "CI",
         "SCHISM_SEED",
@@ -25,6 +46,7 @@ fn run(command: &str) -> String {
     }
     // Shrink again instead of reusing the result of an earlier run.
     shell.env("SCHISM_SHRINK", "8000");
+
     let output = shell.output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
     assert!(
@@ -37,26 +59,27 @@ fn run(command: &str) -> String {
 
 /// Normalizes the parts of the output that vary between runs, such as libtest's warning about slow tests.
 fn normalize(output: &str) -> String {
-    let target = std::env::current_exe()
-        .unwrap()
-        .ancestors()
-        .nth(3)
-        .unwrap()
-        .display()
-        .to_string();
-    let kept_lines = output
-        .lines()
-        .filter(|line| !line.contains(" has been running for over "));
-    let mut lines: Vec<String> = kept_lines.map(|line| line.replace(&target, "target")).collect();
-    for line in &mut lines {
-        // The name of a recording ends with a digest, which changes whenever any event does.
+    // This executable is in `target/PROFILE/deps/`.
+    let executable = std::env::current_exe().unwrap();
+    let target_dir = executable.ancestors().nth(3).unwrap().display().to_string();
+
+    let mut lines = Vec::new();
+    for line in output.lines() {
+        if line.contains(" has been running for over ") {
+            continue;
+        }
+
+        let mut line = line.replace(&target_dir, "target");
         if let Some(at) = line.find("-shrunk-") {
-            line.replace_range(at + 8..at + 16, "0a1b2c3d");
+            let start = at + "-shrunk-".len();
+            line.replace_range(start..start + PLACEHOLDER_DIGEST.len(), PLACEHOLDER_DIGEST);
         }
         if let Some(at) = line.find("finished in ") {
             line.replace_range(at.., "finished in 0.00s");
         }
+        lines.push(line);
     }
+
     lines.join("\n").trim().to_owned()
 }
 
@@ -65,7 +88,8 @@ fn code_blocks(text: &str, language: &str) -> Vec<std::ops::Range<usize>> {
     let fence = format!("```{language}\n");
     let mut found = Vec::new();
     let mut from = 0;
-    while let Some(start) = text[from..].find(&fence).map(|at| from + at + fence.len()) {
+    while let Some(offset) = text[from..].find(&fence) {
+        let start = from + offset + fence.len();
         let end = start + text[start..].find("```").expect("unterminated code block");
         found.push(start..end);
         from = end;
@@ -76,28 +100,25 @@ fn code_blocks(text: &str, language: &str) -> Vec<std::ops::Range<usize>> {
 #[test]
 fn tutorial_shows_the_actual_command_output() {
     let text = std::fs::read_to_string(tutorial_path()).unwrap();
-    let mut updated = text.clone();
     let consoles = code_blocks(&text, "console");
     assert!(consoles.len() >= 3);
+
     // Replace from the end so that the earlier ranges stay valid.
+    let mut updated = text.clone();
     for block in consoles.into_iter().rev() {
-        let command = text[block.clone()]
-            .lines()
-            .next()
-            .and_then(|line| line.strip_prefix("$ "))
-            .unwrap();
-        updated.replace_range(block, &format!("$ {command}\n{}\n", normalize(&run(command))));
+        let first_line = text[block.clone()].lines().next().unwrap();
+        let command = first_line.strip_prefix("$ ").unwrap();
+        let output = normalize(&run(command));
+        updated.replace_range(block, &format!("$ {command}\n{output}\n"));
     }
+
     // Only the intentionally failing test may fail.
     for block in code_blocks(&updated, "console") {
-        let fails = updated[block.clone()].contains("FAILED");
-        assert_eq!(
-            fails,
-            updated[block.clone()].contains("kept_in_memory failed"),
-            "{}",
-            &updated[block.clone()]
-        );
+        let console = &updated[block];
+        let is_meant_to_fail = console.contains("kept_in_memory failed");
+        assert_eq!(console.contains("FAILED"), is_meant_to_fail, "{console}");
     }
+
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(tutorial_path(), updated).unwrap();
     } else {
@@ -113,23 +134,15 @@ fn tutorial_excerpts_match_the_source() {
     let guides = [tutorial_path(), tutorial_path().with_file_name("existing-service.md")];
     let text = guides.map(|path| std::fs::read_to_string(path).unwrap()).concat();
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let code = [
-        "journal/tests/chaos.rs",
-        "lock/tests/chaos.rs",
-        "files/tests/files/logs.rs",
-        "files/tests/files/votes.rs",
-        "quorum-kv/tests/chaos.rs",
-        "../crates/schism/tests/library/harness/instrumentation.rs",
-        "../crates/schism/tests/programs/main.rs",
-        "../crates/node-protocol/tests/nodes/test_attribute.rs",
-    ]
-    .map(|name| std::fs::read_to_string(examples.join(name)).unwrap());
+    let sources = QUOTED_FILES.map(|name| std::fs::read_to_string(examples.join(name)).unwrap());
+
     let quotes = code_blocks(&text, "rust");
     assert!(quotes.len() >= 7);
+
     for quote in quotes {
         let quote = &text[quote];
         assert!(
-            code.iter().any(|code| code.contains(quote)),
+            sources.iter().any(|source| source.contains(quote)),
             "this excerpt is not part of any test:\n{quote}"
         );
     }
@@ -149,6 +162,7 @@ fn failure_report_fits_on_a_screen_and_is_reproducible() {
     let lines = captured_lines(&output);
     assert!(lines.len() <= 15, "{lines:#?}");
     assert!(lines[0].contains("linearizability"), "{lines:#?}");
+
     for label in ["reproduce:", "minimized:"] {
         let command = lines
             .iter()
@@ -162,20 +176,19 @@ fn failure_report_fits_on_a_screen_and_is_reproducible() {
 #[test]
 #[ignore = "needs cargo-nextest"]
 fn reproduce_command_uses_nextest_under_nextest() {
-    let run = |command: &str| {
-        let output = Command::new("sh")
-            .args(["-c", command])
-            .current_dir(env!("CARGO_MANIFEST_DIR"))
-            .output()
-            .unwrap();
+    let run_failing = |command: &str| {
+        let output = shell(command).output().unwrap();
         assert!(!output.status.success(), "{command} passed unexpectedly");
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
-    let first = run("cargo nextest run --test chaos --run-ignored only");
+
+    let first = run_failing("cargo nextest run --test chaos --run-ignored only");
     let command = first
         .lines()
         .find_map(|line| line.trim().strip_prefix("reproduce:"))
         .unwrap_or_else(|| panic!("{first}"));
     assert!(command.contains("cargo nextest run -p journal"), "{command}");
-    assert!(run(command).contains("kept_in_memory failed with seed"));
+
+    let again = run_failing(command);
+    assert!(again.contains("kept_in_memory failed with seed"));
 }

@@ -17,6 +17,15 @@ struct AcceptorSlot {
     accepted: Option<Accept>,
 }
 
+impl AcceptorSlot {
+    fn promise(&self) -> Promise {
+        Promise {
+            promised: self.promised,
+            accepted: self.accepted.clone(),
+        }
+    }
+}
+
 impl Acceptor {
     fn locks(&self) -> MutexGuard<'_, BTreeMap<String, AcceptorSlot>> {
         self.locks.lock().unwrap_or_else(PoisonError::into_inner)
@@ -27,10 +36,7 @@ impl Acceptor {
         let mut locks = self.locks();
         let slot = locks.entry(lock).or_default();
         slot.promised = slot.promised.max(ballot);
-        Promise {
-            promised: slot.promised,
-            accepted: slot.accepted.clone(),
-        }
+        slot.promise()
     }
 
     /// Accepts a state, unless a higher ballot was promised.
@@ -46,21 +52,15 @@ impl Acceptor {
         }
     }
 
-    /// Returns a new ballot for `node`, higher than any ballot that the node has seen. Also returns the node's own
-    /// promise for the new ballot. The promise survives restarts, so a node never reuses a ballot.
-    pub fn next_ballot(&self, lock: &str, node: u64, highest_seen: Ballot) -> (Ballot, Promise) {
+    /// Promises a new ballot for `node`, higher than any ballot that the node has seen. The promise survives restarts,
+    /// so a node never reuses a ballot.
+    pub fn promise_next_ballot(&self, lock: &str, node: u64, highest_seen: Ballot) -> Promise {
         let mut locks = self.locks();
         let slot = locks.entry(lock.to_owned()).or_default();
         slot.promised = Ballot {
             round: slot.promised.round.max(highest_seen.round) + 1,
             node,
         };
-        (
-            slot.promised,
-            Promise {
-                promised: slot.promised,
-                accepted: slot.accepted.clone(),
-            },
-        )
+        slot.promise()
     }
 }

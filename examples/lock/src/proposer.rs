@@ -59,94 +59,115 @@ impl Proposer {
         lock: &str,
         change: impl Fn(&mut LockState) -> LockStatus,
     ) -> Result<LockStatus, ChangeError> {
-        let (mut error, mut highest_seen) = (ChangeError::NotApplied, Ballot::default());
+        let mut error = ChangeError::NotApplied;
+        let mut highest_seen = Ballot::default();
+
         for attempt_number in 1..=MAX_ATTEMPTS {
             match self.attempt(lock, highest_seen, &change).await {
                 AttemptOutcome::Done(status) => return Ok(status),
                 AttemptOutcome::NotPromised(higher) => highest_seen = highest_seen.max(higher),
                 AttemptOutcome::NotAccepted(higher) => {
-                    (error, highest_seen) = (ChangeError::Unknown, highest_seen.max(higher))
+                    highest_seen = highest_seen.max(higher);
+                    error = ChangeError::Unknown;
                 }
             }
             tokio::time::sleep(BACKOFF * attempt_number * self.node as u32).await;
         }
+
         Err(error)
     }
 
+    /// Runs both phases of Paxos once, with a new ballot.
     async fn attempt(
         &self,
         lock: &str,
         highest_seen: Ballot,
         change: &impl Fn(&mut LockState) -> LockStatus,
     ) -> AttemptOutcome {
-        let (ballot, own) = self.acceptor.next_ballot(lock, self.node, highest_seen);
-        let prepare = Prepare {
-            lock: lock.to_owned(),
-            ballot,
-        };
-        let send = |peer| {
-            let (mut peer, prepare) = (AcceptorsClient::new(peer), prepare.clone());
-            async move { peer.prepare(prepare).await }
-        };
-        let promises = match self
-            .await_majority(own, |promise| promise.promised == ballot, send)
-            .await
-        {
+        let own_promise = self.acceptor.promise_next_ballot(lock, self.node, highest_seen);
+        let ballot = own_promise.promised;
+        let promises = match self.prepare_phase(lock, own_promise).await {
             Ok(promises) => promises,
-            Err(others) => {
-                return AttemptOutcome::NotPromised(others.iter().map(|other| other.promised).max().unwrap_or(ballot));
-            }
+            Err(highest) => return AttemptOutcome::NotPromised(highest),
         };
-        // Any two majorities overlap. If a state has already been chosen, these promises therefore include it, with the
-        // highest ballot.
-        let latest = promises
-            .into_iter()
-            .filter_map(|Promise { accepted, .. }| accepted)
-            .max_by_key(|accept_request| accept_request.ballot);
-        let mut state = latest.map(|accept| accept.state).unwrap_or_default();
+
+        let mut state = latest_accepted_state(promises);
         let status = change(&mut state);
+
         let accept = Accept {
             lock: lock.to_owned(),
             ballot,
             state,
         };
-        let own = self.acceptor.accept(accept.clone());
-        let send = |peer| {
-            let (mut peer, accept) = (AcceptorsClient::new(peer), accept.clone());
-            async move { peer.accept(accept).await }
-        };
-        let accepted = self
-            .await_majority(own, |accepted| accepted.promised == ballot, send)
-            .await;
-        match accepted {
-            Ok(_) => AttemptOutcome::Done(status),
-            Err(_) if self.bug == Some(InjectedBug::GrantsWithoutQuorum) && own.promised == ballot => {
-                AttemptOutcome::Done(status)
-            }
-            Err(others) => {
-                AttemptOutcome::NotAccepted(others.iter().map(|other| other.promised).max().unwrap_or(ballot))
-            }
+        match self.accept_phase(accept).await {
+            Ok(()) => AttemptOutcome::Done(status),
+            Err(highest) => AttemptOutcome::NotAccepted(highest),
         }
     }
 
-    /// Sends a request to every peer and waits until a majority agrees, counting this node's own response.
+    /// Asks the peers to promise the ballot of `own_promise`, and returns the promises of a majority.
     ///
     /// # Errors
-    /// Returns the responses received so far if a majority is impossible or does not agree in time.
+    /// Without a majority, returns the highest ballot in any response.
+    async fn prepare_phase(&self, lock: &str, own_promise: Promise) -> Result<Vec<Promise>, Ballot> {
+        let ballot = own_promise.promised;
+        let send = |peer| {
+            let prepare = Prepare {
+                lock: lock.to_owned(),
+                ballot,
+            };
+            async move { AcceptorsClient::new(peer).prepare(prepare).await }
+        };
+
+        self.await_majority(ballot, own_promise, |promise| promise.promised, send)
+            .await
+    }
+
+    /// Has a majority accept a state.
+    ///
+    /// # Errors
+    /// Without a majority, returns the highest ballot in any response.
+    async fn accept_phase(&self, accept: Accept) -> Result<(), Ballot> {
+        let ballot = accept.ballot;
+        let own_response = self.acceptor.accept(accept.clone());
+        let send = |peer| {
+            let accept = accept.clone();
+            async move { AcceptorsClient::new(peer).accept(accept).await }
+        };
+        let majority = self
+            .await_majority(ballot, own_response, |accepted| accepted.promised, send)
+            .await;
+
+        let is_accepted_locally = own_response.promised == ballot;
+        if self.bug == Some(InjectedBug::GrantsWithoutQuorum) && is_accepted_locally {
+            return Ok(());
+        }
+        majority.map(drop)
+    }
+
+    /// Sends a request to every peer and waits until a majority agrees to `ballot`, counting this node's own response.
+    /// Returns the responses that agree.
+    ///
+    /// # Errors
+    /// Returns the highest ballot in any response if a majority is impossible or does not agree in time.
     async fn await_majority<T, F>(
         &self,
-        own: T,
-        agrees: impl Fn(&T) -> bool,
+        ballot: Ballot,
+        own_response: T,
+        promised_ballot: impl Fn(&T) -> Ballot,
         send: impl Fn(Channel) -> F,
-    ) -> Result<Vec<T>, Vec<T>>
+    ) -> Result<Vec<T>, Ballot>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let needed = self.peers.len().div_ceil(2) + 1;
-        let mut responses = vec![own];
+        let node_count = self.peers.len() + 1;
+        let majority = node_count / 2 + 1;
+        let agrees = |response: &T| promised_ballot(response) == ballot;
+
+        let mut responses = vec![own_response];
         let mut pending: FuturesUnordered<F> = self.peers.iter().cloned().map(send).collect();
         let gather = async {
-            while responses.iter().filter(|response| agrees(response)).count() < needed {
+            while responses.iter().filter(|response| agrees(response)).count() < majority {
                 match pending.next().await {
                     Some(Ok(response)) => responses.push(response.into_inner()),
                     // An unreachable peer counts as disagreeing.
@@ -156,12 +177,21 @@ impl Proposer {
             }
             true
         };
-        // Treat a timeout as a missing majority.
-        let agreed = tokio::time::timeout(QUORUM_TIMEOUT, gather).await.unwrap_or(false);
-        if agreed {
-            Ok(responses.into_iter().filter(|response| agrees(response)).collect())
-        } else {
-            Err(responses)
+        let has_majority = tokio::time::timeout(QUORUM_TIMEOUT, gather).await.unwrap_or(false);
+
+        if !has_majority {
+            let highest = responses.iter().map(promised_ballot).max();
+            return Err(highest.unwrap_or(ballot));
         }
+        responses.retain(agrees);
+        Ok(responses)
     }
+}
+
+/// Returns the state that was accepted with the highest ballot. Any two majorities overlap, so if a state has already
+/// been chosen, the promises of a majority include it.
+fn latest_accepted_state(promises: Vec<Promise>) -> LockState {
+    let accepted = promises.into_iter().filter_map(|promise| promise.accepted);
+    let latest = accepted.max_by_key(|accept| accept.ballot);
+    latest.map(|accept| accept.state).unwrap_or_default()
 }

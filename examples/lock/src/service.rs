@@ -33,31 +33,23 @@ impl Proposer {
         request: Request,
         change: impl Fn(&mut LockStatus),
     ) -> Result<Response<LockStatus>, Status> {
-        let Request {
-            lock,
-            session,
-            sequence,
-            ..
-        } = request;
-        let change = |state: &mut LockState| {
-            if let Some(cached) = state
-                .sessions
-                .get(&session)
-                .filter(|cached| cached.sequence >= sequence)
+        let change_once = |state: &mut LockState| {
+            if let Some(cached) = state.sessions.get(&request.session)
+                && cached.sequence >= request.sequence
             {
                 return cached.status;
             }
+
             change(&mut state.status);
-            state.sessions.insert(
-                session,
-                CachedResponse {
-                    sequence,
-                    status: state.status,
-                },
-            );
+            let response = CachedResponse {
+                sequence: request.sequence,
+                status: state.status,
+            };
+            state.sessions.insert(request.session, response);
             state.status
         };
-        match self.change(&lock, change).await {
+
+        match self.change(&request.lock, change_once).await {
             Ok(status) => Ok(Response::new(status)),
             // gRPC never generates this status itself, so the client knows that the service sent it.
             Err(ChangeError::NotApplied) => Err(Status::aborted(
@@ -75,6 +67,7 @@ impl Locks for Proposer {
     async fn acquire(&self, request: tonic::Request<Request>) -> Result<Response<LockStatus>, Status> {
         let request = request.into_inner();
         let holder = request.holder;
+
         let grant = move |status: &mut LockStatus| {
             if status.holder.is_none() {
                 *status = LockStatus {
@@ -88,9 +81,11 @@ impl Locks for Proposer {
 
     async fn release(&self, request: tonic::Request<Request>) -> Result<Response<LockStatus>, Status> {
         let request = request.into_inner();
-        let (holder, is_unchecked) = (request.holder, self.bug == Some(InjectedBug::ReleaseIgnoresHolder));
+        let holder = request.holder;
+        let ignores_holder = self.bug == Some(InjectedBug::ReleaseIgnoresHolder);
+
         let free = move |status: &mut LockStatus| {
-            if status.holder == Some(holder) || is_unchecked {
+            if status.holder == Some(holder) || ignores_holder {
                 status.holder = None;
             }
         };

@@ -64,7 +64,9 @@ impl Model for LockModel {
             },
             _ => *before,
         };
-        response.is_none_or(|response| *response == after).then_some(after)
+
+        let is_legal = response.is_none_or(|response| *response == after);
+        is_legal.then_some(after)
     }
 
     fn key(&self, op: &LockOp) -> u64 {
@@ -138,23 +140,24 @@ fn with_peer_check(routes: Routes) -> Routes {
 
 /// Runs tonic's own server with a constant `Date` header, because the real date would differ between runs.
 async fn serve_with_builder(listener: StreamListener, routes: Routes) {
-    let dated = MapResponseLayer::new(|mut response: http::Response<tonic::body::Body>| {
-        response
-            .headers_mut()
-            .insert(DATE, http::HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT"));
+    let constant_date = MapResponseLayer::new(|mut response: http::Response<tonic::body::Body>| {
+        let date = http::HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT");
+        response.headers_mut().insert(DATE, date);
         response
     });
-    let router = tonic::transport::Server::builder().layer(dated).add_routes(routes);
-    router
+
+    tonic::transport::Server::builder()
+        .layer(constant_date)
+        .add_routes(routes)
         .serve_with_incoming(grpc::IncomingConnections::from(listener))
         .await
         .expect("the listener accepts until it is dropped");
 }
 
 fn endpoint(node: &str) -> Endpoint {
-    let endpoint =
-        Endpoint::from_shared(format!("http://{node}:{PORT}")).expect("a host name is a valid URI authority");
-    endpoint.connect_timeout(Duration::from_millis(300))
+    Endpoint::from_shared(format!("http://{node}:{PORT}"))
+        .expect("a host name is a valid URI authority")
+        .connect_timeout(Duration::from_millis(300))
 }
 
 impl Service for LockService {
@@ -172,13 +175,15 @@ impl Service for LockService {
         };
         let others = host.nodes().into_iter().filter(|name| name != host.name());
         let peers = others.map(|name| grpc::channel(&host, endpoint(&name))).collect();
-        let listener = host.listen(PORT).expect("nothing else listens on this port");
-        let routes = with_peer_check(routes(Proposer {
+        let proposer = Proposer {
             node: number,
             acceptor,
             peers,
             bug: self.bug,
-        }));
+        };
+
+        let listener = host.listen(PORT).expect("nothing else listens on this port");
+        let routes = with_peer_check(routes(proposer));
         match self.server {
             Server::Simulated => grpc::serve(&host, listener, routes).await,
             Server::Tonic => serve_with_builder(listener, routes).await,
@@ -186,12 +191,12 @@ impl Service for LockService {
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, LockOp>) -> CallResult<ModelState> {
-        let channel = match grpc::connect(client, endpoint(call.node)).await {
-            Ok(channel) => channel,
+        let Ok(channel) = grpc::connect(client, endpoint(call.node)).await else {
             // No request has been sent yet, so the operation had no effect.
-            Err(_) => return CallResult::refused(),
+            return CallResult::refused();
         };
         let mut locks = LocksClient::new(channel);
+
         let request = |lock: u64, holder| Request {
             lock: lock.to_string(),
             holder,
@@ -203,6 +208,7 @@ impl Service for LockService {
             LockOp::Release { lock, holder } => locks.release(request(lock, holder)).await,
             LockOp::Inspect { lock } => locks.inspect(request(lock, 0)).await,
         };
+
         match response.map(tonic::Response::into_inner) {
             Ok(LockStatus { holder, token }) => CallResult::Ok(ModelState { holder, token }),
             Err(status) if status.code() == Code::Aborted => CallResult::refused(),

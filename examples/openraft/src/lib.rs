@@ -55,6 +55,36 @@ struct Memory {
     values: Values,
 }
 
+impl Memory {
+    /// Replaces the stored snapshot with the applied state, and returns the new snapshot.
+    fn take_snapshot(&mut self) -> Snapshot {
+        let snapshot = Snapshot {
+            meta: self.applied.clone(),
+            snapshot: self.values.clone(),
+        };
+        self.persistent.snapshot = Some(snapshot.clone());
+        snapshot
+    }
+
+    fn restore(&mut self, meta: &SnapshotMetaOf<TypeConfig>, values: Values) {
+        self.applied = meta.clone();
+        self.values = values;
+    }
+
+    fn apply(&mut self, entry: Entry) {
+        self.applied.last_log_id = Some(entry.log_id);
+        match entry.payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Normal(Put { key, value }) => {
+                self.values.insert(key, value);
+            }
+            EntryPayload::Membership(members) => {
+                self.applied.last_membership = StoredMembership::new(Some(entry.log_id), members);
+            }
+        }
+    }
+}
+
 /// The log and the state machine of one process.
 #[derive(Clone)]
 pub struct Store {
@@ -96,13 +126,9 @@ impl Store {
 
 impl RaftLogReader<TypeConfig> for Store {
     async fn try_get_log_entries<R: RangeBounds<u64>>(&mut self, range: R) -> io::Result<Vec<Entry>> {
-        Ok(self
-            .memory()
-            .persistent
-            .entries
-            .range(range)
-            .map(|(_, entry)| entry.clone())
-            .collect())
+        let memory = self.memory();
+        let entries = memory.persistent.entries.range(range);
+        Ok(entries.map(|(_, entry)| entry.clone()).collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<VoteOf<TypeConfig>>> {
@@ -136,15 +162,20 @@ impl RaftLogStorage<TypeConfig> for Store {
         entries: I,
         mut callback: IOFlushed<TypeConfig>,
     ) -> io::Result<()> {
-        self.memory()
-            .persistent
-            .entries
-            .extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
-        if self.reports_before_flush {
-            std::mem::replace(&mut callback, IOFlushed::noop()).io_completed(Ok(()));
+        for entry in entries {
+            self.memory().persistent.entries.insert(entry.log_id.index, entry);
         }
+
+        if self.reports_before_flush {
+            callback.io_completed(Ok(()));
+            callback = IOFlushed::noop();
+        }
+
         let store = self.clone();
-        TypeConfig::spawn(async move { callback.io_completed(store.flush().await) });
+        TypeConfig::spawn(async move {
+            let result = store.flush().await;
+            callback.io_completed(result);
+        });
         Ok(())
     }
 
@@ -165,20 +196,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Store {
     type SnapshotData = Values;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let snapshot = {
-            let Memory {
-                persistent,
-                applied,
-                values,
-            } = &mut *self.memory();
-            persistent
-                .snapshot
-                .insert(Snapshot {
-                    meta: applied.clone(),
-                    snapshot: values.clone(),
-                })
-                .clone()
-        };
+        let snapshot = self.memory().take_snapshot();
         self.flush().await?;
         Ok(snapshot)
     }
@@ -198,15 +216,7 @@ impl RaftStateMachine<TypeConfig> for Store {
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
-            let Memory { applied, values, .. } = &mut *self.memory();
-            applied.last_log_id = Some(entry.log_id);
-            match entry.payload {
-                EntryPayload::Blank => {}
-                EntryPayload::Normal(Put { key, value }) => _ = values.insert(key, value),
-                EntryPayload::Membership(members) => {
-                    applied.last_membership = StoredMembership::new(Some(entry.log_id), members)
-                }
-            }
+            self.memory().apply(entry);
             if let Some(responder) = responder {
                 responder.send(());
             }
@@ -219,11 +229,9 @@ impl RaftStateMachine<TypeConfig> for Store {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<TypeConfig>, values: Values) -> io::Result<()> {
-        {
-            let mut memory = self.memory();
-            (memory.applied, memory.values) = (meta.clone(), values);
-        }
-        self.build_snapshot().await.map(drop)
+        self.memory().restore(meta, values);
+        self.build_snapshot().await?;
+        Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {

@@ -32,9 +32,10 @@ type Node = Raft<TypeConfig, ObservedStateMachine<TypeConfig, Store, Values>>;
 /// Performs one RPC on a new connection.
 async fn send_request<T: DeserializeOwned>(node: &str, method: &str, request: &impl Serialize) -> io::Result<T> {
     let mut stream = BufReader::new(TcpStream::connect((node, 80)).await?);
-    stream
-        .write_all((serde_json::to_string(&(method, request))? + "\n").as_bytes())
-        .await?;
+
+    let line = serde_json::to_string(&(method, request))? + "\n";
+    stream.write_all(line.as_bytes()).await?;
+
     let mut response = String::new();
     stream.read_line(&mut response).await?;
     Ok(serde_json::from_str(&response)?)
@@ -46,11 +47,15 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Peer;
 
     async fn new_client(&mut self, target: u64, _: &()) -> Peer {
-        Peer(format!("n{target}"))
+        Peer {
+            name: format!("n{target}"),
+        }
     }
 }
 
-struct Peer(String);
+struct Peer {
+    name: String,
+}
 
 impl Peer {
     async fn call<T: DeserializeOwned>(
@@ -59,11 +64,14 @@ impl Peer {
         rpc: impl Serialize,
         option: RPCOption,
     ) -> Result<T, RPCError<TypeConfig>> {
+        let request = send_request(&self.name, method, &rpc);
+
         // openraft leaves the timeout to the network.
-        let response = tokio::time::timeout(option.soft_ttl(), send_request(&self.0, method, &rpc)).await;
-        response
-            .unwrap_or_else(|elapsed| Err(elapsed.into()))
-            .map_err(|error| Unreachable::new(&error).into())
+        let result = match tokio::time::timeout(option.soft_ttl(), request).await {
+            Ok(result) => result,
+            Err(elapsed) => Err(elapsed.into()),
+        };
+        result.map_err(|error| Unreachable::new(&error).into())
     }
 }
 
@@ -94,9 +102,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         _: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        Ok(self
-            .call("snapshot", (vote, snapshot.meta, snapshot.snapshot), option)
-            .await?)
+        let rpc = (vote, snapshot.meta, snapshot.snapshot);
+        Ok(self.call("snapshot", rpc, option).await?)
     }
 }
 
@@ -110,24 +117,47 @@ enum Reply {
     Unknown,
 }
 
+/// Serves one RPC. On an error, the connection closes and the outcome is unknown to the caller.
+async fn serve(stream: TcpStream, raft: Node, store: Store) -> io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    let mut line = String::new();
+    stream.read_line(&mut line).await?;
+    let (method, request): (String, Json) = serde_json::from_str(&line)?;
+
+    let response = handle_rpc(&raft, &store, &method, request)
+        .await
+        .map_err(|error| io::Error::other(error.to_string()))?;
+    stream.write_all(format!("{response}\n").as_bytes()).await
+}
+
 async fn handle_rpc(raft: &Node, store: &Store, method: &str, request: Json) -> Result<Json, Box<dyn Error>> {
-    Ok(match method {
-        "append" => to_value(
-            raft.append_entries(from_value(request)?)
-                .await?
-                .map_err(StreamAppendError::from),
-        )?,
-        "vote" => to_value(raft.vote(from_value(request)?).await?)?,
+    match method {
+        "append" => {
+            let result = raft.append_entries(from_value(request)?).await?;
+            Ok(to_value(result.map_err(StreamAppendError::from))?)
+        }
+        "vote" => {
+            let response = raft.vote(from_value(request)?).await?;
+            Ok(to_value(response)?)
+        }
         "snapshot" => {
             let (vote, meta, snapshot) = from_value(request)?;
-            to_value(raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await?)?
+            let response = raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await?;
+            Ok(to_value(response)?)
         }
-        _ => to_value(match from_value(request)? {
-            Op::Put { key, value } => put(raft, Put { key: key.0, value }).await,
-            // The store supports only put and get, so the scenario generates nothing else.
-            op => get(raft, store, op.key().0).await,
-        })?,
-    })
+        _ => {
+            let reply = handle_client(raft, store, from_value(request)?).await;
+            Ok(to_value(reply)?)
+        }
+    }
+}
+
+async fn handle_client(raft: &Node, store: &Store, op: Op) -> Reply {
+    match op {
+        Op::Put { key, value } => put(raft, Put { key: key.0, value }).await,
+        // The store supports only put and get, so the scenario generates nothing else.
+        op => get(raft, store, op.key().0).await,
+    }
 }
 
 async fn put(raft: &Node, command: Put) -> Reply {
@@ -154,6 +184,29 @@ struct RaftCluster {
     reports_before_flush: bool,
 }
 
+impl RaftCluster {
+    /// Initializes the cluster with all nodes as voters.
+    async fn found(&self, raft: &Node, host: &Host) {
+        let members: BTreeMap<u64, ()> = (1..=host.nodes().len() as u64).map(|id| (id, ())).collect();
+        // This fails if an earlier process crashed after it had initialized the cluster.
+        let _ = raft.initialize(members).await;
+
+        let is_initialized = raft.is_initialized().await == Ok(true);
+        self.is_founded.store(is_initialized, Ordering::Relaxed);
+    }
+}
+
+fn raft_config() -> Arc<Config> {
+    Arc::new(Config {
+        heartbeat_interval: 250,
+        election_timeout_min: 500,
+        election_timeout_max: 1000,
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(50),
+        max_in_snapshot_log_to_keep: 10,
+        ..Config::default()
+    })
+}
+
 impl Service for RaftCluster {
     type Model = KeyValue;
 
@@ -163,42 +216,22 @@ impl Service for RaftCluster {
 
     async fn run_node(self: Arc<Self>, host: Host) {
         let id = node_id(host.id());
-        let mut store = Store::open(self.disks.lock().unwrap().entry(id).or_default().clone());
+        let disk = self.disks.lock().unwrap().entry(id).or_default().clone();
+        let mut store = Store::open(disk);
         store.reports_before_flush = self.reports_before_flush;
-        let config = Config {
-            heartbeat_interval: 250,
-            election_timeout_min: 500,
-            election_timeout_max: 1000,
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(50),
-            max_in_snapshot_log_to_keep: 10,
-            ..Config::default()
-        };
+
         let log = ObservedLog::new(store.clone(), host.clone());
         let machine = ObservedStateMachine::new(store.clone(), host.clone());
-        let raft = Raft::new(id, Arc::new(config), Network, log, machine).await.unwrap();
+        let raft = Raft::new(id, raft_config(), Network, log, machine).await.unwrap();
         host.spawn(observe_node(&raft, host.clone()));
 
         if id == 1 && !self.is_founded.load(Ordering::Relaxed) {
-            let members: BTreeMap<u64, ()> = (1..=host.nodes().len() as u64).map(|id| (id, ())).collect();
-            // This fails if an earlier process crashed after it had initialized the cluster.
-            let _ = raft.initialize(members).await;
-            self.is_founded
-                .store(raft.is_initialized().await == Ok(true), Ordering::Relaxed);
+            self.found(&raft, &host).await;
         }
 
         let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
         while let Ok((stream, _)) = listener.accept().await {
-            let (raft, store) = (raft.clone(), store.clone());
-            TypeConfig::spawn(async move {
-                let (mut stream, mut line) = (BufReader::new(stream), String::new());
-                stream.read_line(&mut line).await?;
-                let (method, request): (String, Json) = serde_json::from_str(&line)?;
-                // On an error, the connection closes and the outcome is unknown to the caller.
-                let response = handle_rpc(&raft, &store, &method, request)
-                    .await
-                    .map_err(|error| io::Error::other(error.to_string()))?;
-                stream.write_all(format!("{response}\n").as_bytes()).await
-            });
+            TypeConfig::spawn(serve(stream, raft.clone(), store.clone()));
         }
     }
 

@@ -32,46 +32,62 @@ impl Node {
     async fn exchange(&self, key: &str, record: &Record) -> Option<Vec<Record>> {
         let (sender, mut responses) = mpsc::unbounded_channel();
         for url in &self.urls {
-            let (request, sender) = (
-                self.client.post(format!("{url}/replica/{key}")).json(record),
-                sender.clone(),
-            );
-            tokio::spawn(async move { sender.send(request.send().await.ok()?.json().await.ok()?).ok() });
+            let request = self.client.post(format!("{url}/replica/{key}")).json(record);
+            let sender = sender.clone();
+            tokio::spawn(async move {
+                if let Ok(record) = fetch_record(request).await {
+                    // The receiver is gone once a majority has responded.
+                    let _ = sender.send(record);
+                }
+            });
         }
+        // Close the channel when the last request ends.
         drop(sender);
+
+        let majority = self.urls.len() / 2 + 1;
         let mut records = Vec::new();
-        while records.len() <= self.urls.len() / 2 {
-            records.push(responses.recv().await?);
+        while records.len() < majority {
+            let record = responses.recv().await?;
+            records.push(record);
         }
         Some(records)
     }
 
+    /// Returns the records that a majority holds for `key`.
+    async fn read_majority(&self, key: &str) -> Result<Vec<Record>, StatusCode> {
+        // No record is older than the default, so offering it changes nothing.
+        let records = self.exchange(key, &Record::default()).await;
+        records.ok_or(StatusCode::SERVICE_UNAVAILABLE)
+    }
+
     /// Responds with 503 if the write had no effect, and with 504 if it may have one.
     async fn write(&self, key: &str, value: Option<String>) -> Result<(), StatusCode> {
-        let records = self
-            .exchange(key, &Record::default())
-            .await
-            .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+        let records = self.read_majority(key).await?;
         let version = records.iter().map(|record| record.version).max().unwrap_or(0) + 1;
-        self.exchange(key, &Record { version, value })
-            .await
-            .map(drop)
-            .ok_or(StatusCode::GATEWAY_TIMEOUT)
+
+        match self.exchange(key, &Record { version, value }).await {
+            Some(_) => Ok(()),
+            None => Err(StatusCode::GATEWAY_TIMEOUT),
+        }
     }
 }
 
+async fn fetch_record(request: reqwest::RequestBuilder) -> reqwest::Result<Record> {
+    let response = request.send().await?;
+    response.json().await
+}
+
 async fn read(State(node): State<Arc<Node>>, Path(key): Path<String>) -> Result<String, StatusCode> {
-    let records = node
-        .exchange(&key, &Record::default())
-        .await
-        .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+    let records = node.read_majority(&key).await?;
     let newest = records.iter().max().expect("a majority is not empty");
+
     // A later read must not return an older record, so a majority must hold this one first.
     if records.iter().any(|record| record != newest) {
         node.exchange(&key, newest)
             .await
             .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
     }
+
     newest.value.clone().ok_or(StatusCode::NOT_FOUND)
 }
 
@@ -84,18 +100,15 @@ async fn delete(State(node): State<Arc<Node>>, Path(key): Path<String>) -> Resul
 }
 
 async fn merge(State(node): State<Arc<Node>>, Path(key): Path<String>, Json(record): Json<Record>) -> Json<Record> {
-    Json(
-        node.replica
-            .lock()
-            .await
-            .merge(key, record)
-            .await
-            .unwrap_or_else(|error| {
-                // After a failed write or sync, the contents of the log are unknown.
-                eprintln!("cannot write the log: {error}");
-                std::process::exit(1)
-            }),
-    )
+    let mut replica = node.replica.lock().await;
+    match replica.merge(key, record).await {
+        Ok(newest) => Json(newest),
+        Err(error) => {
+            // After a failed write or sync, the contents of the log are unknown.
+            eprintln!("cannot write the log: {error}");
+            std::process::exit(1)
+        }
+    }
 }
 
 #[tokio::main]
@@ -104,8 +117,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let [address, data_dir, urls, flags @ ..] = &args[..] else {
         return Err("usage: quorum-kv LISTEN_ADDRESS DATA_DIR REPLICA_URL,... [--no-sync]".into());
     };
+    let syncs = flags != ["--no-sync"];
+
+    let replica = Replica::open(data_dir.as_ref(), syncs).await?;
     let node = Node {
-        replica: Mutex::new(Replica::open(data_dir.as_ref(), flags != ["--no-sync"]).await?),
+        replica: Mutex::new(replica),
         urls: urls.split(',').map(str::to_owned).collect(),
         client: reqwest::Client::builder().timeout(REPLICA_TIMEOUT).build()?,
     };
@@ -113,7 +129,9 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .route("/keys/{key}", get(read).put(put).delete(delete))
         .route("/replica/{key}", axum::routing::post(merge))
         .with_state(Arc::new(node));
+
     let listener = tokio::net::TcpListener::bind(address).await?;
     println!("listening on {address}");
-    Ok(axum::serve(listener, app).await?)
+    axum::serve(listener, app).await?;
+    Ok(())
 }

@@ -24,17 +24,24 @@ pub struct Replica {
 impl Replica {
     /// Recovers the records in `dir`, and truncates the log at the first line that a power loss has damaged.
     pub async fn open(dir: &Path, syncs: bool) -> io::Result<Replica> {
-        let log = File::options().create(true).append(true).open(dir.join("log")).await?;
-        let (mut records, mut length) = (HashMap::<String, Record>::new(), 0);
-        for line in fs::read(dir.join("log")).await?.split_inclusive(|byte| *byte == b'\n') {
-            let (Ok((key, record)), Some(b'\n')) = (serde_json::from_slice(line), line.last()) else {
+        let path = dir.join("log");
+        let log = File::options().create(true).append(true).open(&path).await?;
+        let bytes = fs::read(&path).await?;
+
+        let mut records = HashMap::<String, Record>::new();
+        let mut intact_length = 0;
+        for line in bytes.split_inclusive(|byte| *byte == b'\n') {
+            let Some((key, record)) = decode_line(line) else {
                 break;
             };
             let newest = records.entry(key).or_default();
-            *newest = newest.clone().max(record);
-            length += line.len() as u64;
+            if record > *newest {
+                *newest = record;
+            }
+            intact_length += line.len() as u64;
         }
-        log.set_len(length).await?;
+        log.set_len(intact_length).await?;
+
         // The previous process may have crashed before it synced the last line, or the new file's directory entry.
         log.sync_all().await?;
         File::open(dir).await?.sync_all().await?;
@@ -45,9 +52,8 @@ impl Replica {
     pub async fn merge(&mut self, key: String, record: Record) -> io::Result<Record> {
         let newest = self.records.entry(key.clone()).or_default();
         if record > *newest {
-            self.log
-                .write_all((serde_json::to_string(&(key, &record))? + "\n").as_bytes())
-                .await?;
+            let line = serde_json::to_string(&(key, &record))? + "\n";
+            self.log.write_all(line.as_bytes()).await?;
             self.log.flush().await?;
             if self.syncs {
                 self.log.sync_data().await?;
@@ -56,4 +62,10 @@ impl Replica {
         }
         Ok(newest.clone())
     }
+}
+
+/// Returns the key and the record in a line of the log, or `None` if the line is incomplete or damaged.
+fn decode_line(line: &[u8]) -> Option<(String, Record)> {
+    let json = line.strip_suffix(b"\n")?;
+    serde_json::from_slice(json).ok()
 }

@@ -86,6 +86,7 @@ impl Service for Store {
             Ok(stream) => stream,
             Err(error) => return error.into(),
         };
+
         let command = Command {
             request_id: call.request_id.to_string(),
             op: *call.op,

@@ -82,11 +82,21 @@ impl<'a> Node<'a> {
             .filter(|&member| member != name)
             .map(String::from)
             .collect();
+
         let vote_path = host.data_dir().join("vote");
-        let mut node = Node {
-            vote: Vote::recover(&vote_path)?,
-            wal: Wal::recover(&host.data_dir().join("wal"), bug)?,
-            transport: Transport::start(&peers).await?,
+        let mut vote = Vote::recover(&vote_path)?;
+        if bug == Some(Bug::ForgetsVote) {
+            vote.candidate = None;
+        }
+        let wal = Wal::recover(&host.data_dir().join("wal"), bug)?;
+
+        let transport = Transport::start(&peers).await?;
+        host.record_role(Role::Follower, KeyScope::All, vote.term);
+
+        Ok(Node {
+            vote,
+            wal,
+            transport,
             state: State::Follower { leader: None },
             election_deadline: random_election_deadline(),
             commit_index: 0,
@@ -97,17 +107,13 @@ impl<'a> Node<'a> {
             name,
             peers,
             vote_path,
-        };
-        if node.has(Bug::ForgetsVote) {
-            node.vote.candidate = None;
-        }
-        host.record_role(Role::Follower, KeyScope::All, node.vote.term);
-        Ok(node)
+        })
     }
 
     async fn handle_events(&mut self) -> io::Result<Infallible> {
         let mut ticks = interval(TICK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 event = self.transport.receive() => match event? {
@@ -135,11 +141,15 @@ impl<'a> Node<'a> {
             self.save_vote(Vote { term, candidate: None })?;
             self.become_follower(None);
         }
+
         // A request from an earlier term is rejected, which tells its sender the current term. A response is ignored.
         let is_current = term == self.vote.term;
         match message {
             Message::RequestVote { last_term, last_index } => {
-                let is_granted = is_current && self.try_vote_for(&from, last_term, last_index)?;
+                let is_granted = is_current && self.may_vote_for(&from, last_term, last_index);
+                if is_granted {
+                    self.vote_for(&from)?;
+                }
                 self.send(&from, Message::Vote { is_granted });
             }
             Message::Vote { is_granted: true } if is_current || self.has(Bug::CountsStaleVotes) => {
@@ -151,12 +161,10 @@ impl<'a> Node<'a> {
                 self.election_deadline = random_election_deadline();
                 self.send(&from, response);
             }
-            Message::Append(_) => self.send(
-                &from,
-                Message::Rejected {
-                    next_index: self.wal.last_index() + 1,
-                },
-            ),
+            Message::Append(_) => {
+                let next_index = self.wal.last_index() + 1;
+                self.send(&from, Message::Rejected { next_index });
+            }
             Message::Accepted { match_index } if is_current => self.on_accepted(&from, match_index),
             Message::Rejected { next_index } if is_current => self.on_rejected(&from, next_index),
             Message::Vote { .. } | Message::Accepted { .. } | Message::Rejected { .. } => {}
@@ -165,14 +173,12 @@ impl<'a> Node<'a> {
     }
 
     fn send(&self, peer: &str, message: Message) {
-        self.transport.send(
-            peer,
-            Envelope {
-                from: self.name.clone(),
-                term: self.vote.term,
-                message,
-            },
-        );
+        let envelope = Envelope {
+            from: self.name.clone(),
+            term: self.vote.term,
+            message,
+        };
+        self.transport.send(peer, envelope);
     }
 
     fn is_leader(&self) -> bool {
@@ -195,41 +201,46 @@ impl Node<'_> {
             voters: BTreeSet::new(),
         };
         self.election_deadline = random_election_deadline();
-        let (last_term, last_index) = (self.wal.last_term(), self.wal.last_index());
+
+        let last_term = self.wal.last_term();
+        let last_index = self.wal.last_index();
         for peer in &self.peers {
             self.send(peer, Message::RequestVote { last_term, last_index });
         }
+
         self.count_vote(self.name.clone())
     }
 
-    /// Votes for `candidate`, unless this node has voted for another or has a more recent log (section 5.4.1).
-    fn try_vote_for(&mut self, candidate: &str, last_term: Term, last_index: Index) -> io::Result<bool> {
+    /// Returns `true` unless this node has voted for another candidate or has a more recent log (section 5.4.1).
+    fn may_vote_for(&self, candidate: &str, last_term: Term, last_index: Index) -> bool {
         let is_up_to_date = if self.has(Bug::ComparesLogLengthOnly) {
             last_index >= self.wal.last_index()
         } else {
             (last_term, last_index) >= (self.wal.last_term(), self.wal.last_index())
         };
-        let is_granted = is_up_to_date && self.vote.candidate.as_deref().is_none_or(|chosen| chosen == candidate);
-        if is_granted {
-            self.save_vote(Vote {
-                term: self.vote.term,
-                candidate: Some(candidate.to_owned()),
-            })?;
-            self.election_deadline = random_election_deadline();
-        }
-        Ok(is_granted)
+        let has_voted_for_another = self.vote.candidate.as_deref().is_some_and(|chosen| chosen != candidate);
+        is_up_to_date && !has_voted_for_another
+    }
+
+    fn vote_for(&mut self, candidate: &str) -> io::Result<()> {
+        self.save_vote(Vote {
+            term: self.vote.term,
+            candidate: Some(candidate.to_owned()),
+        })?;
+        self.election_deadline = random_election_deadline();
+        Ok(())
     }
 
     fn count_vote(&mut self, voter: String) -> io::Result<()> {
         let State::Candidate { voters } = &mut self.state else {
             return Ok(());
         };
+
         voters.insert(voter);
         if voters.len() >= MAJORITY {
-            self.become_leader()
-        } else {
-            Ok(())
+            self.become_leader()?;
         }
+        Ok(())
     }
 
     /// Takes over as leader, and proposes a no-op so that the entries of earlier terms are committed (section 8).
@@ -243,6 +254,7 @@ impl Node<'_> {
             followers,
             clients: BTreeMap::new(),
         });
+
         self.host.record_role(Role::Leader, KeyScope::All, self.vote.term);
         self.propose(None)
     }
@@ -266,13 +278,11 @@ impl Node<'_> {
 impl Node<'_> {
     /// Appends an entry to the leader's log and sends it to the followers.
     fn propose(&mut self, command: Option<Command>) -> io::Result<()> {
-        self.wal.write_after(
-            self.wal.last_index(),
-            vec![Entry {
-                term: self.vote.term,
-                command,
-            }],
-        )?;
+        let entry = Entry {
+            term: self.vote.term,
+            command,
+        };
+        self.wal.write_after(self.wal.last_index(), vec![entry])?;
         self.replicate_to_all();
         Ok(())
     }
@@ -288,11 +298,13 @@ impl Node<'_> {
         let Some(progress) = self.state.progress_of(peer) else {
             return;
         };
+
         let previous_index = progress.next_index - 1;
         let previous_term = self.wal.term_at(previous_index);
         let unsent = self.wal.entries_after(previous_index);
         let entries = unsent[..unsent.len().min(MAX_ENTRIES_PER_MESSAGE)].to_vec();
         progress.next_index += entries.len();
+
         let append = Append {
             previous_index,
             previous_term,
@@ -310,30 +322,28 @@ impl Node<'_> {
             mut entries,
             commit_index,
         } = append;
+
         if previous_index > self.wal.last_index() {
             return Ok(Message::Rejected {
                 next_index: self.wal.last_index() + 1,
             });
         }
-        let own_term = self.wal.term_at(previous_index);
-        if own_term != previous_term {
+
+        if self.wal.term_at(previous_index) != previous_term {
             // Skip all entries of the conflicting term at once.
-            let same_term = (1..previous_index)
-                .rev()
-                .take_while(|&index| self.wal.term_at(index) == own_term);
             return Ok(Message::Rejected {
-                next_index: previous_index - same_term.count(),
+                next_index: self.wal.start_of_term_at(previous_index),
             });
         }
 
         // Only a conflict may truncate the log. A delayed message must not remove the entries that followed it.
         let match_index = previous_index + entries.len();
-        let pairs = entries.iter().zip(self.wal.entries_after(previous_index));
-        let already_stored = pairs.take_while(|(new, own)| new.term == own.term).count();
-        if already_stored < entries.len() {
-            self.wal
-                .write_after(previous_index + already_stored, entries.split_off(already_stored))?;
+        let already_stored = self.wal.count_matching_after(previous_index, &entries);
+        let new_entries = entries.split_off(already_stored);
+        if !new_entries.is_empty() {
+            self.wal.write_after(previous_index + already_stored, new_entries)?;
         }
+
         self.commit_index = self.commit_index.max(commit_index.min(match_index));
         Ok(Message::Accepted { match_index })
     }
@@ -342,8 +352,10 @@ impl Node<'_> {
         let Some(progress) = self.state.progress_of(peer) else {
             return;
         };
+
         progress.match_index = progress.match_index.max(match_index);
         let has_unsent_entries = progress.next_index <= self.wal.last_index();
+
         self.advance_commit_index();
         if has_unsent_entries {
             self.replicate_to(peer);
@@ -361,6 +373,7 @@ impl Node<'_> {
     /// Commits the last entry that a majority has stored, provided that it is from the current term (section 5.4.2).
     fn advance_commit_index(&mut self) {
         let State::Leader(leadership) = &self.state else { return };
+
         let mut stored: Vec<_> = leadership
             .followers
             .values()
@@ -368,6 +381,7 @@ impl Node<'_> {
             .collect();
         stored.push(self.wal.last_index());
         stored.sort_unstable();
+
         let index = stored[stored.len() - MAJORITY];
         if index > self.commit_index && self.wal.term_at(index) == self.vote.term {
             self.commit_index = index;
@@ -380,18 +394,23 @@ impl Node<'_> {
     /// Proposes a client's command. Reads also go through the log, which makes them linearizable.
     fn on_command(&mut self, command: Command, client: oneshot::Sender<Reply>) -> io::Result<()> {
         let is_local_read = self.has(Bug::ReadsLocally) && !command.op.is_write();
-        let reply = match (self.machine.earlier_response(&command), &mut self.state) {
-            (Some(response), _) => Reply::Applied(response),
-            (None, State::Follower { leader }) => Reply::NotLeader {
-                leader_hint: leader.clone(),
-            },
-            (None, State::Candidate { .. }) => Reply::NotLeader { leader_hint: None },
-            (None, State::Leader(_)) if is_local_read => Reply::Applied(self.machine.execute(&command)),
-            (None, State::Leader(leadership)) => {
-                leadership.clients.insert(self.wal.last_index() + 1, client);
-                return self.propose(Some(command));
+        let reply = if let Some(response) = self.machine.earlier_response(&command) {
+            Reply::Applied(response)
+        } else {
+            match &mut self.state {
+                State::Follower { leader } => Reply::NotLeader {
+                    leader_hint: leader.clone(),
+                },
+                State::Candidate { .. } => Reply::NotLeader { leader_hint: None },
+                State::Leader(_) if is_local_read => Reply::Applied(self.machine.execute(&command)),
+                State::Leader(leadership) => {
+                    // The client receives its reply when the new entry is applied.
+                    leadership.clients.insert(self.wal.last_index() + 1, client);
+                    return self.propose(Some(command));
+                }
             }
         };
+
         // The client may have stopped waiting.
         let _ = client.send(reply);
         Ok(())
@@ -404,11 +423,13 @@ impl Node<'_> {
         {
             self.applied_index += 1;
             let Some(command) = &entry.command else { continue };
+
             // A command is in the log twice if its retry arrived before the first attempt was applied.
             let response = match self.machine.earlier_response(command) {
                 Some(response) if !self.has(Bug::DeduplicatesOnArrivalOnly) => response,
                 _ => self.machine.execute(command),
             };
+
             if let State::Leader(leadership) = &mut self.state
                 && let Some(client) = leadership.clients.remove(&self.applied_index)
             {

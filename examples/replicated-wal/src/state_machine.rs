@@ -30,14 +30,17 @@ impl StateMachine {
                 self.values.remove(&key);
                 Response::Done
             }
-            Op::Cas { key, expected, new } => match self.values.get(&key).copied() {
-                found if found == expected => {
+            Op::Cas { key, expected, new } => {
+                let found = self.values.get(&key).copied();
+                if found == expected {
                     self.values.insert(key, new);
                     Response::Swapped
+                } else {
+                    Response::Mismatch { found }
                 }
-                found => Response::Mismatch { found },
-            },
+            }
         };
+
         self.responses.insert(command.request_id.clone(), response);
         response
     }

@@ -43,12 +43,14 @@ impl Transport {
         let (events, inbox) = mpsc::channel(QUEUE_CAPACITY);
         let mut tasks = JoinSet::new();
         tasks.spawn(accept_connections(listener, events));
+
         let mut outboxes = BTreeMap::new();
         for peer in peers {
             let (outbox, queue) = mpsc::channel(QUEUE_CAPACITY);
             outboxes.insert(peer.clone(), outbox);
             tasks.spawn(maintain_connection(peer.clone(), queue));
         }
+
         Ok(Transport {
             outboxes,
             inbox,
@@ -89,6 +91,8 @@ async fn accept_connections(listener: TcpListener, events: mpsc::Sender<Event>) 
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
         connections.spawn(serve(stream, events.clone()));
+
+        // Release the tasks of connections that have ended.
         while connections.try_join_next().is_some() {}
     }
 }
@@ -105,6 +109,7 @@ async fn serve(stream: TcpStream, events: mpsc::Sender<Event>) -> io::Result<()>
                     .send(Event::Client(command, client))
                     .await
                     .map_err(io::Error::other)?;
+
                 let reply = reply.await.map_err(io::Error::other)?;
                 write_line(&mut stream, &reply).await?;
             }
@@ -118,6 +123,7 @@ async fn maintain_connection(peer: String, mut queue: mpsc::Receiver<Envelope>) 
         if let Ok(Ok(stream)) = timeout(PEER_TIMEOUT, connect(&peer)).await {
             forward(stream, &mut queue).await;
         }
+
         // Messages that accumulated while the peer was unreachable are out of date.
         while queue.try_recv().is_ok() {}
         sleep(RECONNECT_DELAY).await;

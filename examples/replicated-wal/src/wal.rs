@@ -76,11 +76,11 @@ impl Wal {
         self.file.write_all(&disk::encode(&record)?)?;
         self.is_dirty = true;
         record.apply_to(&mut self.entries);
+
         if self.has(Bug::AcknowledgesBeforeSync) {
-            Ok(())
-        } else {
-            self.sync()
+            return Ok(());
         }
+        self.sync()
     }
 
     /// Makes all writes durable.
@@ -105,6 +105,22 @@ impl Wal {
     /// Returns the term of the entry at `index`, or 0 if there is no such entry.
     pub fn term_at(&self, index: Index) -> Term {
         self.get(index).map_or(0, |entry| entry.term)
+    }
+
+    /// Returns the index of the first entry that has the same term as the entry at `index`.
+    pub fn start_of_term_at(&self, index: Index) -> Index {
+        let term = self.term_at(index);
+        let mut start = index;
+        while start > 1 && self.term_at(start - 1) == term {
+            start -= 1;
+        }
+        start
+    }
+
+    /// Returns how many leading `entries` the log already has after `index`. An index and a term identify an entry.
+    pub fn count_matching_after(&self, index: Index, entries: &[Entry]) -> usize {
+        let pairs = entries.iter().zip(self.entries_after(index));
+        pairs.take_while(|(new, own)| new.term == own.term).count()
     }
 
     /// Returns the index of the last entry, or 0 if the log is empty.

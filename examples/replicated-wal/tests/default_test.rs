@@ -23,6 +23,7 @@ fn each_bug_is_found() {
     ] {
         failing::failure(test);
     }
+
     for (test, evidence) in [
         ("rejects_torn_tail", "corrupt"),
         ("deduplicates_on_arrival_only", "this retried write was applied twice"),

@@ -76,7 +76,12 @@ impl Database for redb::Database {
 
     fn read(&self) -> Result<Vec<u64>, Box<dyn Error>> {
         let log = self.begin_read()?.open_table(LOG)?;
-        log.iter()?.map(|row| Ok(row?.1.value())).collect()
+        let mut records = Vec::new();
+        for row in log.iter()? {
+            let (_index, record) = row?;
+            records.push(record.value());
+        }
+        Ok(records)
     }
 }
 
@@ -98,13 +103,16 @@ impl<D: Database> Service for DatabaseLog<D> {
 
     async fn run_node(self: Arc<Self>, host: Host) {
         let mut database = D::open(host.data_dir()).expect("the database should recover");
-        let handler = move |op| {
-            Ok(match op {
-                LogOp::Append(record) => LogResponse::Appended(Some(database.append(record)?)),
-                LogOp::Read { from } => {
-                    LogResponse::Records(database.read()?.into_iter().skip(from as usize).collect())
-                }
-            })
+
+        let handler = move |op| match op {
+            LogOp::Append(record) => {
+                let index = database.append(record)?;
+                Ok(LogResponse::Appended(Some(index)))
+            }
+            LogOp::Read { from } => {
+                let records = database.read()?;
+                Ok(LogResponse::Records(records.into_iter().skip(from as usize).collect()))
+            }
         };
         serve(handler).await;
     }
@@ -121,17 +129,20 @@ impl<D: Database> SystemUnderTest for DatabaseLog<D> {}
 async fn fifty_power_losses<D: Database>(cluster: Cluster<DatabaseLog<D>>) -> Result<(), ClientError> {
     let mut record = 0;
     for _ in 0..50 {
-        let nth = 1 + cluster.client_host().random_below(80);
+        let failing_operation = 1 + cluster.client_host().random_below(80);
         cluster.inject(PowerLoss {
             target: "n1".into(),
             torn: true,
-            at_operation: Some(nth),
+            at_operation: Some(failing_operation),
             from_seek: false,
         });
+
         while cluster.call("n1", LogOp::Append(record)).await.is_ok() {
             record += 1;
         }
+        // The failed append may have taken effect, so its record is not used again.
         record += 1;
+
         cluster.restart("n1");
         cluster.call_any(LogOp::Read { from: 0 }).await?;
     }

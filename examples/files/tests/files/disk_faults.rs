@@ -10,20 +10,18 @@ const KEY: u64 = 0;
 
 #[schism::test(nodes = 1, service = Logs { syncs: true, recovers: true })]
 async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(), ClientError> {
-    let n1 = || "n1".into();
     cluster.call("n1", (KEY, LogOp::Append(1))).await?;
-    let error_faults: [FaultKind; 2] = [
-        FullDisk { target: n1() }.into(),
-        DiskErrors {
-            target: n1(),
-            at_operation: None,
-        }
-        .into(),
-    ];
-    for fault in error_faults {
+
+    let full_disk = FullDisk { target: "n1".into() };
+    let disk_errors = DiskErrors {
+        target: "n1".into(),
+        at_operation: None,
+    };
+    for fault in [FaultKind::from(full_disk), FaultKind::from(disk_errors)] {
         let handle = cluster.inject(fault);
         assert!(cluster.call("n1", (KEY, LogOp::Append(2))).await.is_err());
         cluster.end_fault(handle);
+
         // The node has exited because of the error.
         cluster.restart("n1");
         cluster.call_any((KEY, LogOp::Read { from: 0 })).await?;
@@ -31,10 +29,11 @@ async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(
     cluster.call("n1", (KEY, LogOp::Append(3))).await?;
 
     cluster.inject(SlowDisk {
-        target: n1(),
+        target: "n1".into(),
         extra_ms: 200,
     });
     cluster.call("n1", (KEY, LogOp::Append(4))).await?;
+
     let before = cluster.now();
     cluster.call("n1", (KEY, LogOp::Read { from: 0 })).await?;
     assert!(

@@ -14,19 +14,20 @@ where
     Op: DeserializeOwned,
     Ret: Serialize,
 {
-    let (listener, handler) = (
-        TcpListener::bind("0.0.0.0:80").await.unwrap(),
-        Arc::new(Mutex::new(handler)),
-    );
+    let listener = TcpListener::bind("0.0.0.0:80").await.unwrap();
+    let handler = Arc::new(Mutex::new(handler));
+
     while let Ok((stream, _)) = listener.accept().await {
         let handler = handler.clone();
         tokio::spawn(async move {
             let (requests, mut responses) = stream.into_split();
             let mut requests = BufReader::new(requests).lines();
+
             while let Ok(Some(line)) = requests.next_line().await {
-                let response = handler.lock().unwrap()(serde_json::from_str(&line).unwrap());
-                let Ok(response) = response.map(|ret| serde_json::to_string(&ret).unwrap() + "\n") else {
-                    return;
+                let op = serde_json::from_str(&line).unwrap();
+                let response = match handler.lock().unwrap()(op) {
+                    Ok(ret) => serde_json::to_string(&ret).unwrap() + "\n",
+                    Err(_) => return,
                 };
                 if responses.write_all(response.as_bytes()).await.is_err() {
                     return;
@@ -42,11 +43,15 @@ pub async fn send_request<Ret: DeserializeOwned>(node: &str, op: &impl Serialize
         Ok(stream) => BufReader::new(stream),
         Err(error) => return error.into(),
     };
-    let (request, mut response) = (serde_json::to_string(op).unwrap() + "\n", String::new());
-    match stream.write_all(request.as_bytes()).await {
-        Ok(()) if stream.read_line(&mut response).await.is_ok_and(|length| length > 0) => {
-            CallResult::Ok(serde_json::from_str(&response).unwrap())
-        }
-        _ => CallResult::Unknown,
+
+    let request = serde_json::to_string(op).unwrap() + "\n";
+    if stream.write_all(request.as_bytes()).await.is_err() {
+        return CallResult::Unknown;
+    }
+
+    let mut response = String::new();
+    match stream.read_line(&mut response).await {
+        Ok(0) | Err(_) => CallResult::Unknown,
+        Ok(_) => CallResult::Ok(serde_json::from_str(&response).unwrap()),
     }
 }

@@ -18,12 +18,24 @@ pub struct Logs {
 /// The size of a record in bytes: a number, followed by its complement as a checksum.
 const RECORD_SIZE: usize = 16;
 
+/// Decodes eight bytes at `offset`.
+fn number_at(bytes: &[u8], offset: usize) -> u64 {
+    u64::from_le_bytes(bytes[offset..offset + 8].try_into().unwrap())
+}
+
+fn is_intact(record: &[u8]) -> bool {
+    let checksum = number_at(record, 8);
+    checksum == !number_at(record, 0)
+}
+
 /// Appends a record to the log of `key` and returns its index.
 pub fn append(dir: &Path, key: u64, record: u64, syncs: bool) -> io::Result<u64> {
     let path = dir.join(format!("{key}.log"));
     let is_new = !path.exists();
     let mut log = File::options().append(true).create(true).open(path)?;
-    log.write_all(&[record.to_le_bytes(), (!record).to_le_bytes()].concat())?;
+    let checksum = !record;
+    log.write_all(&[record.to_le_bytes(), checksum.to_le_bytes()].concat())?;
+
     if syncs {
         log.sync_data()?;
     }
@@ -31,16 +43,16 @@ pub fn append(dir: &Path, key: u64, record: u64, syncs: bool) -> io::Result<u64>
         // A new file is durable only once its directory has been synced.
         File::open(dir)?.sync_all()?;
     }
-    Ok(log.metadata()?.len() / RECORD_SIZE as u64 - 1)
+
+    let record_count = log.metadata()?.len() / RECORD_SIZE as u64;
+    Ok(record_count - 1)
 }
 
 pub fn read(dir: &Path, key: u64) -> io::Result<Vec<u64>> {
     let path = dir.join(format!("{key}.log"));
     let bytes = if path.exists() { fs::read(path)? } else { Vec::new() };
-    Ok(bytes
-        .chunks_exact(RECORD_SIZE)
-        .map(|record| u64::from_le_bytes(record[..8].try_into().unwrap()))
-        .collect())
+    let records = bytes.chunks_exact(RECORD_SIZE);
+    Ok(records.map(|record| number_at(record, 0)).collect())
 }
 
 /// Replaces each log with a durable copy that ends before its first torn record. Syncing the log again would not be
@@ -49,16 +61,19 @@ fn recover(dir: &Path) -> io::Result<()> {
     let paths = fs::read_dir(dir)?
         .map(|entry| Ok(entry?.path()))
         .collect::<io::Result<Vec<_>>>()?;
+
     let copy = dir.join("copy");
     for path in paths.iter().filter(|path| **path != copy) {
         let bytes = fs::read(path)?;
-        let is_intact = |record: &&[u8]| (0..8).all(|at| record[at] == !record[8 + at]);
-        let intact = bytes.chunks_exact(RECORD_SIZE).take_while(is_intact).count();
+        let records = bytes.chunks_exact(RECORD_SIZE);
+        let intact_count = records.take_while(|record| is_intact(record)).count();
+
         let mut log = File::create(&copy)?;
-        log.write_all(&bytes[..intact * RECORD_SIZE])?;
+        log.write_all(&bytes[..intact_count * RECORD_SIZE])?;
         log.sync_all()?;
         fs::rename(&copy, path)?;
     }
+
     File::open(dir)?.sync_all()
 }
 
@@ -73,30 +88,31 @@ impl Service for Logs {
         if self.recovers {
             recover(host.data_dir()).unwrap_or_else(|error| host.exit(error));
         }
-        let handler = move |(key, op)| {
-            Ok(match op {
-                LogOp::Append(record) => {
-                    // After an error, a read could return a record that is not durable.
-                    let index =
-                        append(host.data_dir(), key, record, self.syncs).unwrap_or_else(|error| host.exit(error));
-                    LogResponse::Appended(Some(index))
-                }
-                LogOp::Read { from } => {
-                    LogResponse::Records(read(host.data_dir(), key)?.into_iter().skip(from as usize).collect())
-                }
-            })
+
+        let handler = move |(key, op)| match op {
+            LogOp::Append(record) => match append(host.data_dir(), key, record, self.syncs) {
+                Ok(index) => Ok(LogResponse::Appended(Some(index))),
+                // After an error, a read could return a record that is not durable.
+                Err(error) => host.exit(error),
+            },
+            LogOp::Read { from } => {
+                let records = read(host.data_dir(), key)?;
+                Ok(LogResponse::Records(records.into_iter().skip(from as usize).collect()))
+            }
         };
         serve(handler).await;
     }
 
     async fn call(&self, _: &Host, call: CallRequest<'_, (u64, LogOp)>) -> CallResult<LogResponse> {
-        let owner = format!("n{}", call.op.0 % 3 + 1);
-        match call.node == owner {
-            true => send_request(&owner, call.op).await,
-            false => CallResult::Refused {
+        let (key, _) = call.op;
+        let owner = format!("n{}", key % 3 + 1);
+        if call.node != owner {
+            return CallResult::Refused {
                 leader_hint: Some(owner),
-            },
+            };
         }
+
+        send_request(&owner, call.op).await
     }
 }
 
@@ -123,6 +139,7 @@ fn acknowledged_before_it_is_synced() -> Logs {
 async fn tear_appends(cluster: Cluster<Logs>) -> Result<(), ClientError> {
     for round in 1..=10 {
         cluster.call_any((0, LogOp::Append(2 * round))).await?;
+
         cluster.inject(PowerLoss {
             target: "n1".into(),
             torn: true,
@@ -130,6 +147,7 @@ async fn tear_appends(cluster: Cluster<Logs>) -> Result<(), ClientError> {
             from_seek: false,
         });
         assert!(cluster.call("n1", (0, LogOp::Append(2 * round + 1))).await.is_err());
+
         cluster.restart("n1");
         cluster.call_any((0, LogOp::Read { from: 0 })).await?;
     }

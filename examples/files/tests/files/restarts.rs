@@ -31,6 +31,12 @@ fn node(behaviour: Behaviour) -> Node {
     }
 }
 
+impl Node {
+    fn note_length(&self, length: usize) {
+        self.lengths.lock().unwrap().push(length);
+    }
+}
+
 impl Service for Node {
     type Model = KeyValue;
 
@@ -39,17 +45,21 @@ impl Service for Node {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let (path, socket) = (
-            host.data_dir().join("file"),
-            UdpSocket::bind("0.0.0.0:80").await.unwrap(),
-        );
-        let note = |length| self.lengths.lock().unwrap().push(length);
+        let path = host.data_dir().join("file");
+        let socket = UdpSocket::bind("0.0.0.0:80").await.unwrap();
+
+        if host.name() == "n2" {
+            loop {
+                let (length, _sender) = socket.recv_from(&mut [0; 8]).await.unwrap();
+                self.note_length(length);
+            }
+        }
+
         match self.behaviour {
-            _ if host.name() == "n2" => loop {
-                note(socket.recv_from(&mut [0; 8]).await.unwrap().0);
-            },
             Behaviour::Rewrites => {
-                note(fs::read(&path).map_or(0, |bytes| bytes.len()));
+                let previous_contents = fs::read(&path).unwrap_or_default();
+                self.note_length(previous_contents.len());
+
                 let mut file = File::create(&path).unwrap();
                 file.sync_all().unwrap();
                 file.write_all(&[1; 10_000]).unwrap();
@@ -88,6 +98,7 @@ async fn rewritten_file_is_torn_deterministically(cluster: Cluster<Node>) {
         });
         cluster.restart("n1");
     }
+
     assert!(
         lengths(&cluster).contains(&10_000),
         "a torn power loss keeps some unsynced data"
@@ -104,6 +115,7 @@ async fn file_survives_a_crash_but_not_a_wipe(cluster: Cluster<Node>) {
         cluster.restart("n1");
     }
     cluster.sleep(10 * MS).await;
+
     assert_eq!(lengths(&cluster), [0, 10_000, 0, 10_000]);
 }
 
@@ -116,6 +128,7 @@ async fn node_without_power_neither_sends_nor_panics(cluster: Cluster<Node>) {
         from_seek: false,
     });
     cluster.sleep(500 * MS).await;
+
     assert!(lengths(&cluster).is_empty());
 }
 
@@ -127,5 +140,6 @@ async fn panic_on_a_disk_error_restarts_the_node(cluster: Cluster<Node>) {
         at_operation: None,
     });
     cluster.sleep(1500 * MS).await;
+
     assert_eq!(lengths(&cluster), [1, 1]);
 }

@@ -34,7 +34,8 @@ impl Model for Votes {
 
     fn step(&self, vote: &Option<u64>, candidate: &Candidate, response: Option<&u64>) -> Option<Option<u64>> {
         let vote = vote.unwrap_or(candidate.id);
-        response.is_none_or(|response| *response == vote).then_some(Some(vote))
+        let is_legal = response.is_none_or(|response| *response == vote);
+        is_legal.then_some(Some(vote))
     }
 
     fn key(&self, candidate: &Candidate) -> u64 {
@@ -65,12 +66,9 @@ impl<const SYNCS_DIR: bool> Service for Voter<SYNCS_DIR> {
         if SYNCS_DIR {
             database.pragma_update(None, "synchronous", "EXTRA").unwrap();
         }
-        database
-            .execute(
-                "create table if not exists votes (term integer primary key, id integer)",
-                (),
-            )
-            .unwrap();
+        let schema = "create table if not exists votes (term integer primary key, id integer)";
+        database.execute(schema, ()).unwrap();
+
         let handler = move |Candidate { term, id }: Candidate| {
             let transaction = database.transaction()?;
             transaction.execute("insert or ignore into votes values (?1, ?2)", (term, id))?;
