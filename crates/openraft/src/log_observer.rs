@@ -114,7 +114,8 @@ impl LogObserver {
     }
 
     /// Records the membership that the entry at `at` puts into effect. `configs` holds one set of voters, or the old
-    /// and new ones during joint consensus. openraft 0.10 adds a further set for each change that starts in the meantime.
+    /// and new ones during joint consensus. openraft 0.10 adds a further set for each change that starts in the
+    /// meantime.
     pub(crate) fn on_membership_appended<N: HostedNodeId>(
         &self,
         at: LogPosition,

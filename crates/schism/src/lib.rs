@@ -6,7 +6,8 @@
 //! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
 //! provides a node's clock and disk, and [`fault`] defines the faults that a scripted test can inject. [`sometimes!`]
 //! and [`buggify!`] instrument the service's own code. A node is either an unmodified binary
-//! (`docs/guides/existing-service.md` in the repository) or code in the test's process (`docs/guides/test-a-service.md`).
+//! (`docs/guides/existing-service.md` in the repository) or code in the test's process
+//! (`docs/guides/test-a-service.md`).
 //!
 //! # Other crates
 //!
@@ -18,7 +19,8 @@
 //!
 //! * `interpose` (default): on Linux with glibc, makes tokio's scheduler, hash maps and the system clock deterministic.
 //!   Other platforms need `--cfg tokio_unstable`.
-//! * `process` (default): `harness::Program`, which runs an unmodified binary as a node on x86-64 Linux. Implies `files`.
+//! * `process` (default): `harness::Program`, which runs an unmodified binary as a node on x86-64 Linux. Implies
+//!   `files`.
 //! * `files`: a data directory on a simulated disk for each node (Linux only).
 //! * `axum`, `hyper`, `tonic`: listeners and connectors for these libraries.
 

@@ -1,5 +1,5 @@
-//! Tests an openraft application under faults, over schism's simulated sockets. Two wrappers around the store let schism
-//! check Raft's invariants.
+//! Tests an openraft application under faults, over schism's simulated sockets. Two wrappers around the store let
+//! schism check Raft's invariants.
 
 #[path = "../../failing/mod.rs"]
 mod failing;

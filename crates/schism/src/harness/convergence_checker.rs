@@ -111,7 +111,8 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
         None
     }
 
-    /// Returns the state in which a replica gives `response` to `read`, or the reason why `updates` lead to no such state.
+    /// Returns the state in which a replica gives `response` to `read`, or the reason why `updates` lead to no such
+    /// state.
     fn explain(
         &self,
         read: &Operation,

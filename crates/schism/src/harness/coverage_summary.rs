@@ -91,8 +91,9 @@ impl CoverageSummary {
         }
     }
 
-    /// Prints the summary and `caveats`, such as tolerated seeds and untested checks. Without any, nothing is printed for a
-    /// single seed. A scripted test covers what its author chose, so its summary lists only the sites that it reached.
+    /// Prints the summary and `caveats`, such as tolerated seeds and untested checks. Without any, nothing is printed
+    /// for a single seed. A scripted test covers what its author chose, so its summary lists only the sites that it
+    /// reached.
     pub(crate) fn print_summary(&self, test: &TestSettings, caveats: &[String]) {
         if self.seeds <= 1 && caveats.is_empty() {
             return;

@@ -132,8 +132,8 @@ impl TestDriver {
 
 /// Minimizes a failing run, or returns `None` if there is no budget or its recording does not fail.
 ///
-/// If `file` holds an earlier minimized run that still fails, and `SCHISM_SHRINK` is unset, that run is reused instead. A
-/// search that was interrupted continues from its best run.
+/// If `file` holds an earlier minimized run that still fails, and `SCHISM_SHRINK` is unset, that run is reused instead.
+/// A search that was interrupted continues from its best run.
 fn minimize(shrinker: &Shrinker<'_>, file: &Path, limits: &ShrinkLimits) -> Option<MinimizedRun> {
     // Detecting a hang takes minutes, and shrinking needs hundreds of runs.
     let failure = shrinker.first_trial.failed[0].check;

@@ -140,7 +140,8 @@ fn format_needed_faults(shrunk: &ShrinkResult, limit: usize) -> Vec<String> {
     lines
 }
 
-/// Formats the explanation of a failure. The lines after the first quote a program or a panic, and keep their line breaks.
+/// Formats the explanation of a failure. The lines after the first quote a program or a panic, and keep their line
+/// breaks.
 fn format_evidence(explanation: &str) -> Vec<String> {
     let (summary, output) = explanation.split_once('\n').unwrap_or((explanation, ""));
     let mut lines = wrap_lines(summary, MAX_EVIDENCE_LINES, 2);

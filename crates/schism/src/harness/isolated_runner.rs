@@ -32,8 +32,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex};
 
-/// The environment variable that gives a child process the path of its [`IsolatedRequest`]. Parent and child communicate
-/// through files, because libtest and the service use the standard streams.
+/// The environment variable that gives a child process the path of its [`IsolatedRequest`]. Parent and child
+/// communicate through files, because libtest and the service use the standard streams.
 const CHILD_VAR: &str = "SCHISM_CHILD";
 /// The file extension of the reply to a request.
 const REPLY_EXTENSION: &str = "reply";

@@ -34,8 +34,8 @@ const NOT_STARTED_CODES: [i32; 2] = [126, 127];
 /// ```
 ///
 /// This is also the `[[process]]` table of a system file. Arguments, environment variables and files may contain the
-/// placeholders of system files, such as `{node}`, `{address}` and `{data}`; see `docs/reference/system-files.md` in the
-/// repository.
+/// placeholders of system files, such as `{node}`, `{address}` and `{data}`; see `docs/reference/system-files.md` in
+/// the repository.
 ///
 /// This requires x86-64 Linux and user namespaces, and `/dev/fuse` if there are disk faults.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -213,13 +213,16 @@ impl Program {
         self
     }
 
-    /// Runs the program on `host` until the node crashes. Call this from [`Service::run_node`](super::Service::run_node).
+    /// Runs the program on `host` until the node crashes. Call this from
+    /// [`Service::run_node`](super::Service::run_node).
     ///
-    /// An exit fails the run, unless it is [expected](Program::expected_exit) or a disk fault explains it. So does a crash of
-    /// any process that the program starts, and a Rust panic in any thread or task. The node restarts one second later.
+    /// An exit fails the run, unless it is [expected](Program::expected_exit) or a disk fault explains it. So does a
+    /// crash of any process that the program starts, and a Rust panic in any thread or task. The node restarts one
+    /// second later.
     ///
-    /// The run ends without a verdict if the program is misconfigured: it has an unknown placeholder, lacks a command or
-    /// library, or exits before any fault and before the cluster has served a request. So does a limit of the simulator.
+    /// The run ends without a verdict if the program is misconfigured: it has an unknown placeholder, lacks a command
+    /// or library, or exits before any fault and before the cluster has served a request. So does a limit of the
+    /// simulator.
     pub async fn run(&self, host: &Host) {
         let guard = StopGuard {
             record: host.run_local(),
@@ -245,8 +248,8 @@ impl Program {
         }
     }
 
-    /// Runs the program on `host` until it exits, as for a step of a set-up or an operator's command. After `timeout`, it
-    /// is killed with the processes that it has started.
+    /// Runs the program on `host` until it exits, as for a step of a set-up or an operator's command. After `timeout`,
+    /// it is killed with the processes that it has started.
     ///
     /// The run ends without a verdict if the program is missing or has an unknown placeholder.
     ///
@@ -336,8 +339,8 @@ impl Program {
         child
     }
 
-    /// Waits until `child` ends or panics, and reports that. An exit that shows a misconfiguration ends the run without a
-    /// verdict instead.
+    /// Waits until `child` ends or panics, and reports that. An exit that shows a misconfiguration ends the run without
+    /// a verdict instead.
     async fn supervise(&self, child: &Child, host: &Host, guard: &StopGuard) {
         let expected_exits: Vec<i32> = self.expected_exits.iter().copied().map(i32::from).collect();
         let check_start = async {

@@ -92,8 +92,8 @@ pub trait Service: SystemUnderTest + 'static {
         }
     }
 
-    /// Returns `true` if the scenario should begin only once a write and a read have succeeded. Return `true` if the nodes
-    /// have their own start-up time or election timeout, as most unmodified programs do.
+    /// Returns `true` if the scenario should begin only once a write and a read have succeeded. Return `true` if the
+    /// nodes have their own start-up time or election timeout, as most unmodified programs do.
     fn needs_warm_up(&self) -> bool {
         false
     }
@@ -197,7 +197,8 @@ pub enum CallResult<Ret> {
     },
     /// The operation may have taken effect, or may do so later (Jepsen's `info`).
     Unknown,
-    /// No correct service gives this response, for example a value that no client wrote. The run fails with this message.
+    /// No correct service gives this response, for example a value that no client wrote. The run fails with this
+    /// message.
     Invalid(String),
 }
 

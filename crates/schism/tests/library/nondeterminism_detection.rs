@@ -61,8 +61,8 @@ impl LeakyCluster {
         match self.leak {
             NondeterminismSource::RealClock => self.started.elapsed().as_nanos() as u64,
             NondeterminismSource::ProcessCounter => PROCESS_COUNTER.fetch_add(1, Ordering::Relaxed),
-            // `futures_util::select!` uses an unseeded thread-local generator, whereas tokio's `select!` is seeded through
-            // the runtime.
+            // `futures_util::select!` uses an unseeded thread-local generator, whereas tokio's `select!` is seeded
+            // through the runtime.
             NondeterminismSource::UnbiasedSelect => futures_util::select! {
                 one = futures_util::future::ready(1) => one,
                 two = futures_util::future::ready(2) => two,

@@ -223,8 +223,8 @@ impl PrimaryBackupNode {
         self.record_state(replica);
     }
 
-    /// Applies those of the `updates` after `previous` that this node lacks. The node is in sync with `epoch` once it has
-    /// the `start` updates with which that epoch began.
+    /// Applies those of the `updates` after `previous` that this node lacks. The node is in sync with `epoch` once it
+    /// has the `start` updates with which that epoch began.
     fn append(&self, epoch: Epoch, start: u64, previous: UpdatePosition, updates: &[Update]) {
         let mut replica = self.replica.borrow_mut();
         let current = replica.progress.position;

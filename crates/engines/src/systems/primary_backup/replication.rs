@@ -71,8 +71,8 @@ impl PrimaryBackupNode {
         }
     }
 
-    /// Notes a backup's progress, and extends its grant for a message that was sent at `sent_ns`. Returns `None` if this
-    /// node is no longer primary in `epoch`.
+    /// Notes a backup's progress, and extends its grant for a message that was sent at `sent_ns`. Returns `None` if
+    /// this node is no longer primary in `epoch`.
     fn on_accepted(&self, peer: HostId, epoch: Epoch, progress: &ReplicaProgress, sent_ns: u64) -> Option<()> {
         let from_ns = self.config.rules.leased_from_ns(sent_ns, self.host.local_ns());
         {

@@ -30,8 +30,8 @@ impl QuorumNode {
             return self.complete_claimed(&command, read.newest).await;
         }
 
-        // Another coordinator can read the same version and also succeed, so compare-and-set is not linearizable in this
-        // system.
+        // Another coordinator can read the same version and also succeed, so compare-and-set is not linearizable in
+        // this system.
         let (outcome, written) = command.op.evaluate(read.newest.and_then(|record| record.value));
         if let Some(value) = written {
             let counter = read.newest.map_or(0, |record| record.version.counter) + 1;

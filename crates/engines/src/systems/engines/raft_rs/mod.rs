@@ -6,7 +6,8 @@
 //!
 //! The system `raft-paper` follows the Raft paper instead. It has no CheckQuorum, PreVote or lease, and uses the
 //! scenario's timeouts unchanged. Each message is a datagram with at most one entry, and the trace also holds election
-//! timers, `nextIndex` and `matchIndex`. `docs/reference/raft-paper.md` lists the differences from the paper that remain.
+//! timers, `nextIndex` and `matchIndex`. `docs/reference/raft-paper.md` lists the differences from the paper that
+//! remain.
 //!
 //! * `driver`: adapts raft-rs to the node's event loop.
 //! * `replica`: the `Ready` loop.

@@ -138,8 +138,8 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Makes the first of the `members` start the first election, as on openraft, so that a scenario has the same leader
-    /// on both.
+    /// Makes the first of the `members` start the first election, as on openraft, so that a scenario has the same
+    /// leader on both.
     fn prepare_first_election(&mut self, members: &Members) -> raft::Result<()> {
         let is_first = members.voters.first() == Some(&self.raw.raft.id);
 

@@ -1,5 +1,5 @@
-//! Guards for the invariants on which openraft relies. Some injected bugs violate them. A guard then stops the node with a
-//! clear message, before openraft sees the inconsistent data.
+//! Guards for the invariants on which openraft relies. Some injected bugs violate them. A guard then stops the node
+//! with a clear message, before openraft sees the inconsistent data.
 
 use openraft::raft::AppendEntriesRequest;
 use openraft::{OptionalSend, RaftLogReader};
@@ -80,7 +80,8 @@ pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl S
     Some(())
 }
 
-/// Returns a storage error if `node`, having lost its vote, starts an election in a term that its log has already reached.
+/// Returns a storage error if `node`, having lost its vote, starts an election in a term that its log has already
+/// reached.
 pub(crate) fn check_campaign(node: HostId, vote: Vote, disk: &RaftPersistentState) -> io::Result<()> {
     let is_for_self = vote.leader_id.node_id.host == node;
     let is_new = Some(vote.leader_id) > disk.vote.map(|saved| saved.leader_id);

@@ -96,7 +96,8 @@ struct BuggyNode {
     disk: Arc<Mutex<RaftPersistentState>>,
     service: BuggyService,
     raft: Raft<BuggyStateMachine>,
-    /// Held while an RPC is handled, if the bug rewrites RPCs. The rewrite and the guard must see the effect of earlier ones.
+    /// Held while an RPC is handled, if the bug rewrites RPCs. The rewrite and the guard must see the effect of earlier
+    /// ones.
     rpc_lock: tokio::sync::Mutex<()>,
     bug: Bug,
 }
@@ -106,8 +107,8 @@ fn inject_recovery_bug(disk: &mut RaftPersistentState, bug: Bug) {
     match bug {
         Bug::RaftAmnesia => disk.vote = None,
         Bug::TermFromLog => {
-            // Bug: the vote is derived from the last log entry. This loses any later vote for a candidate from which the
-            // node has received no entries.
+            // Bug: the vote is derived from the last log entry. This loses any later vote for a candidate from which
+            // the node has received no entries.
             disk.vote = disk
                 .last_position()
                 .map(|last| Vote::new(last.leader_id.term, last.leader_id.node_id));
