@@ -35,7 +35,7 @@ fn is_interpreter(path: &Path) -> bool {
 }
 
 /// The part that a file plays in a run.
-pub(super) enum InputKind {
+enum InputKind {
     SystemUnderTest,
     Other,
 }
@@ -70,7 +70,12 @@ impl Machine {
         }
     }
 
-    pub(super) fn record_input(&self, path: &Path, kind: InputKind) {
+    /// Records a script or another file that a command line names.
+    pub(super) fn record_named_file(&self, path: &Path) {
+        self.record_input(path, InputKind::SystemUnderTest);
+    }
+
+    fn record_input(&self, path: &Path, kind: InputKind) {
         if !is_machine_path(path) {
             return;
         }

@@ -8,7 +8,6 @@ use super::file_times::FileTimes;
 use super::futex::Futexes;
 use super::hardware::REAL_MACHINE;
 use super::image;
-use super::input_files::InputKind;
 use super::process::Process;
 use super::sandbox::{Sandbox, WRITABLE_ROOT, diagnose};
 use super::signals::SignalState;
@@ -159,7 +158,7 @@ impl Machine {
             .provide(&command.paths)
             .map_err(cannot("create the fixed paths of a program"))?;
         for path in &command.named_files {
-            self.record_input(path, InputKind::SystemUnderTest);
+            self.record_named_file(path);
         }
 
         let stdout = match ends.stdout {
