@@ -46,12 +46,21 @@ pub struct SimFileSystem {
     pub(super) faults: DiskFaults,
     pub(super) counter: DiskOperationCounter,
     reads: u64,
-    pub(super) syncs: u64,
-    pub(super) synced_changes: u64,
-    failures: u64,
+    pub(super) counts: DiskCounts,
     pub(super) is_off: bool,
     /// See [`SimFileSystem::on_power_loss`].
     pub(super) power_loss_listener: Box<dyn Fn() + Send>,
+}
+
+/// The numbers of syncs and failures of a file system.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct DiskCounts {
+    /// The syncs that have started.
+    pub syncs: u64,
+    /// The file changes that syncs have made durable.
+    pub synced_changes: u64,
+    /// The injected failures, including corrupted reads.
+    pub failures: u64,
 }
 
 /// A sync that will succeed, unless the power fails before it finishes.
@@ -193,9 +202,7 @@ impl SimFileSystem {
             faults: DiskFaults::default(),
             counter: DiskOperationCounter::default(),
             reads: 0,
-            syncs: 0,
-            synced_changes: 0,
-            failures: 0,
+            counts: DiskCounts::default(),
             is_off: false,
             power_loss_listener: Box::new(|| {}),
         };
@@ -220,15 +227,14 @@ impl SimFileSystem {
         self.now
     }
 
-    /// Returns the numbers of syncs, of file changes that they have made durable, and of injected failures, including
-    /// corrupted reads.
-    pub fn counts(&self) -> [u64; 3] {
-        [self.syncs, self.synced_changes, self.failures]
+    /// Returns the totals since the file system was created.
+    pub fn counts(&self) -> DiskCounts {
+        self.counts
     }
 
     /// Counts an injected failure and returns `error`.
     pub(super) fn inject_failure(&mut self, error: Errno) -> Errno {
-        self.failures += 1;
+        self.counts.failures += 1;
         error
     }
 

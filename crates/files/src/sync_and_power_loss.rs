@@ -92,7 +92,7 @@ impl SimFileSystem {
             return Err(if self.is_off { error } else { self.fail_sync(inode) });
         }
 
-        self.syncs += 1;
+        self.counts.syncs += 1;
         match self.counter.record(None) {
             IoOutcome::PowerLost => return Err(self.power_off()),
             IoOutcome::Failed => {
@@ -139,7 +139,7 @@ impl SimFileSystem {
         };
         for id in self.covered_inodes(sync.inode) {
             let synced_changes = self.change_file(id, |file| file.discard_durable_undo(&covered));
-            self.synced_changes += synced_changes.unwrap_or(0);
+            self.counts.synced_changes += synced_changes.unwrap_or(0);
 
             // On ext4, directory entries become durable through the journal instead.
             if self.crash_model == CrashModel::Posix

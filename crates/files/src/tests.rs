@@ -534,7 +534,7 @@ fn disk_faults_affect_file_operations() {
     let flipped_bits: u32 = bytes.iter().map(|byte| (byte ^ 7).count_ones()).sum();
     assert_eq!(flipped_bits, 1);
 
-    let [_, _, failures] = files.counts();
+    let failures = files.counts().failures;
     assert_eq!(failures, 5, "every failed or corrupted operation should be counted");
 
     files.set_faults(DiskFaults::default());

@@ -207,8 +207,7 @@ impl SystemFile {
             let names = self.run_state(host).operator.command_names(host.id());
             host.serve_commands(names, async move |name, peer| {
                 let RunState { operator, members, .. } = system.run_state(&node);
-                let result = operator.run_named(name, node.id(), peer, members.removed()).await;
-                result.map_err(|error| error.to_string())
+                operator.run_named(name, node.id(), peer, members.removed()).await
             });
         }
     }

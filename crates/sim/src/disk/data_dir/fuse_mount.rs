@@ -19,7 +19,7 @@ use crate::executor::process_table::ProcessTable;
 use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
 use schism_files::faults::DiskFaults;
-use schism_files::file_system::SimFileSystem;
+use schism_files::file_system::{DiskCounts, SimFileSystem};
 use schism_files::mount::{DiskClient, MountedDisk};
 use schism_trace::rng;
 use schism_trace::{EventKind, HostId};
@@ -61,7 +61,7 @@ struct Mount {
     /// Whether the process has crashed and has not been restarted.
     is_detached: bool,
     /// The numbers of syncs, synced changes and injected failures after the last step.
-    last_counts: [u64; 3],
+    last_counts: DiskCounts,
 }
 
 impl Mount {
@@ -138,7 +138,7 @@ impl DataDir {
         *lock(&self.mount) = Some(Mount {
             disk,
             is_detached,
-            last_counts: [0; 3],
+            last_counts: DiskCounts::default(),
         });
     }
 
@@ -216,7 +216,9 @@ impl DataDir {
         }
 
         let counts = mount.disk.file_system().counts();
-        let [syncs, synced, failures] = [0, 1, 2].map(|index| counts[index] - mount.last_counts[index]);
+        let syncs = counts.syncs - mount.last_counts.syncs;
+        let synced = counts.synced_changes - mount.last_counts.synced_changes;
+        let failures = counts.failures - mount.last_counts.failures;
         mount.last_counts = counts;
 
         // `schism_process` simulates the syncs of external programs.
