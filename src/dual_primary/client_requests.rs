@@ -68,7 +68,7 @@ impl Node {
             return Some(Response::Value(disk.replica.get(key)));
         }
 
-        let (applied, update) = disk.replica.apply(command, self.host.wall_ns(), self.id());
+        let (applied, update) = disk.replica.apply(command, self.host.wall_time(), self.id());
         if let Some(update) = update {
             if update.write.is_some() {
                 self.host.record_apply(command.request_id, key);
@@ -101,11 +101,11 @@ impl Node {
     }
 
     fn is_replicated_locally(&self, upto: u64) -> bool {
-        let now_ns = self.host.local_ns();
+        let now = self.host.local_time();
         let peer_table = &self.memory.borrow().peer_table;
 
         self.neighbours()
-            .filter(|neighbour| peer_table.is_responsive(*neighbour, now_ns))
+            .filter(|neighbour| peer_table.is_responsive(*neighbour, now))
             .all(|neighbour| peer_table.has_acknowledged(neighbour, upto))
     }
 }

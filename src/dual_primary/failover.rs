@@ -9,6 +9,7 @@ use super::messages::Heartbeat;
 use super::node::Node;
 use super::shard_layout::Claim;
 use schism_core::host::lock;
+use schism_core::trace::time::LocalTime;
 use schism_core::trace::{HostId, KeyScope, Role};
 use std::rc::Rc;
 
@@ -22,8 +23,8 @@ impl Node {
             return None;
         }
 
-        let now_ns = self.host.local_ns();
-        let was_paused = now_ns - memory.last_heartbeat_ns > self.max_pause().as_nanos() as u64;
+        let now = self.host.local_time();
+        let was_paused = now - memory.last_heartbeat > self.max_pause();
         if was_paused {
             return None;
         }
@@ -32,7 +33,7 @@ impl Node {
         let barrier = memory.barrier[usize::from(shard)];
         let is_caught_up = self
             .neighbours()
-            .filter(|peer| memory.peer_table.is_responsive(*peer, now_ns))
+            .filter(|peer| memory.peer_table.is_responsive(*peer, now))
             .all(|peer| memory.peer_table.has_exchanged(peer, barrier));
         is_caught_up.then_some(claim.term)
     }
@@ -71,14 +72,14 @@ impl Node {
 
     /// Re-evaluates whether this node has caught up, must take over a shard, or must hand one back.
     pub(crate) fn update_roles(self: &Rc<Self>) {
-        let now_ns = self.host.local_ns();
-        self.update_joined(now_ns);
+        let now = self.host.local_time();
+        self.update_joined(now);
 
         if self.memory.borrow().joined {
             for shard in self.layout.shards() {
                 if self.claim(shard).holder == self.id() {
-                    self.hand_back_if_predecessor_returned(shard, now_ns);
-                } else if self.must_take_over(shard, now_ns) {
+                    self.hand_back_if_predecessor_returned(shard, now);
+                } else if self.must_take_over(shard, now) {
                     self.transfer_claim(shard, self.id());
                 }
             }
@@ -89,14 +90,14 @@ impl Node {
     }
 
     /// Joins the cluster once this node has the state of every peer, or presumes that the others have crashed.
-    fn update_joined(&self, now_ns: u64) {
+    fn update_joined(&self, now: LocalTime) {
         let mut memory = self.memory.borrow_mut();
         if memory.joined {
             return;
         }
 
-        let waited_ns = now_ns - memory.joining_since_ns;
-        let timed_out = waited_ns >= self.layout.takeover_after.as_nanos() as u64;
+        let waited = now - memory.joining_since;
+        let timed_out = waited >= self.layout.takeover_after;
         memory.joined = timed_out || memory.peer_table.all_exchanged();
     }
 
@@ -107,10 +108,10 @@ impl Node {
             .take_while(|node| *node != self.id())
     }
 
-    fn hand_back_if_predecessor_returned(self: &Rc<Self>, shard: u16, now_ns: u64) {
+    fn hand_back_if_predecessor_returned(self: &Rc<Self>, shard: u16, now: LocalTime) {
         let mut memory = self.memory.borrow_mut();
         let peers = &memory.peer_table;
-        let has_returned = |node: &HostId| peers.is_responsive(*node, now_ns) && peers.has_joined(*node);
+        let has_returned = |node: &HostId| peers.is_responsive(*node, now) && peers.has_joined(*node);
         let Some(successor) = self.predecessors(shard).find(has_returned) else {
             return;
         };
@@ -125,14 +126,14 @@ impl Node {
     /// Returns whether the holder of `shard` is silent, and this node is the first available one in the succession order.
     ///
     /// This decision causes the split-brain: a holder behind a partition is just as silent as one that has crashed.
-    fn must_take_over(&self, shard: u16, now_ns: u64) -> bool {
+    fn must_take_over(&self, shard: u16, now: LocalTime) -> bool {
         let peers = &self.memory.borrow().peer_table;
-        if peers.is_alive(self.claim(shard).holder, now_ns) {
+        if peers.is_alive(self.claim(shard).holder, now) {
             return false;
         }
 
         let is_eligible = self.layout.succession_order(shard).any(|node| node == self.id());
-        let is_available = |node| peers.is_alive(node, now_ns) && peers.has_joined(node);
+        let is_available = |node| peers.is_alive(node, now) && peers.has_joined(node);
         is_eligible && !self.predecessors(shard).any(is_available)
     }
 
@@ -148,10 +149,10 @@ impl Node {
         let exchange = self.memory.borrow_mut().peer_table.exchange_with(successor);
         self.changed.notify_waiters();
 
-        let deadline_ns = self.host.local_ns() + self.layout.takeover_after.as_nanos() as u64;
+        let deadline = self.host.local_time() + self.layout.takeover_after;
         loop {
             let changed = self.changed.notified();
-            if self.claim(shard) != claim || self.host.local_ns() >= deadline_ns {
+            if self.claim(shard) != claim || self.host.local_time() >= deadline {
                 break;
             }
 

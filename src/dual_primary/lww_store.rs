@@ -6,15 +6,17 @@ use crate::kv::ApplyResult;
 use crate::kv::ClientSession;
 use schism_core::kv::{Command, Key, RequestId, Value};
 use schism_core::trace::HostId;
+use schism_core::trace::time::WallTime;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The version of a write, which is a hybrid timestamp assigned by the serving node. Each new version is greater than
 /// any version that the node has seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Version {
-    /// The wall-clock time in nanoseconds, raised if necessary to exceed the highest timestamp that the node has seen.
-    pub timestamp: u64,
+    /// The wall-clock time, raised if necessary to exceed the highest timestamp that the node has seen.
+    pub timestamp: WallTime,
     /// The serving node, used to break ties.
     pub node: HostId,
 }
@@ -43,7 +45,7 @@ pub(crate) struct Replica {
     records: BTreeMap<Key, VersionedValue>,
     sessions: BTreeMap<u64, ClientSession>,
     /// The highest timestamp seen.
-    clock: u64,
+    clock: WallTime,
 }
 
 impl Replica {
@@ -59,9 +61,9 @@ impl Replica {
             .collect()
     }
 
-    /// Applies a write command exactly once, at `now_ns` on `node`. Returns the result and the update to replicate, if
+    /// Applies a write command exactly once, at `now` on `node`. Returns the result and the update to replicate, if
     /// any.
-    pub(crate) fn apply(&mut self, command: &Command, now_ns: u64, node: HostId) -> (ApplyResult, Option<Update>) {
+    pub(crate) fn apply(&mut self, command: &Command, now: WallTime, node: HostId) -> (ApplyResult, Option<Update>) {
         let request_id = command.request_id;
         match self.sessions.get(&request_id.session) {
             Some(session) if session.last == request_id.sequence => {
@@ -75,7 +77,7 @@ impl Replica {
         let (outcome, written) = command.op.evaluate(self.get(key));
         let write = match written {
             Some(value) => {
-                let version = self.next_version(now_ns, node);
+                let version = self.next_version(now, node);
                 Some((
                     key,
                     VersionedValue {
@@ -101,9 +103,9 @@ impl Replica {
     }
 
     /// Returns a version that is greater than any that this replica has seen.
-    fn next_version(&self, now_ns: u64, node: HostId) -> Version {
+    fn next_version(&self, now: WallTime, node: HostId) -> Version {
         Version {
-            timestamp: now_ns.max(self.clock + 1),
+            timestamp: now.max(self.clock + Duration::from_nanos(1)),
             node,
         }
     }
@@ -184,7 +186,11 @@ mod tests {
                         value: n * 10 + u64::from(node),
                     },
                 };
-                let (_, update) = replica.apply(&command(u64::from(node), n, op), n * 7, HostId(node));
+                let (_, update) = replica.apply(
+                    &command(u64::from(node), n, op),
+                    WallTime::from_nanos(n * 7),
+                    HostId(node),
+                );
                 updates.push(update.unwrap());
             }
         }
@@ -223,9 +229,17 @@ mod tests {
         let mut ahead = Replica::default();
         let mut behind = Replica::default();
 
-        let (_, early) = ahead.apply(&command(1, 1, Op::Put { key, value: 1 }), 1_000, HostId(1));
+        let (_, early) = ahead.apply(
+            &command(1, 1, Op::Put { key, value: 1 }),
+            WallTime::from_nanos(1_000),
+            HostId(1),
+        );
         behind.merge(&early.unwrap());
-        let (_, late) = behind.apply(&command(2, 1, Op::Put { key, value: 2 }), 10, HostId(2));
+        let (_, late) = behind.apply(
+            &command(2, 1, Op::Put { key, value: 2 }),
+            WallTime::from_nanos(10),
+            HostId(2),
+        );
         ahead.merge(&late.unwrap());
 
         assert_eq!(
@@ -250,17 +264,20 @@ mod tests {
             },
         );
 
-        let (applied, update) = first.apply(&cas, 1, HostId(1));
+        let (applied, update) = first.apply(&cas, WallTime::from_nanos(1), HostId(1));
         assert_eq!(applied, ApplyResult::Fresh(Response::Swapped));
 
         second.merge(&update.unwrap());
         assert_eq!(
-            second.apply(&cas, 2, HostId(2)),
+            second.apply(&cas, WallTime::from_nanos(2), HostId(2)),
             (ApplyResult::Repeated(Response::Swapped), None)
         );
 
         let older = command(1, 0, Op::Put { key, value: 9 });
-        assert_eq!(second.apply(&older, 3, HostId(2)).0, ApplyResult::Stale);
+        assert_eq!(
+            second.apply(&older, WallTime::from_nanos(3), HostId(2)).0,
+            ApplyResult::Stale
+        );
     }
 
     #[test]
@@ -278,13 +295,17 @@ mod tests {
         );
 
         assert_eq!(
-            replica.apply(&cas, 1, HostId(1)).0,
+            replica.apply(&cas, WallTime::from_nanos(1), HostId(1)).0,
             ApplyResult::Fresh(Response::Mismatch { found: None })
         );
 
-        replica.apply(&command(2, 1, Op::Put { key, value: 7 }), 2, HostId(1));
+        replica.apply(
+            &command(2, 1, Op::Put { key, value: 7 }),
+            WallTime::from_nanos(2),
+            HostId(1),
+        );
         assert_eq!(
-            replica.apply(&cas, 3, HostId(1)).0,
+            replica.apply(&cas, WallTime::from_nanos(3), HostId(1)).0,
             ApplyResult::Repeated(Response::Mismatch { found: None })
         );
         assert_eq!(replica.get(key), Some(7));

@@ -7,6 +7,7 @@ use super::shard_layout::{Claim, ShardLayout};
 use schism_core::host::{Host, lock};
 use schism_core::network::rpc_transport::{RpcError, RpcRequest};
 use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::time::LocalTime;
 use schism_core::trace::{HostId, MessageKind};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -47,9 +48,9 @@ pub(super) struct VolatileState {
     pub peer_table: PeerTable,
     /// Whether the node has caught up since it started or was last paused.
     pub joined: bool,
-    pub joining_since_ns: u64,
+    pub joining_since: LocalTime,
     /// The time of the last heartbeat round. A long gap means that the process was paused and its view is stale.
-    pub last_heartbeat_ns: u64,
+    pub last_heartbeat: LocalTime,
     /// For each shard, the number of the full-state exchange that this node must complete with its same-site peers
     /// before serving the shard.
     pub barrier: Vec<u64>,
@@ -72,14 +73,13 @@ pub(super) struct Node {
 impl Node {
     /// Runs the node until it crashes.
     pub(crate) async fn run(host: Host, layout: Arc<ShardLayout>, disk: Arc<Mutex<PersistentState>>) {
-        let now_ns = host.local_ns();
-        let failure_timeout_ns = layout.takeover_after.as_nanos() as u64;
+        let now = host.local_time();
         let shards = layout.shards().count();
         let memory = VolatileState {
-            peer_table: PeerTable::new(layout.peers(host.id()), failure_timeout_ns, now_ns),
+            peer_table: PeerTable::new(layout.peers(host.id()), layout.takeover_after, now),
             joined: false,
-            joining_since_ns: now_ns,
-            last_heartbeat_ns: now_ns,
+            joining_since: now,
+            last_heartbeat: now,
             barrier: vec![0; shards],
             handing_back: BTreeSet::new(),
             serving: vec![None; shards],
@@ -140,14 +140,14 @@ impl Node {
 
     /// Rejoins the cluster if the process was paused, because the node may have missed a takeover.
     fn detect_pause(&self) {
-        let now_ns = self.host.local_ns();
+        let now = self.host.local_time();
         let mut memory = self.memory.borrow_mut();
-        if now_ns - memory.last_heartbeat_ns > self.max_pause().as_nanos() as u64 {
-            memory.peer_table.reset(now_ns);
+        if now - memory.last_heartbeat > self.max_pause() {
+            memory.peer_table.reset(now);
             memory.joined = false;
-            memory.joining_since_ns = now_ns;
+            memory.joining_since = now;
         }
-        memory.last_heartbeat_ns = now_ns;
+        memory.last_heartbeat = now;
     }
 
     async fn send_heartbeat(self: Rc<Self>, peer: HostId) {
@@ -174,8 +174,8 @@ impl Node {
 
     /// Records that `peer` has just responded.
     pub(crate) fn on_response(&self, peer: HostId) {
-        let now_ns = self.host.local_ns();
-        self.memory.borrow_mut().peer_table.on_response(peer, now_ns);
+        let now = self.host.local_time();
+        self.memory.borrow_mut().peer_table.on_response(peer, now);
     }
 
     /// Returns the heartbeat to send to `peer`.
@@ -199,7 +199,7 @@ impl Node {
         self.memory
             .borrow_mut()
             .peer_table
-            .on_message(from, self.host.local_ns());
+            .on_message(from, self.host.local_time());
 
         match incoming.kind {
             MessageKind::Request => {

@@ -2,15 +2,17 @@
 
 use super::lww_store::Update;
 use schism_core::trace::HostId;
+use schism_core::trace::time::LocalTime;
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 /// A node's view of one peer.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PeerState {
     /// The time at which the last message from the peer arrived.
-    pub last_message_ns: u64,
+    pub last_message: LocalTime,
     /// The time of the peer's last response to this node, which proves connectivity in both directions.
-    pub last_response_ns: u64,
+    pub last_response: LocalTime,
     /// Whether the peer reports that it has caught up and can hold shards.
     pub joined: bool,
     /// The number of the latest full state exchange requested for the peer.
@@ -34,7 +36,7 @@ impl PeerState {
 #[derive(Debug)]
 pub(crate) struct PeerTable {
     peers: BTreeMap<HostId, PeerState>,
-    failure_timeout_ns: u64,
+    failure_timeout: Duration,
     exchanges: u64,
     /// The updates that some peer has not yet acknowledged, oldest first. The first is at position `base`.
     journal: VecDeque<Update>,
@@ -43,24 +45,24 @@ pub(crate) struct PeerTable {
 
 impl PeerTable {
     /// Creates a table in which every peer is considered alive and needs a full exchange.
-    pub(crate) fn new(peers: impl Iterator<Item = HostId>, failure_timeout_ns: u64, now_ns: u64) -> PeerTable {
+    pub(crate) fn new(peers: impl Iterator<Item = HostId>, failure_timeout: Duration, now: LocalTime) -> PeerTable {
         let peers = peers.map(|peer| (peer, PeerState::default())).collect();
         let mut peer_table = PeerTable {
             peers,
-            failure_timeout_ns,
+            failure_timeout,
             exchanges: 0,
             journal: VecDeque::new(),
             base: 0,
         };
-        peer_table.reset(now_ns);
+        peer_table.reset(now);
         peer_table
     }
 
     /// Resets to the initial state, in which every peer is considered alive and needs a full exchange.
-    pub(crate) fn reset(&mut self, now_ns: u64) {
+    pub(crate) fn reset(&mut self, now: LocalTime) {
         for peer in self.peers.values_mut() {
-            peer.last_message_ns = now_ns;
-            peer.last_response_ns = now_ns;
+            peer.last_message = now;
+            peer.last_response = now;
         }
         self.exchange_with_all();
     }
@@ -75,24 +77,22 @@ impl PeerTable {
     }
 
     /// Records a message from `peer`. A peer that had been silent needs a full exchange.
-    pub(crate) fn on_message(&mut self, peer: HostId, now_ns: u64) {
-        let failure_timeout_ns = self.failure_timeout_ns;
+    pub(crate) fn on_message(&mut self, peer: HostId, now: LocalTime) {
         let Some(state) = self.peers.get_mut(&peer) else { return };
-        let was_silent = now_ns.saturating_sub(state.last_message_ns) >= failure_timeout_ns;
-        state.last_message_ns = now_ns;
+        let was_silent = now - state.last_message >= self.failure_timeout;
+        state.last_message = now;
         if was_silent {
             self.exchange_with(peer);
         }
     }
 
     /// Records a response from `peer`.
-    pub(crate) fn on_response(&mut self, peer: HostId, now_ns: u64) {
-        self.on_message(peer, now_ns);
+    pub(crate) fn on_response(&mut self, peer: HostId, now: LocalTime) {
+        self.on_message(peer, now);
 
-        let failure_timeout_ns = self.failure_timeout_ns;
         let Some(state) = self.peers.get_mut(&peer) else { return };
-        let was_silent = now_ns.saturating_sub(state.last_response_ns) >= failure_timeout_ns;
-        state.last_response_ns = now_ns;
+        let was_silent = now - state.last_response >= self.failure_timeout;
+        state.last_response = now;
         if was_silent {
             self.exchange_with(peer);
         }
@@ -106,17 +106,17 @@ impl PeerTable {
     }
 
     /// Returns `true` if a message from `peer` arrived within the failure timeout.
-    pub(crate) fn is_alive(&self, peer: HostId, now_ns: u64) -> bool {
+    pub(crate) fn is_alive(&self, peer: HostId, now: LocalTime) -> bool {
         self.peers
             .get(&peer)
-            .is_some_and(|peer| now_ns.saturating_sub(peer.last_message_ns) < self.failure_timeout_ns)
+            .is_some_and(|peer| now - peer.last_message < self.failure_timeout)
     }
 
     /// Returns `true` if `peer` responded within the failure timeout.
-    pub(crate) fn is_responsive(&self, peer: HostId, now_ns: u64) -> bool {
+    pub(crate) fn is_responsive(&self, peer: HostId, now: LocalTime) -> bool {
         self.peers
             .get(&peer)
-            .is_some_and(|peer| now_ns.saturating_sub(peer.last_response_ns) < self.failure_timeout_ns)
+            .is_some_and(|peer| now - peer.last_response < self.failure_timeout)
     }
 
     /// Returns `true` if `peer` reports that it has caught up.
@@ -262,7 +262,7 @@ mod tests {
     }
 
     fn exchanged() -> PeerTable {
-        let mut peer_table = PeerTable::new([A, B].into_iter(), 100, 0);
+        let mut peer_table = PeerTable::new([A, B].into_iter(), Duration::from_millis(100), LocalTime::ZERO);
         for peer in [A, B] {
             assert!(peer_table.peer(peer).unwrap().needs_exchange());
             let number = peer_table.start_exchange(peer);
@@ -290,17 +290,17 @@ mod tests {
     #[test]
     fn returning_peer_needs_a_full_exchange() {
         let mut peer_table = exchanged();
-        peer_table.on_message(A, 99);
+        peer_table.on_message(A, LocalTime::from_millis(99));
         assert!(peer_table.all_exchanged());
-        assert!(peer_table.is_alive(A, 198));
-        assert!(!peer_table.is_alive(A, 199));
+        assert!(peer_table.is_alive(A, LocalTime::from_millis(198)));
+        assert!(!peer_table.is_alive(A, LocalTime::from_millis(199)));
 
-        peer_table.on_message(A, 199);
+        peer_table.on_message(A, LocalTime::from_millis(199));
         assert!(peer_table.peer(A).unwrap().needs_exchange());
         assert!(!peer_table.peer(B).unwrap().needs_exchange());
 
-        peer_table.on_message(B, 99);
-        peer_table.on_response(B, 100);
+        peer_table.on_message(B, LocalTime::from_millis(99));
+        peer_table.on_response(B, LocalTime::from_millis(100));
         assert!(
             peer_table.peer(B).unwrap().needs_exchange(),
             "a peer that sent messages but did not respond needs an exchange"

@@ -46,6 +46,7 @@ use schism_core::systems::{
     ReconfigureFuture, ReconfigureRequest, SystemCapabilities, SystemProperties, SystemUnderTest,
 };
 use schism_core::trace::HostId;
+use schism_core::trace::time::DurationExt;
 use state_machine::StateMachineOptions;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -101,7 +102,6 @@ impl RaftCluster {
 }
 
 fn openraft_config(deployment: &Deployment, snapshot_entries: u64) -> Config {
-    let millis = |span: Duration| span.as_millis() as u64;
     let heartbeat = deployment.heartbeat;
     let (election_min, election_max) = deployment.election_timeout;
     // A recent append replaces a heartbeat, as long as the two stay within an election timeout.
@@ -110,22 +110,22 @@ fn openraft_config(deployment: &Deployment, snapshot_entries: u64) -> Config {
     let defaults = Config::default();
     let config = Config {
         cluster_name: "schism".to_owned(),
-        heartbeat_interval: millis(heartbeat),
-        heartbeat_min_interval: Some(millis(heartbeat_min_interval)),
-        election_timeout_min: millis(election_min),
-        election_timeout_max: millis(election_max),
+        heartbeat_interval: heartbeat.whole_millis(),
+        heartbeat_min_interval: Some(heartbeat_min_interval.whole_millis()),
+        election_timeout_min: election_min.whole_millis(),
+        election_timeout_max: election_max.whole_millis(),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries),
         max_in_snapshot_log_to_keep: deployment.retained_entries.unwrap_or(LOGS_KEPT_AFTER_SNAPSHOT),
         max_payload_entries: deployment.entries_per_message.unwrap_or(defaults.max_payload_entries),
         // A snapshot is sent again at this interval, but may take much longer to arrive.
-        install_snapshot_timeout: millis(election_min),
+        install_snapshot_timeout: election_min.whole_millis(),
         // A node that cannot win an election does not depose the leader (Raft dissertation, section 9.6).
         enable_pre_vote: deployment.pre_vote.or(Some(true)),
         // By default, a restarted leader skips the pre-vote, and so can depose its successor.
         enable_leader_restore: Some(false),
         // A leader without a quorum suspends its heartbeats, so that its remaining followers can vote for another
         // node. This is the shortest interval that openraft accepts.
-        quorum_loss_probe_interval: Some(2 * millis(election_max)),
+        quorum_loss_probe_interval: Some(2 * election_max.whole_millis()),
         // Retry an unreachable node at a constant rate. The transport already backs off between connections.
         backoff: Some(format!("{0}us ...{0}us", (heartbeat / 2).as_micros())),
         ..defaults

@@ -79,10 +79,10 @@ impl PeerClient {
         let timeout = lock(&self.append_timeout).unwrap_or(heartbeat);
         let timeout = timeout.clamp(heartbeat / 3, heartbeat * MAX_APPEND_HEARTBEATS);
 
-        let sent_ns = self.host.local_ns();
+        let sent_at = self.host.local_time();
         let reply = self.send(MessageKind::AppendEntries, &request, timeout).await;
         if matches!(reply, Ok(_) | Err(RpcError::Deadline)) {
-            let elapsed = Duration::from_nanos(self.host.local_ns() - sent_ns);
+            let elapsed = self.host.local_time() - sent_at;
             *lock(&self.append_timeout) = Some(2 * elapsed);
         }
 

@@ -9,6 +9,7 @@ use openraft::rt::{AsyncRuntime, Instant, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 use rand::{Rng, TryRng};
 use schism_core::host::{Host, current_host};
+use schism_core::trace::time::LocalTime;
 use std::convert::Infallible;
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
@@ -107,19 +108,20 @@ impl fmt::Display for Elapsed {
 
 /// An instant on the current host's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct HostInstant(Duration);
+pub struct HostInstant(LocalTime);
 
 impl Instant for HostInstant {
     fn now() -> HostInstant {
-        HostInstant(Duration::from_nanos(current_host().local_ns()))
+        HostInstant(current_host().local_time())
     }
 
     fn checked_add(&self, duration: Duration) -> Option<HostInstant> {
-        self.0.checked_add(duration).map(HostInstant)
+        let sum = self.0 + duration;
+        (sum < LocalTime::NEVER).then_some(HostInstant(sum))
     }
 
     fn checked_sub(&self, duration: Duration) -> Option<HostInstant> {
-        self.0.checked_sub(duration).map(HostInstant)
+        (duration <= self.0.since_start()).then_some(*self - duration)
     }
 }
 
@@ -127,7 +129,7 @@ impl Add<Duration> for HostInstant {
     type Output = HostInstant;
 
     fn add(self, duration: Duration) -> HostInstant {
-        HostInstant(self.0.saturating_add(duration))
+        HostInstant(self.0 + duration)
     }
 }
 
@@ -135,7 +137,7 @@ impl Sub<Duration> for HostInstant {
     type Output = HostInstant;
 
     fn sub(self, duration: Duration) -> HostInstant {
-        HostInstant(self.0.saturating_sub(duration))
+        HostInstant(self.0 - duration)
     }
 }
 
@@ -143,7 +145,7 @@ impl Sub for HostInstant {
     type Output = Duration;
 
     fn sub(self, earlier: HostInstant) -> Duration {
-        self.0.saturating_sub(earlier.0)
+        self.0 - earlier.0
     }
 }
 

@@ -17,11 +17,13 @@ use schism_core::host::{Host, lock};
 use schism_core::rng;
 use schism_core::systems::row_database::Database;
 use schism_core::systems::wire_codec::encode;
+use schism_core::trace::time::TrueTime;
 use schism_core::trace::{EventKind, HostId};
 use std::sync::Mutex;
+use std::time::Duration;
 
 /// The interval between probes of a disk that only receives new entries.
-const ROUTINE_PROBE_INTERVAL_NS: u64 = 1_000_000_000;
+const ROUTINE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of probes at the start of each process or journal that use a disk copy. The first runs before any
 /// write, and the others check the first few writes.
@@ -34,7 +36,7 @@ struct ProbeState {
     /// The number of probes of that generation so far.
     probes: u32,
     /// The time of the last probe.
-    probed_at_ns: u64,
+    probed_at: TrueTime,
     /// Whether the previous commit changed only the end of the log.
     was_routine: bool,
     /// The disk's operation count, if it had no unsynced data.
@@ -66,13 +68,13 @@ impl ProbeState {
         let operations = host.disk_operations_if_synced();
         let previous_operations = std::mem::replace(&mut self.synced_operations, operations);
 
-        let now_ns = host.now_ns();
-        let was_probed_recently = now_ns - self.probed_at_ns < ROUTINE_PROBE_INTERVAL_NS;
+        let now = host.now();
+        let was_probed_recently = now - self.probed_at < ROUTINE_PROBE_INTERVAL;
         if is_routine && was_routine && was_probed_recently {
             return None;
         }
 
-        self.probed_at_ns = now_ns;
+        self.probed_at = now;
         self.probes += 1;
         if self.probes <= INITIAL_COPY_PROBES {
             return Some(ProbeSource::DiskCopy);
@@ -106,7 +108,7 @@ pub fn durability_probe<E: EngineTypes>(
     let state = Mutex::new(ProbeState {
         generation: None,
         probes: 0,
-        probed_at_ns: 0,
+        probed_at: TrueTime::ZERO,
         was_routine: true,
         synced_operations: None,
     });

@@ -4,6 +4,7 @@ use crate::disk_storage::simulate_single_node;
 use crate::{run_expecting, scenario_with};
 use schism_core::host::Host;
 use schism_core::run::Verdict;
+use schism_core::trace::time::{ScenarioTime, TrueTime};
 use schism_core::trace::{EventKind, HostId, MessageKind, Role};
 use schism_kv::RAFT;
 use std::sync::mpsc;
@@ -12,14 +13,14 @@ use std::time::Duration;
 /// A clock that runs at half its rate from 1 s to 3 s.
 const SLOW_CLOCK: &str = r#"{ fault = "clock", target = "n1", drift_ppm = -500000, at_ms = 1000, for_ms = 2000 }"#;
 
-/// Runs `task` on a node under `faults`. Returns the true time at which it ends, in tenths of a second.
-fn end_time(faults: &str, task: impl AsyncFn(&Host) + Copy + 'static) -> u64 {
+/// Runs `task` on a node under `faults`. Returns the true time at which it ends, rounded down to 100 ms.
+fn end_time(faults: &str, task: impl AsyncFn(&Host) + Copy + 'static) -> TrueTime {
     let (sender, receiver) = mpsc::channel();
     simulate_single_node(faults, 6000, 0, move |host| {
         let sender = sender.clone();
         Box::pin(async move {
             task(&host).await;
-            sender.send(host.now_ns() / 100_000_000).unwrap();
+            sender.send(host.now().round_down(Duration::from_millis(100))).unwrap();
             std::future::pending().await
         })
     });
@@ -30,11 +31,11 @@ fn end_time(faults: &str, task: impl AsyncFn(&Host) + Copy + 'static) -> u64 {
 fn timer_follows_each_change_of_its_clock() {
     assert_eq!(
         end_time(SLOW_CLOCK, async |host| host.sleep(Duration::from_millis(1500)).await),
-        20
+        TrueTime::from_millis(2000)
     );
     assert_eq!(
         end_time(SLOW_CLOCK, async |host| host.sleep(Duration::from_millis(3000)).await),
-        40
+        TrueTime::from_millis(4000)
     );
 }
 
@@ -46,7 +47,7 @@ fn disk_does_not_depend_on_the_clock() {
         host.disk_operation(1).await.unwrap();
     };
 
-    assert_eq!(end_time(&faults, write_at_two_seconds), 25);
+    assert_eq!(end_time(&faults, write_at_two_seconds), TrueTime::from_millis(2500));
 }
 
 #[test]
@@ -61,7 +62,7 @@ fn rpc_times_out_by_the_clock_of_the_caller() {
             .unwrap_err();
     };
 
-    assert_eq!(end_time(&faults, call_at_two_seconds), 22);
+    assert_eq!(end_time(&faults, call_at_two_seconds), TrueTime::from_millis(2200));
 }
 
 #[test]
@@ -78,5 +79,6 @@ fn failover_is_not_delayed_by_a_drift_that_has_ended() {
         .iter()
         .rfind(|event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }))
         .unwrap();
-    assert!((2_500_000_000..4_000_000_000).contains(&elected.t_ns), "{elected:?}");
+    let failover = ScenarioTime::from_millis(2500)..ScenarioTime::from_secs(4);
+    assert!(failover.contains(&elected.time), "{elected:?}");
 }

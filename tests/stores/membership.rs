@@ -3,6 +3,7 @@
 use crate::{run_expecting, scenario_with};
 use schism_core::check::leader_tenures::tenures;
 use schism_core::run::{CompletedRun, LivenessResult, Verdict};
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{Event, EventKind, HostId};
 use schism_kv::RAFT;
 
@@ -27,7 +28,7 @@ fn voter_with_a_new_disk_is_added_again_and_counts_towards_a_majority() {
         .operations
         .iter()
         .filter(|operation| operation.is_acknowledged_write());
-    assert!(writes.any(|write| write.start_ns > 4_000_000_000));
+    assert!(writes.any(|write| write.start > ScenarioTime::from_secs(4)));
 }
 
 /// n1 was once the only voter. It is isolated while that configuration is the latest one on its new disk.
@@ -43,7 +44,7 @@ fn node_with_a_new_disk_does_not_elect_itself_while_it_replays_the_log() {
     scenario.settings.entries_per_message = Some(1);
     let run = run_expecting(Verdict::Pass, &scenario, RAFT);
 
-    let while_isolated = events_of(&run, 1).take_while(|event| event.t_ns < 5_000_000_000);
+    let while_isolated = events_of(&run, 1).take_while(|event| event.time < ScenarioTime::from_secs(5));
     let voters = while_isolated.filter_map(|event| match event.kind {
         EventKind::EffectiveMembers { voters, .. } => Some(voters.to_string()),
         _ => None,
@@ -64,7 +65,8 @@ fn learner_receives_the_log_but_never_campaigns() {
     let run = passing_run(3, faults);
 
     assert!(
-        events_of(&run, 3).any(|event| event.t_ns > 5_000_000_000 && matches!(event.kind, EventKind::Append { .. }))
+        events_of(&run, 3)
+            .any(|event| event.time > ScenarioTime::from_secs(5) && matches!(event.kind, EventKind::Append { .. }))
     );
     assert!(!events_of(&run, 3).any(|event| matches!(
         event.kind,

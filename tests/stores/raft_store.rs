@@ -10,6 +10,7 @@ use schism_core::host::{current_host, lock};
 use schism_core::kv::{Command, Key, Op, RequestId, Response, Value};
 use schism_core::run::{CompletedRun, System, Verdict};
 use schism_core::systems::client_protocol::ClientReply;
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{Event, EventKind, HostId, MessageKind, Role};
 use schism_kv::kv::ApplyResult;
 use schism_kv::raft::log_store::LogStore;
@@ -21,6 +22,7 @@ use schism_kv::storage::write_queue::WriteQueue;
 use schism_kv::{RAFT, RAFT_MEMORY};
 use std::io;
 use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
 /// Builds an empty store for each test of openraft's suites.
 struct EmptyStore(StorageMedium);
@@ -118,7 +120,7 @@ fn run_under(system: System, fault: &str) -> CompletedRun {
 /// Returns the events of [`run_under`] from the fault onwards.
 fn events_under(system: System, fault: &str) -> Vec<Event> {
     let mut events = run_under(system, fault).trace.events;
-    events.retain(|event| event.t_ns >= 2_000_000_000);
+    events.retain(|event| event.time >= ScenarioTime::from_secs(2));
     events
 }
 
@@ -160,26 +162,26 @@ fn request_for_a_vote_is_repeated_before_the_next_election_timeout() {
         )
     };
 
-    let sent_ns: Vec<u64> = events.iter().filter(is_request).map(|event| event.t_ns).collect();
-    assert!(sent_ns[1] - sent_ns[0] < 100_000_000, "{sent_ns:?}");
+    let sent_at: Vec<ScenarioTime> = events.iter().filter(is_request).map(|event| event.time).collect();
+    assert!(sent_at[1] - sent_at[0] < Duration::from_millis(100), "{sent_at:?}");
 }
 
 #[test]
 fn follower_does_not_redirect_clients_to_a_silent_leader() {
     let run = run_under(RAFT, r#"for_ms = 3000, fault = "crash", target = "n1""#);
-    let redirects_to_n1 = |after_ns| {
+    let redirects_to_n1 = |after| {
         let replies = run
             .attempts
             .iter()
             .filter(|attempt| attempt.node != HostId(1))
             .filter_map(|attempt| attempt.reply);
         replies
-            .filter(|(reply, ns)| *ns > after_ns && *reply == ClientReply::Refused { hint: Some(HostId(1)) })
+            .filter(|(reply, at)| *at > after && *reply == ClientReply::Refused { hint: Some(HostId(1)) })
             .count()
     };
 
-    assert!(redirects_to_n1(2_000_000_000) > 0);
-    assert_eq!(redirects_to_n1(2_650_000_000), 0);
+    assert!(redirects_to_n1(ScenarioTime::from_secs(2)) > 0);
+    assert_eq!(redirects_to_n1(ScenarioTime::from_millis(2650)), 0);
 }
 
 #[test]
@@ -204,7 +206,7 @@ fn removed_leader_transfers_leadership_before_any_timer_expires() {
     let events = events_under(RAFT, r#"for_ms = 3000, fault = "membership", voters = ["n2", "n3"]"#);
     let elected = first_leader(&events);
     assert_ne!(elected.host, HostId(1));
-    assert!(elected.t_ns < 2_600_000_000, "{elected:?}");
+    assert!(elected.time < ScenarioTime::from_millis(2600), "{elected:?}");
 }
 
 #[test]
@@ -228,7 +230,7 @@ fn restarted_leader_does_not_resume_its_term() {
         .iter()
         .find(|event| matches!(event.kind, EventKind::Acknowledge { .. }))
         .unwrap();
-    assert!(first.t_ns > first_leader(&events).t_ns, "{first:?}");
+    assert!(first.time > first_leader(&events).time, "{first:?}");
 }
 
 #[test]
@@ -256,15 +258,15 @@ fn entry_is_recorded_as_durable_only_when_it_is_flushed() {
     );
     let appends = |node| {
         events.iter().filter_map(move |event| match event.kind {
-            EventKind::Append { at, .. } if event.host == HostId(node) => Some((at, event.t_ns)),
+            EventKind::Append { at, .. } if event.host == HostId(node) => Some((at, event.time)),
             _ => None,
         })
     };
 
-    let (entry, at_follower_ns) = appends(2).nth(5).unwrap();
-    let (_, at_leader_ns) = appends(1).find(|(at, _)| *at == entry).unwrap();
+    let (entry, at_follower) = appends(2).nth(5).unwrap();
+    let (_, at_leader) = appends(1).find(|(at, _)| *at == entry).unwrap();
     assert!(
-        at_leader_ns > at_follower_ns + 150_000_000,
+        at_leader > at_follower + Duration::from_millis(150),
         "the leader should replicate while it writes"
     );
 }
@@ -280,13 +282,13 @@ fn snapshot_that_takes_longer_than_an_election_timeout_is_acknowledged() {
     scenario.settings.retained_entries = Some(0);
     let events = run_expecting(Verdict::Pass, &scenario, RAFT).trace.events;
 
-    let first_delivery_ms = |wanted| {
+    let first_delivery = |wanted| {
         let is_wanted = |event: &&Event| matches!(event.kind, EventKind::Deliver { class, .. } if class == wanted);
-        events.iter().find(is_wanted).unwrap().t_ns / 1_000_000
+        events.iter().find(is_wanted).unwrap().time
     };
-    let duration_ms =
-        first_delivery_ms(MessageKind::InstallSnapshotReply) - first_delivery_ms(MessageKind::InstallSnapshot);
-    assert!((1000..2500).contains(&duration_ms), "{duration_ms}");
+    let duration = first_delivery(MessageKind::InstallSnapshotReply) - first_delivery(MessageKind::InstallSnapshot);
+    let expected = Duration::from_millis(1000)..Duration::from_millis(2500);
+    assert!(expected.contains(&duration), "{duration:?}");
 }
 
 #[test]

@@ -8,6 +8,7 @@
 //! input, in the JSON lines format of `schism check`, and prints its verdict and its fastest time in seconds, such as
 //! `true 0.25`.
 
+use schism_check::ScenarioTime;
 use schism_check::history::ColumnarHistory;
 use schism_check::history::columnar::{CompletionType, OperationRow, RegisterCall};
 use schism_check::linearizability::history_generator::{self, GeneratorConfig, OperationMix};
@@ -91,7 +92,7 @@ enum Phase {
 
 /// The start or the end of an operation.
 struct Event {
-    at_ns: u64,
+    at: ScenarioTime,
     phase: Phase,
     row: OperationRow,
 }
@@ -283,19 +284,19 @@ fn events_by_key(columns: &ColumnarHistory) -> BTreeMap<u32, Vec<Event>> {
     for row in columns.rows().filter(|row| row.completion == CompletionType::Ok) {
         let events = keys.entry(row.key).or_default();
         events.push(Event {
-            at_ns: row.start_ns,
+            at: row.start,
             phase: Phase::Invocation,
             row,
         });
         events.push(Event {
-            at_ns: row.end_ns,
+            at: row.end,
             phase: Phase::Completion,
             row,
         });
     }
 
     for events in keys.values_mut() {
-        events.sort_by_key(|event| (event.at_ns, event.phase, event.row.id));
+        events.sort_by_key(|event| (event.at, event.phase, event.row.id));
     }
     keys
 }

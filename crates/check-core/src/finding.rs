@@ -4,15 +4,17 @@
 //! tests, so the types share a trait instead of an enum.
 
 use schism_trace::kv::Op;
+use schism_trace::time::{DurationExt, ScenarioTime};
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The facts of one violation. `Display` explains them in one sentence, which the output of a program may follow.
 ///
-/// The digest of a run includes that text.
+/// The digest of a run does not include that text, so the wording can change.
 pub trait Finding: Any + fmt::Display + Send + Sync {
     /// Returns the kind of violation, in words that do not depend on the run. Empty if the check has only one kind.
     fn symptom(&self) -> String {
@@ -107,13 +109,19 @@ impl From<AnyFinding> for FindingText {
     }
 }
 
-/// A time or duration in simulated nanoseconds that is displayed in seconds, for example as `1.250 s`.
+/// A [`ScenarioTime`] or a [`Duration`] that is displayed in seconds, for example as `1.250 s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Seconds(pub u64);
+pub struct Seconds<T = ScenarioTime>(pub T);
 
-impl fmt::Display for Seconds {
+impl fmt::Display for Seconds<ScenarioTime> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.3} s", self.0 as f64 / 1e9)
+        Seconds(self.0.since_start()).fmt(f)
+    }
+}
+
+impl fmt::Display for Seconds<Duration> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:.3} s", self.0.decimal_secs())
     }
 }
 
@@ -153,10 +161,10 @@ mod tests {
 
     #[test]
     fn certificate_is_serialized_as_text_and_stays_equal() {
-        let finding = Stall(Seconds(1_250_000_000));
+        let finding = Stall(Seconds(ScenarioTime::from_millis(1250)));
         let certificate = Certificate {
             finding: finding.into(),
-            at_ns: Some(7),
+            at: Some(ScenarioTime::from_nanos(7)),
             ..Certificate::default()
         };
         assert!(certificate.finding.is::<Stall>());

@@ -7,16 +7,18 @@
 
 use super::{Certificate, CheckName, Finding, Seconds, Violation, members_at};
 use crate::history::History;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Parameters of the catch-up check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CatchUpParams {
-    /// The time by which the last fault had ended and all nodes were up, in nanoseconds.
-    pub last_fault_end_ns: u64,
-    /// The time allowed for a member to catch up, in nanoseconds: ten times the maximum election timeout.
-    pub limit_ns: u64,
+    /// The time by which the last fault had ended and all nodes were up.
+    pub last_fault_end: ScenarioTime,
+    /// The time allowed for a member to catch up: ten times the maximum election timeout.
+    pub limit: Duration,
     /// Whether the property is required, which is the case if every fault ends.
     pub required: bool,
     /// The nodes that rightly refuse to run.
@@ -31,25 +33,25 @@ pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option
         return None;
     }
 
-    let from_ns = first_idle_period(history, trace, params)?;
-    let until_ns = from_ns + params.limit_ns;
-    let committed = ReplicationProgress::at(trace, from_ns).committed?;
-    let ReplicationProgress { applied, .. } = ReplicationProgress::at(trace, until_ns);
+    let from = first_idle_period(history, trace, params)?;
+    let until = from + params.limit;
+    let committed = ReplicationProgress::at(trace, from).committed?;
+    let ReplicationProgress { applied, .. } = ReplicationProgress::at(trace, until);
 
-    let mut members = members_at(trace, until_ns).filter(|node| !params.excused.contains(*node));
+    let mut members = members_at(trace, until).filter(|node| !params.excused.contains(*node));
     let node = members.find(|node| applied.get(node).is_none_or(|at| *at < committed))?;
 
     let finding = LaggingMember {
         node,
         applied: applied.get(&node).copied(),
-        until: Seconds(until_ns),
+        until: Seconds(until),
         committed,
-        since: Seconds(from_ns),
+        since: Seconds(from),
     };
     let certificate = Certificate {
         finding: finding.into(),
         nodes: vec![node],
-        at_ns: Some(until_ns),
+        at: Some(until),
         ..Certificate::default()
     };
     Some(Violation {
@@ -58,24 +60,24 @@ pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option
     })
 }
 
-/// Returns the start of the first idle period that lasts at least `limit_ns`.
-pub fn first_idle_period(history: &History, trace: &Trace, params: &CatchUpParams) -> Option<u64> {
-    let mut operations: Vec<(u64, u64)> = history
+/// Returns the start of the first idle period that lasts at least `limit`.
+pub fn first_idle_period(history: &History, trace: &Trace, params: &CatchUpParams) -> Option<ScenarioTime> {
+    let mut operations: Vec<(ScenarioTime, ScenarioTime)> = history
         .operations
         .iter()
-        .map(|operation| (operation.start_ns, operation.end_ns))
+        .map(|operation| (operation.start, operation.end))
         .collect();
     operations.sort_unstable();
 
     // The end of the trace closes the last idle period.
-    let end = trace.events.last()?.t_ns;
-    let mut busy_until_ns = params.last_fault_end_ns;
-    for (start_ns, end_ns) in operations.into_iter().chain([(end, end)]) {
+    let trace_end = trace.events.last()?.time;
+    let mut busy_until = params.last_fault_end;
+    for (start, end) in operations.into_iter().chain([(trace_end, trace_end)]) {
         // An operation that never completes keeps the cluster busy forever.
-        if start_ns >= busy_until_ns.saturating_add(params.limit_ns) {
-            return Some(busy_until_ns);
+        if start >= busy_until + params.limit {
+            return Some(busy_until);
         }
-        busy_until_ns = busy_until_ns.max(end_ns);
+        busy_until = busy_until.max(end);
     }
     None
 }
@@ -90,9 +92,9 @@ struct ReplicationProgress {
 }
 
 impl ReplicationProgress {
-    fn at(trace: &Trace, instant_ns: u64) -> ReplicationProgress {
+    fn at(trace: &Trace, instant: ScenarioTime) -> ReplicationProgress {
         let mut progress = ReplicationProgress::default();
-        for event in trace.events.iter().take_while(|event| event.t_ns <= instant_ns) {
+        for event in trace.events.iter().take_while(|event| event.time <= instant) {
             match event.kind {
                 EventKind::Commit { upto } => progress.committed = progress.committed.max(Some(upto.index)),
                 EventKind::ApplyEntry { at, .. } => {
@@ -136,14 +138,14 @@ mod tests {
     use schism_trace::{HostSet, LogPosition};
 
     const PARAMS: CatchUpParams = CatchUpParams {
-        last_fault_end_ns: 100,
-        limit_ns: 50,
+        last_fault_end: ScenarioTime::from_nanos(100),
+        limit: Duration::from_nanos(50),
         required: true,
         excused: HostSet::EMPTY,
     };
 
-    /// The start time that marks an operation as never completing.
-    const NEVER_ENDS_NS: u64 = 101;
+    /// The start time, in nanoseconds, that marks an operation as never completing.
+    const NEVER_ENDS: u64 = 101;
 
     fn at(index: u64) -> LogPosition {
         LogPosition {
@@ -154,10 +156,10 @@ mod tests {
     }
 
     /// Checks three nodes. Entry 2 is committed at time 90 and applied by n1 and n2. Clients send requests at
-    /// `request_times_ns`.
+    /// `request_times`.
     fn certificate(
         extra_events: &[(u64, u16, EventKind)],
-        request_times_ns: &[u64],
+        request_times: &[u64],
         params: &CatchUpParams,
     ) -> Option<Certificate> {
         let mut steps = vec![
@@ -168,18 +170,19 @@ mod tests {
         ];
         steps.extend_from_slice(extra_events);
         steps.push((400, 1, EventKind::Final { state: 1 }));
-        steps.sort_by_key(|(t_ns, ..)| *t_ns);
+        steps.sort_by_key(|(time, ..)| *time);
         let trace = crate::test_trace(3, steps);
 
-        let operation = |&start_ns: &u64| {
-            let end_ns = if start_ns == NEVER_ENDS_NS {
-                u64::MAX
+        let operation = |&nanos: &u64| {
+            let start = ScenarioTime::from_nanos(nanos);
+            let end = if nanos == NEVER_ENDS {
+                ScenarioTime::NEVER
             } else {
-                start_ns + 5
+                start + Duration::from_nanos(5)
             };
-            Operation::new(0, Op::Get { key: Key(1) }, start_ns..end_ns, OperationStatus::Info)
+            Operation::new(0, Op::Get { key: Key(1) }, start..end, OperationStatus::Info)
         };
-        let operations = request_times_ns.iter().map(operation).collect();
+        let operations = request_times.iter().map(operation).collect();
 
         check(&History { operations }, &trace, params).map(|violation| violation.certificate)
     }
@@ -187,10 +190,10 @@ mod tests {
     /// Returns the nodes that are behind.
     fn lagging_nodes(
         extra_events: &[(u64, u16, EventKind)],
-        request_times_ns: &[u64],
+        request_times: &[u64],
         params: &CatchUpParams,
     ) -> Option<Vec<HostId>> {
-        certificate(extra_events, request_times_ns, params).map(|certificate| certificate.nodes)
+        certificate(extra_events, request_times, params).map(|certificate| certificate.nodes)
     }
 
     fn apply(index: u64) -> EventKind {
@@ -223,14 +226,14 @@ mod tests {
             "a restart may lose applied state"
         );
 
-        let Certificate { finding, at_ns, .. } = certificate(&[], &[], &PARAMS).unwrap();
+        let Certificate { finding, at, .. } = certificate(&[], &[], &PARAMS).unwrap();
         let explanation = finding.to_string();
         assert!(
             explanation.starts_with("n3 did not catch up: it had applied index 1 at"),
             "{explanation}"
         );
         assert!(explanation.contains("although index 2"), "{explanation}");
-        assert_eq!(at_ns, Some(PARAMS.last_fault_end_ns + PARAMS.limit_ns));
+        assert_eq!(at, Some(PARAMS.last_fault_end + PARAMS.limit));
     }
 
     #[test]
@@ -257,7 +260,7 @@ mod tests {
         assert_eq!(lagging_nodes(&[], &[], &optional), None);
 
         assert_eq!(
-            lagging_nodes(&[], &[NEVER_ENDS_NS], &PARAMS),
+            lagging_nodes(&[], &[NEVER_ENDS], &PARAMS),
             None,
             "a pending operation may still take effect"
         );

@@ -4,6 +4,7 @@
 //! learns of another node's operation. The messages give a lower bound: a node cannot know of an operation until a
 //! chain of messages has reached that node.
 
+use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, MessageId, Trace};
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -28,12 +29,12 @@ impl<'a> HappenedBefore<'a> {
     }
 
     /// Returns `true` if a chain of messages leads from host `from` to host `to`. The chain must start at or after
-    /// `since_ns` and must end before the trace event with index `before`.
+    /// `since` and must end before the trace event with index `before`.
     ///
     /// Chains through clients are ignored, because a request carries only its own operation.
-    pub(crate) fn has_causal_path(&self, from: HostId, since_ns: u64, to: HostId, before: usize) -> bool {
+    pub(crate) fn has_causal_path(&self, from: HostId, since: ScenarioTime, to: HostId, before: usize) -> bool {
         let events = &self.trace.events;
-        let first = events.partition_point(|event| event.t_ns < since_ns);
+        let first = events.partition_point(|event| event.time < since);
         let window = events.get(first..before).unwrap_or_default();
 
         self.scanned_events.set(self.scanned_events.get() + window.len() as u64);
@@ -101,10 +102,11 @@ mod tests {
         )
     }
 
-    /// Returns `true` if a chain of messages sent at or after `since_ns` leads from n1 to n3. Host 4 is a client.
-    fn reaches(since_ns: u64, steps: &[(u16, EventKind)]) -> bool {
-        let trace = crate::test_trace(3, (0..).zip(steps).map(|(t_ns, &(host, kind))| (t_ns, host, kind)));
-        HappenedBefore::new(&trace).has_causal_path(HostId(1), since_ns, HostId(3), steps.len())
+    /// Returns `true` if a chain of messages sent at or after `first_step` leads from n1 to n3. Host 4 is a client.
+    fn reaches(first_step: u64, steps: &[(u16, EventKind)]) -> bool {
+        let since = ScenarioTime::from_nanos(first_step);
+        let trace = crate::test_trace(3, (0..).zip(steps).map(|(time, &(host, kind))| (time, host, kind)));
+        HappenedBefore::new(&trace).has_causal_path(HostId(1), since, HostId(3), steps.len())
     }
 
     #[test]
@@ -131,7 +133,7 @@ mod tests {
                 trace: &trace,
                 scanned_events: Cell::new(scanned_events),
             }
-            .has_causal_path(HostId(1), 0, HostId(3), 1)
+            .has_causal_path(HostId(1), ScenarioTime::ZERO, HostId(3), 1)
         };
 
         assert!(!reaches(MAX_SCANNED_EVENTS - 1));

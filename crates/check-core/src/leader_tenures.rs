@@ -6,8 +6,10 @@
 //! constitute split-brain, since a deposed leader legitimately does so for a while.
 
 use crate::history::{History, Operation};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, KeyScope, Role, Trace};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// An interval in which one node acted as leader of one scope in one term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,24 +20,24 @@ pub struct LeaderTenure {
     pub scope: KeyScope,
     /// The node's term or epoch.
     pub term: u64,
-    /// The start of the tenure, in nanoseconds.
-    pub from_ns: u64,
-    /// The end of the tenure in nanoseconds, or the end of the trace if the node was still leader.
-    pub until_ns: u64,
+    /// The start of the tenure.
+    pub from: ScenarioTime,
+    /// The end of the tenure, or the end of the trace if the node was still leader.
+    pub until: ScenarioTime,
 }
 
 /// Returns all leader tenures in a sorted trace, ordered by end time.
 pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
     let mut open: BTreeMap<(HostId, KeyScope), LeaderTenure> = BTreeMap::new();
     let mut tenures = Vec::new();
-    let end_ns = trace.events.last().map_or(0, |event| event.t_ns);
+    let end = trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
 
     for event in &trace.events {
         let node = event.host;
         match event.kind {
             EventKind::Role { role, scope, term } => {
                 if let Some(mut tenure) = open.remove(&(node, scope)) {
-                    tenure.until_ns = event.t_ns;
+                    tenure.until = event.time;
                     tenures.push(tenure);
                 }
 
@@ -44,15 +46,15 @@ pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
                         node,
                         scope,
                         term,
-                        from_ns: event.t_ns,
-                        until_ns: end_ns,
+                        from: event.time,
+                        until: end,
                     };
                     open.insert((node, scope), tenure);
                 }
             }
             EventKind::Crash => {
                 for (_, mut tenure) in open.extract_if(.., |_, tenure| tenure.node == node) {
-                    tenure.until_ns = event.t_ns;
+                    tenure.until = event.time;
                     tenures.push(tenure);
                 }
             }
@@ -67,10 +69,10 @@ pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
 /// An interval in which two or more nodes acted as leader for the same keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderOverlap {
-    /// The start of the overlap, in nanoseconds.
-    pub from_ns: u64,
-    /// The end of the overlap, in nanoseconds.
-    pub until_ns: u64,
+    /// The start of the overlap.
+    pub from: ScenarioTime,
+    /// The end of the overlap.
+    pub until: ScenarioTime,
     /// The nodes that acted as leader.
     pub nodes: HostSet,
 }
@@ -84,7 +86,7 @@ pub fn overlaps(trace: &Trace) -> Vec<LeaderOverlap> {
 /// The start or end of a tenure.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct TenureEdge {
-    t_ns: u64,
+    time: ScenarioTime,
     scope: KeyScope,
     node: HostId,
     /// 1 for a start, and -1 for an end.
@@ -95,35 +97,35 @@ struct TenureEdge {
 fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<LeaderOverlap> {
     let mut edges = Vec::new();
     for tenure in tenures {
-        let edge = |t_ns, change| TenureEdge {
-            t_ns,
+        let edge = |time, change| TenureEdge {
+            time,
             scope: tenure.scope,
             node: tenure.node,
             change,
         };
-        edges.push(edge(tenure.from_ns, 1));
-        edges.push(edge(tenure.until_ns, -1));
+        edges.push(edge(tenure.from, 1));
+        edges.push(edge(tenure.until, -1));
     }
     edges.sort();
 
     // Count the open tenures of each node, because a new term may open before or after the old one closes.
     let mut acting: BTreeMap<KeyScope, BTreeMap<HostId, i32>> = BTreeMap::new();
     let mut overlaps: Vec<LeaderOverlap> = Vec::new();
-    let mut last_ns = 0;
+    let mut previous_edge = ScenarioTime::ZERO;
     for edge in edges {
         let nodes = concurrent_leaders(&acting);
-        if !nodes.is_empty() && edge.t_ns > last_ns {
+        if !nodes.is_empty() && edge.time > previous_edge {
             match overlaps.last_mut() {
-                Some(last) if last.until_ns == last_ns && last.nodes == nodes => last.until_ns = edge.t_ns,
+                Some(last) if last.until == previous_edge && last.nodes == nodes => last.until = edge.time,
                 _ => overlaps.push(LeaderOverlap {
-                    from_ns: last_ns,
-                    until_ns: edge.t_ns,
+                    from: previous_edge,
+                    until: edge.time,
                     nodes,
                 }),
             }
         }
 
-        last_ns = edge.t_ns;
+        previous_edge = edge.time;
         *acting.entry(edge.scope).or_default().entry(edge.node).or_default() += edge.change;
     }
     overlaps
@@ -145,9 +147,9 @@ fn concurrent_leaders(acting: &BTreeMap<KeyScope, BTreeMap<HostId, i32>>) -> Hos
         .fold(HostSet::EMPTY, HostSet::union)
 }
 
-/// Returns the total duration of `overlaps`, in nanoseconds.
-pub fn total_duration_ns(overlaps: &[LeaderOverlap]) -> u64 {
-    overlaps.iter().map(|overlap| overlap.until_ns - overlap.from_ns).sum()
+/// Returns the total duration of `overlaps`.
+pub fn total_duration(overlaps: &[LeaderOverlap]) -> Duration {
+    overlaps.iter().map(|overlap| overlap.until - overlap.from).sum()
 }
 
 /// Counts the operations that each node acknowledged during the overlaps in which it took part.
@@ -165,26 +167,26 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
         .events
         .iter()
         .filter(|event| matches!(event.kind, EventKind::Acknowledge { .. }));
-    let mut acks: Vec<(HostId, u64)> = recorded.map(|event| (event.host, event.t_ns)).collect();
+    let mut acks: Vec<(HostId, ScenarioTime)> = recorded.map(|event| (event.host, event.time)).collect();
     if acks.is_empty() {
-        let response = |operation: &Operation| Some((operation.acknowledger()?.node, operation.end_ns));
+        let response = |operation: &Operation| Some((operation.acknowledger()?.node, operation.end));
         acks = history.operations.iter().filter_map(response).collect();
     }
 
-    for (node, t_ns) in acks {
-        if overlap_at(overlaps, node, t_ns).is_some() {
+    for (node, time) in acks {
+        if overlap_at(overlaps, node, time).is_some() {
             *acknowledged.entry(node).or_insert(0) += 1;
         }
     }
     acknowledged
 }
 
-/// Returns the total time during which two nodes both acknowledged writes as leaders for the same keys, in nanoseconds.
+/// Returns the total time during which two nodes both acknowledged writes as leaders for the same keys.
 ///
 /// Within a [`LeaderOverlap`], a node counts as a writer from the completion of its first acknowledged write until the
 /// invocation of its last acknowledged write. A deposed Raft leader therefore never adds to the total. It may still
 /// respond to an old write, but it cannot commit a write that was invoked after the new leader's first acknowledgement.
-pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u64 {
+pub fn concurrent_writers(overlaps: &[LeaderOverlap], history: &History) -> Duration {
     // The first response and the last invocation for each overlap, node and term.
     let mut spans = BTreeMap::new();
     for write in history
@@ -193,7 +195,7 @@ pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u
         .filter(|operation| operation.is_acknowledged_write())
     {
         let Some(by) = write.acknowledger() else { continue };
-        let Some(overlap) = overlap_at(overlaps, by.node, write.end_ns) else {
+        let Some(overlap) = overlap_at(overlaps, by.node, write.end) else {
             continue;
         };
 
@@ -201,22 +203,22 @@ pub fn concurrent_writers_ns(overlaps: &[LeaderOverlap], history: &History) -> u
             node: by.node,
             scope: KeyScope::All,
             term: by.term,
-            from_ns: u64::MAX,
-            until_ns: 0,
+            from: ScenarioTime::NEVER,
+            until: ScenarioTime::ZERO,
         });
-        span.from_ns = span.from_ns.min(write.end_ns);
-        span.until_ns = span.until_ns.max(write.start_ns);
+        span.from = span.from.min(write.end);
+        span.until = span.until.max(write.start);
     }
 
-    let writing = spans.into_values().filter(|span| span.from_ns < span.until_ns);
-    total_duration_ns(&tenure_overlaps(writing))
+    let writing = spans.into_values().filter(|span| span.from < span.until);
+    total_duration(&tenure_overlaps(writing))
 }
 
-/// Returns the index of the overlap that involves `node` at `t_ns`.
-fn overlap_at(overlaps: &[LeaderOverlap], node: HostId, t_ns: u64) -> Option<usize> {
-    let index = overlaps.partition_point(|overlap| overlap.until_ns <= t_ns);
+/// Returns the index of the overlap that involves `node` at `time`.
+fn overlap_at(overlaps: &[LeaderOverlap], node: HostId, time: ScenarioTime) -> Option<usize> {
+    let index = overlaps.partition_point(|overlap| overlap.until <= time);
     let overlap = overlaps.get(index)?;
-    (overlap.from_ns <= t_ns && overlap.nodes.contains(node)).then_some(index)
+    (overlap.from <= time && overlap.nodes.contains(node)).then_some(index)
 }
 
 /// Counts how often leadership of a scope moved to a different node. The first leader of a scope does not count.
@@ -262,8 +264,8 @@ mod tests {
         crate::test_trace(3, steps.iter().copied())
     }
 
-    fn overlap_ns(trace: &Trace) -> u64 {
-        total_duration_ns(&overlaps(trace))
+    fn overlap_duration(trace: &Trace) -> Duration {
+        total_duration(&overlaps(trace))
     }
 
     fn role(role: Role, shard: u16, term: u64) -> EventKind {
@@ -274,7 +276,7 @@ mod tests {
         }
     }
 
-    fn put(node: u16, start_ns: u64, end_ns: u64) -> Operation {
+    fn put(node: u16, start: u64, end: u64) -> Operation {
         let by = Some(Acknowledger {
             node: HostId(node),
             term: u64::from(node),
@@ -287,9 +289,9 @@ mod tests {
             0,
             Op::Put {
                 key: Key(1),
-                value: start_ns,
+                value: start,
             },
-            start_ns..end_ns,
+            crate::test_interval(start..end),
             status,
         )
     }
@@ -306,7 +308,7 @@ mod tests {
             (55, 2, EventKind::Crash),
             (90, 1, EventKind::Crash),
         ]);
-        assert_eq!(overlap_ns(&overlapping), 10 + 5);
+        assert_eq!(overlap_duration(&overlapping), Duration::from_nanos(10 + 5));
         assert_eq!(
             count_leader_changes(&overlapping),
             2,
@@ -318,7 +320,11 @@ mod tests {
             (20, 1, role(Leader, 0, 2)),
             (30, 1, EventKind::Crash),
         ]);
-        assert_eq!(overlap_ns(&new_term), 0, "a node does not overlap with itself");
+        assert_eq!(
+            overlap_duration(&new_term),
+            Duration::ZERO,
+            "a node does not overlap with itself"
+        );
         assert_eq!(count_leader_changes(&new_term), 0);
 
         let handed_over = trace(&[
@@ -326,7 +332,7 @@ mod tests {
             (20, 1, role(Follower, 0, 1)),
             (20, 2, role(Leader, 0, 2)),
         ]);
-        assert_eq!(overlap_ns(&handed_over), 0);
+        assert_eq!(overlap_duration(&handed_over), Duration::ZERO);
 
         let handed_back = trace(&[
             (10, 2, role(Leader, 0, 1)),
@@ -373,8 +379,8 @@ mod tests {
         assert_eq!(
             overlaps(&trace),
             [LeaderOverlap {
-                from_ns: 20,
-                until_ns: 30,
+                from: ScenarioTime::from_nanos(20),
+                until: ScenarioTime::from_nanos(30),
                 nodes
             }]
         );
@@ -392,18 +398,22 @@ mod tests {
                 (99, 1, EventKind::Crash),
             ];
             let operations = operations.to_vec();
-            concurrent_writers_ns(&overlaps(&trace(&roles)), &History { operations })
+            concurrent_writers(&overlaps(&trace(&roles)), &History { operations })
         };
 
         let both = [put(1, 21, 22), put(2, 29, 30), put(1, 70, 71), put(2, 80, 81)];
-        assert_eq!(measure(0, &both), 40);
-        assert_eq!(measure(1, &both), 0, "the nodes lead different shards");
+        assert_eq!(measure(0, &both), Duration::from_nanos(40));
+        assert_eq!(measure(1, &both), Duration::ZERO, "the nodes lead different shards");
 
         let late_response = [put(1, 21, 22), put(2, 29, 30), put(1, 25, 71), put(2, 80, 81)];
-        assert_eq!(measure(0, &late_response), 0, "n1 only responds late to an old write");
+        assert_eq!(
+            measure(0, &late_response),
+            Duration::ZERO,
+            "n1 only responds late to an old write"
+        );
         assert_eq!(
             measure(0, &[put(2, 29, 30), put(2, 80, 81)]),
-            0,
+            Duration::ZERO,
             "n1 acknowledges no writes"
         );
     }
@@ -424,9 +434,9 @@ mod tests {
             (50, 2, EventKind::Crash),
         ]);
 
-        let overlap = |from_ns, until_ns, nodes: &[u16]| LeaderOverlap {
-            from_ns,
-            until_ns,
+        let overlap = |from, until, nodes: &[u16]| LeaderOverlap {
+            from: ScenarioTime::from_nanos(from),
+            until: ScenarioTime::from_nanos(until),
             nodes: nodes.iter().copied().map(HostId).collect(),
         };
         let expected = [
@@ -448,7 +458,13 @@ mod tests {
             ])
         };
 
-        assert_eq!(overlap_ns(&after(EventKind::Crash, EventKind::Start)), 0);
-        assert_eq!(overlap_ns(&after(EventKind::Pause, EventKind::Resume)), 10);
+        assert_eq!(
+            overlap_duration(&after(EventKind::Crash, EventKind::Start)),
+            Duration::ZERO
+        );
+        assert_eq!(
+            overlap_duration(&after(EventKind::Pause, EventKind::Resume)),
+            Duration::from_nanos(10)
+        );
     }
 }

@@ -27,17 +27,19 @@
 
 use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Finding, Seconds, Violation};
+use schism_trace::time::{LocalTime, ScenarioTime};
 use schism_trace::{Event, EventKind, HostId, RECORDS_PER_LEASE, Trace};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 /// Returns a violation for the first lease that was granted too early, relied on for too long, or held by two nodes.
 ///
-/// `first_clock_fault_ns` is the simulated time from which clocks may be wrong.
-pub fn check(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
+/// `first_clock_fault` is the simulated time from which clocks may be wrong.
+pub fn check(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Violation> {
     check_grantors(trace)
-        .or_else(|| check_holders(trace, first_clock_fault_ns))
-        .or_else(|| check_mutual_exclusion(trace, first_clock_fault_ns))
+        .or_else(|| check_holders(trace, first_clock_fault))
+        .or_else(|| check_mutual_exclusion(trace, first_clock_fault))
         .or_else(|| check_lock_holders(trace))
 }
 
@@ -45,8 +47,8 @@ pub fn check(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
 #[derive(Clone, Copy)]
 struct LockHold {
     client: u32,
-    from_ns: u64,
-    until_ns: u64,
+    from: ScenarioTime,
+    until: ScenarioTime,
 }
 
 /// Returns the holds of all clients, sorted by their start. Each event of a client supersedes its previous one.
@@ -54,22 +56,22 @@ fn lock_holds(trace: &Trace) -> Vec<LockHold> {
     let mut holds: Vec<LockHold> = Vec::new();
     let mut latest_by_client = BTreeMap::new();
     for event in &trace.events {
-        let EventKind::Lock { client, remaining_ns } = event.kind else {
+        let EventKind::Lock { client, remaining } = event.kind else {
             continue;
         };
 
         let previous = latest_by_client.insert(client, holds.len());
         if let Some(previous) = previous {
-            holds[previous].until_ns = holds[previous].until_ns.min(event.t_ns);
+            holds[previous].until = holds[previous].until.min(event.time);
         }
         holds.push(LockHold {
             client,
-            from_ns: event.t_ns,
-            until_ns: event.t_ns.saturating_add(remaining_ns),
+            from: event.time,
+            until: event.time + remaining,
         });
     }
 
-    holds.retain(|hold| hold.from_ns < hold.until_ns);
+    holds.retain(|hold| hold.from < hold.until);
     holds
 }
 
@@ -78,20 +80,20 @@ fn check_lock_holders(trace: &Trace) -> Option<Violation> {
     // The intervals are sorted by their start, so the first overlap is one of neighbours.
     let holds = lock_holds(trace);
     let mut neighbours = holds.iter().zip(holds.iter().skip(1));
-    let (first, second) = neighbours.find(|(first, second)| second.from_ns < first.until_ns)?;
-    let from_ns = second.from_ns;
-    let until_ns = first.until_ns.min(second.until_ns);
+    let (first, second) = neighbours.find(|(first, second)| second.from < first.until)?;
+    let from = second.from;
+    let until = first.until.min(second.until);
 
     let finding = LeaseViolation::TwoLockHolders {
         first: first.client,
         second: second.client,
-        since: Seconds(from_ns),
-        until: Seconds(until_ns),
+        since: Seconds(from),
+        until: Seconds(until),
     };
     let certificate = Certificate {
         finding: finding.into(),
-        since_ns: Some(from_ns),
-        at_ns: Some(until_ns),
+        since: Some(from),
+        at: Some(until),
         ..Certificate::default()
     };
     Some(Violation {
@@ -102,60 +104,61 @@ fn check_lock_holders(trace: &Trace) -> Option<Violation> {
 
 /// Returns the leader tenures, sorted by their start. Each ends early if the node believes that its lease has expired,
 /// or at the first clock fault.
-fn leased_tenures(trace: &Trace, first_clock_fault_ns: u64) -> Vec<LeaderTenure> {
+fn leased_tenures(trace: &Trace, first_clock_fault: ScenarioTime) -> Vec<LeaderTenure> {
     // For each node, the intervals of simulated time during which the node believed that it held a valid lease from any
     // grantor.
-    let mut claims: BTreeMap<HostId, Vec<Range<u64>>> = BTreeMap::new();
+    let mut claims: BTreeMap<HostId, Vec<Range<ScenarioTime>>> = BTreeMap::new();
     for event in &trace.events {
-        if let EventKind::Leased { local_ns, until_ns, .. } = event.kind {
-            let expiry_ns = event.t_ns.saturating_add(until_ns.saturating_sub(local_ns));
-            claims.entry(event.host).or_default().push(event.t_ns..expiry_ns);
+        if let EventKind::Leased { local_time, until, .. } = event.kind {
+            let remaining = until - local_time;
+            let expiry = event.time + remaining;
+            claims.entry(event.host).or_default().push(event.time..expiry);
         }
     }
 
     let mut leased = tenures(trace);
     leased.retain(|tenure| claims.contains_key(&tenure.node));
     for tenure in &mut leased {
-        let mut valid_until_ns = 0;
+        let mut valid_until = ScenarioTime::ZERO;
         for claim in &claims[&tenure.node] {
-            let follows_gap = claim.start > valid_until_ns.max(tenure.from_ns);
+            let follows_gap = claim.start > valid_until.max(tenure.from);
             if follows_gap {
                 break;
             }
-            valid_until_ns = valid_until_ns.max(claim.end);
+            valid_until = valid_until.max(claim.end);
         }
-        tenure.until_ns = tenure.until_ns.min(valid_until_ns).min(first_clock_fault_ns);
+        tenure.until = tenure.until.min(valid_until).min(first_clock_fault);
     }
 
-    leased.sort_by_key(|tenure| tenure.from_ns);
+    leased.sort_by_key(|tenure| tenure.from);
     leased
 }
 
 /// Finds the first time at which two nodes both believe that they hold the same lease.
-fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
-    let beliefs = leased_tenures(trace, first_clock_fault_ns);
+fn check_mutual_exclusion(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Violation> {
+    let beliefs = leased_tenures(trace, first_clock_fault);
     let (first, second) = beliefs.iter().enumerate().find_map(|(at, second)| {
         let is_rival = |first: &&LeaderTenure| first.scope == second.scope && first.node != second.node;
         let rival = beliefs[..at]
             .iter()
             .filter(is_rival)
-            .find(|first| first.until_ns.min(second.until_ns) > second.from_ns)?;
+            .find(|first| first.until.min(second.until) > second.from)?;
         Some((rival, second))
     })?;
 
-    let until_ns = first.until_ns.min(second.until_ns);
+    let until = first.until.min(second.until);
     let finding = LeaseViolation::TwoLeaseHolders {
         first: trace.name(first.node).to_string(),
         second: trace.name(second.node).to_string(),
-        since: Seconds(second.from_ns),
-        until: Seconds(until_ns),
+        since: Seconds(second.from),
+        until: Seconds(until),
     };
     let certificate = Certificate {
         finding: finding.into(),
         nodes: vec![first.node, second.node],
         terms: vec![first.term, second.term],
-        since_ns: Some(second.from_ns),
-        at_ns: Some(until_ns),
+        since: Some(second.from),
+        at: Some(until),
         ..Certificate::default()
     };
     Some(Violation {
@@ -167,51 +170,51 @@ fn check_mutual_exclusion(trace: &Trace, first_clock_fault_ns: u64) -> Option<Vi
 /// The most that a grantor guarantees to the holder of its lease.
 struct Guarantee {
     holder: HostId,
-    length_ns: u64,
+    length: Duration,
     /// The latest possible expiry, in simulated time.
-    expiry_ns: u64,
+    expiry: ScenarioTime,
 }
 
 /// Finds the first holder that relies on a lease for longer than its grantor honours it.
-fn check_holders(trace: &Trace, first_clock_fault_ns: u64) -> Option<Violation> {
+fn check_holders(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Violation> {
     let mut by_grantor: BTreeMap<HostId, Guarantee> = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
             EventKind::Lease {
-                to, local_ns, until_ns, ..
+                to, local_time, until, ..
             } => {
-                let length_ns = until_ns.saturating_sub(local_ns);
+                let recorded_length = until - local_time;
                 // Renewals are recorded only in steps, so allow for one unrecorded step.
-                let length_ns = length_ns.saturating_add(length_ns / RECORDS_PER_LEASE);
+                let length = recorded_length + recorded_length / RECORDS_PER_LEASE;
                 let guarantee = Guarantee {
                     holder: to,
-                    length_ns,
-                    expiry_ns: event.t_ns.saturating_add(length_ns),
+                    length,
+                    expiry: event.time + length,
                 };
                 by_grantor.insert(event.host, guarantee);
             }
             // Ignore a lease that has already expired, for example because the node was paused.
-            EventKind::Leased { by, local_ns, until_ns } if local_ns < until_ns => {
+            EventKind::Leased { by, local_time, until } if local_time < until => {
                 let holder = event.host;
                 let Some(guarantee) = by_grantor.get(&by).filter(|guarantee| guarantee.holder == holder) else {
                     continue;
                 };
 
                 // After a clock fault, only the lease's duration is a valid bound.
-                let honoured_ns = if event.t_ns < first_clock_fault_ns {
-                    guarantee.expiry_ns.saturating_sub(event.t_ns)
+                let honoured = if event.time < first_clock_fault {
+                    guarantee.expiry - event.time
                 } else {
-                    guarantee.length_ns
+                    guarantee.length
                 };
-                let remaining_ns = until_ns - local_ns;
-                if remaining_ns <= honoured_ns {
+                let remaining = until - local_time;
+                if remaining <= honoured {
                     continue;
                 }
 
                 let finding = LeaseViolation::Overestimated {
-                    time: Seconds(event.t_ns),
+                    time: Seconds(event.time),
                     holder,
-                    excess: Seconds(remaining_ns - honoured_ns),
+                    excess: Seconds(remaining - honoured),
                     grantor: by,
                 };
                 return Some(violation(event, &[holder, by], &[], finding));
@@ -231,21 +234,21 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
                 to,
                 term,
                 requested,
-                local_ns,
-                until_ns,
+                local_time,
+                until,
             } => {
                 let grantor = grantors.entry(event.host).or_default();
                 let grant = Grant {
                     holder: to,
                     term,
                     requested,
-                    start_ns: local_ns,
-                    expiry_ns: until_ns,
+                    start: local_time,
+                    expiry: until,
                 };
 
                 // With a lease to nobody, a starting process reports when it would first grant one.
                 let violation = if to == HostId::WORLD {
-                    grantor.check_restart(event, until_ns.max(local_ns))
+                    grantor.check_restart(event, until.max(local_time))
                 } else {
                     grantor.record_grant(event, grant)
                 };
@@ -272,8 +275,8 @@ struct Grant {
     term: u64,
     /// Whether the holder requested the lease.
     requested: bool,
-    start_ns: u64,
-    expiry_ns: u64,
+    start: LocalTime,
+    expiry: LocalTime,
 }
 
 /// The leases that one node has granted.
@@ -297,17 +300,17 @@ impl Grantor {
         }
     }
 
-    /// Checks that the current lease expires by `free_ns`, from which the restarted grantor would grant another.
-    fn check_restart(&self, event: &Event, free_ns: u64) -> Option<Violation> {
+    /// Checks that the current lease expires by `free_from`, from which the restarted grantor would grant another.
+    fn check_restart(&self, event: &Event, free_from: LocalTime) -> Option<Violation> {
         let grant = self.current?;
-        if grant.expiry_ns <= free_ns {
+        if grant.expiry <= free_from {
             return None;
         }
 
         let finding = LeaseViolation::ForgottenInRestart {
             grantor: event.host,
-            time: Seconds(event.t_ns),
-            remaining: Seconds(grant.expiry_ns - free_ns),
+            time: Seconds(event.time),
+            remaining: Seconds(grant.expiry - free_from),
             holder: grant.holder,
         };
         Some(violation(event, &[event.host, grant.holder], &[grant.term], finding))
@@ -318,7 +321,7 @@ impl Grantor {
         let rival = self.current.filter(|current| current.holder != grant.holder);
 
         // Only the holder can release a lease.
-        let is_release = !grant.requested && grant.expiry_ns <= grant.start_ns;
+        let is_release = !grant.requested && grant.expiry <= grant.start;
         if is_release && rival.is_some() {
             return None;
         }
@@ -330,16 +333,16 @@ impl Grantor {
         self.current = Some(grant);
 
         let rival = rival?;
-        if !grant.requested || rival.expiry_ns <= grant.start_ns {
+        if !grant.requested || rival.expiry <= grant.start {
             return None;
         }
 
         let finding = LeaseViolation::GrantedEarly {
             grantor: event.host,
             to: grant.holder,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             holder: rival.holder,
-            remaining: Seconds(rival.expiry_ns - grant.start_ns),
+            remaining: Seconds(rival.expiry - grant.start),
         };
         let nodes = [event.host, rival.holder, grant.holder];
         Some(violation(event, &nodes, &[rival.term, grant.term], finding))
@@ -373,7 +376,7 @@ enum LeaseViolation {
     Overestimated {
         time: Seconds,
         holder: HostId,
-        excess: Seconds,
+        excess: Seconds<Duration>,
         grantor: HostId,
     },
     #[error(
@@ -383,7 +386,7 @@ enum LeaseViolation {
     ForgottenInRestart {
         grantor: HostId,
         time: Seconds,
-        remaining: Seconds,
+        remaining: Seconds<Duration>,
         holder: HostId,
     },
     #[error(
@@ -395,7 +398,7 @@ enum LeaseViolation {
         to: HostId,
         time: Seconds,
         holder: HostId,
-        remaining: Seconds,
+        remaining: Seconds<Duration>,
     },
 }
 
@@ -406,26 +409,26 @@ mod tests {
     use super::*;
     use schism_trace::{KeyScope, MessageId, MessageKind, Role};
 
-    fn requested(holder: u16, span_ns: Range<u64>) -> Grant {
+    fn requested(holder: u16, nanos: Range<u64>) -> Grant {
         Grant {
             holder: HostId(holder),
             term: 0,
             requested: true,
-            start_ns: span_ns.start,
-            expiry_ns: span_ns.end,
+            start: LocalTime::from_nanos(nanos.start),
+            expiry: LocalTime::from_nanos(nanos.end),
         }
     }
 
-    fn unrequested(holder: u16, start_ns: u64, expiry_ns: u64) -> Grant {
+    fn unrequested(holder: u16, start: u64, expiry: u64) -> Grant {
         Grant {
             requested: false,
-            ..requested(holder, start_ns..expiry_ns)
+            ..requested(holder, start..expiry)
         }
     }
 
-    /// Creates the report of a grantor that starts at `start_ns` and would grant a lease from `free_ns`.
-    fn restarted(start_ns: u64, free_ns: u64) -> Grant {
-        unrequested(0, start_ns, free_ns)
+    /// Creates the report of a grantor that starts at `start` and would grant a lease from `free_from`.
+    fn restarted(start: u64, free_from: u64) -> Grant {
+        unrequested(0, start, free_from)
     }
 
     /// Checks a sequence of grants by n3. The position of each is its time and its term.
@@ -435,12 +438,12 @@ mod tests {
                 to: grant.holder,
                 term: at,
                 requested: grant.requested,
-                local_ns: grant.start_ns,
-                until_ns: grant.expiry_ns,
+                local_time: grant.start,
+                until: grant.expiry,
             };
             (at, 3, kind)
         });
-        check(&crate::test_trace(3, steps), u64::MAX).map(|violation| violation.certificate)
+        check(&crate::test_trace(3, steps), ScenarioTime::NEVER).map(|violation| violation.certificate)
     }
 
     #[test]
@@ -474,12 +477,12 @@ mod tests {
     /// time 13.
     #[test]
     fn grant_is_void_if_holder_was_never_notified() {
-        let lease = |to, requested, local_ns| EventKind::Lease {
+        let lease = |to, requested, start| EventKind::Lease {
             to: HostId(to),
-            term: local_ns,
+            term: start,
             requested,
-            local_ns,
-            until_ns: local_ns + 10,
+            local_time: LocalTime::from_nanos(start),
+            until: LocalTime::from_nanos(start + 10),
         };
         let reply_to = |to| {
             let message = MessageId {
@@ -495,8 +498,8 @@ mod tests {
             }
         };
         let overlaps = |steps: &[EventKind]| {
-            let trace = crate::test_trace(3, (0..).zip(steps).map(|(t_ns, kind)| (t_ns, 3, *kind)));
-            check(&trace, u64::MAX).is_some()
+            let trace = crate::test_trace(3, (0..).zip(steps).map(|(time, kind)| (time, 3, *kind)));
+            check(&trace, ScenarioTime::NEVER).is_some()
         };
 
         let first = lease(1, true, 0);
@@ -536,7 +539,7 @@ mod tests {
     /// n3 grants n1 a lease until time 10 and restarts at time 4.
     #[test]
     fn restarted_grantor_must_honour_earlier_lease() {
-        let starts = |free_ns| check_grants(&[requested(1, 0..10), restarted(4, free_ns)]);
+        let starts = |free_from| check_grants(&[requested(1, 0..10), restarted(4, free_from)]);
         assert!(starts(10).is_none());
         assert!(starts(14).is_none());
         assert!(starts(9).is_some(), "this is a violation even before any request");
@@ -556,22 +559,21 @@ mod tests {
     /// n3 grants n1 an 800 ms lease at 1 s. n1, whose clock is 7 s ahead, relies on the lease until `until_ms`.
     #[test]
     fn holder_must_not_outlast_grant() {
-        const MS: u64 = 1_000_000;
         let is_late = |until_ms: u64, clock_fault_ms: u64| {
             let grant = EventKind::Lease {
                 to: HostId(1),
                 term: 1,
                 requested: true,
-                local_ns: 1000 * MS,
-                until_ns: 1800 * MS,
+                local_time: LocalTime::from_millis(1000),
+                until: LocalTime::from_millis(1800),
             };
             let leased = EventKind::Leased {
                 by: HostId(3),
-                local_ns: 8100 * MS,
-                until_ns: (7000 + until_ms) * MS,
+                local_time: LocalTime::from_millis(8100),
+                until: LocalTime::from_millis(7000 + until_ms),
             };
-            let trace = crate::test_trace(3, [(1000 * MS, 3, grant), (1100 * MS, 1, leased)]);
-            check(&trace, clock_fault_ms * MS).is_some()
+            let trace = crate::test_trace_in(ScenarioTime::from_millis, 3, [(1000, 3, grant), (1100, 1, leased)]);
+            check(&trace, ScenarioTime::from_millis(clock_fault_ms)).is_some()
         };
 
         assert!(!is_late(1790, 2000));
@@ -586,7 +588,7 @@ mod tests {
         );
     }
 
-    /// n1 holds the lease from time 10 to 50. n2 holds it for 40 ns starting at `from_ns`.
+    /// n1 holds the lease from time 10 to 50. n2 holds it for 40 ns starting at `from`.
     #[test]
     fn overlapping_holders_are_reported() {
         let lead = |role| EventKind::Role {
@@ -594,45 +596,45 @@ mod tests {
             scope: KeyScope::All,
             term: 1,
         };
-        let leased = |local_ns, until_ns| EventKind::Leased {
+        let leased = |local_time, until| EventKind::Leased {
             by: HostId(3),
-            local_ns,
-            until_ns,
+            local_time: LocalTime::from_nanos(local_time),
+            until: LocalTime::from_nanos(until),
         };
-        let violation = |from_ns: u64, between: &[(u64, u16, EventKind)], first_clock_fault_ns| {
+        let violation = |from: u64, between: &[(u64, u16, EventKind)], first_clock_fault| {
             let mut events = vec![(10, 1, lead(Role::Leader)), (10, 1, leased(1010, 1050))];
             events.extend(between);
             events.extend([
-                (from_ns, 2, leased(from_ns, from_ns + 40)),
-                (from_ns, 2, lead(Role::Leader)),
+                (from, 2, leased(from, from + 40)),
+                (from, 2, lead(Role::Leader)),
                 (99, 3, EventKind::Start),
             ]);
             let trace = crate::test_trace(3, events);
-            check_mutual_exclusion(&trace, first_clock_fault_ns).map(|violation| violation.certificate)
+            check_mutual_exclusion(&trace, first_clock_fault).map(|violation| violation.certificate)
         };
 
-        let certificate = violation(49, &[], u64::MAX).unwrap();
-        assert_eq!(certificate.since_ns, Some(49));
-        assert_eq!(certificate.at_ns, Some(50));
+        let certificate = violation(49, &[], ScenarioTime::NEVER).unwrap();
+        assert_eq!(certificate.since, Some(ScenarioTime::from_nanos(49)));
+        assert_eq!(certificate.at, Some(ScenarioTime::from_nanos(50)));
         assert_eq!(certificate.nodes, [HostId(1), HostId(2)]);
 
         assert_eq!(
-            violation(50, &[], u64::MAX),
+            violation(50, &[], ScenarioTime::NEVER),
             None,
             "n1's lease has expired without any notification"
         );
         assert_eq!(
-            violation(49, &[(49, 1, lead(Role::Follower))], u64::MAX),
+            violation(49, &[(49, 1, lead(Role::Follower))], ScenarioTime::NEVER),
             None,
             "n1 released the lease"
         );
-        assert_eq!(violation(49, &[(48, 1, EventKind::Crash)], u64::MAX), None);
+        assert_eq!(violation(49, &[(48, 1, EventKind::Crash)], ScenarioTime::NEVER), None);
         assert!(
-            violation(60, &[(45, 1, leased(1045, 1085))], u64::MAX).is_some(),
+            violation(60, &[(45, 1, leased(1045, 1085))], ScenarioTime::NEVER).is_some(),
             "n1 renewed the lease"
         );
         assert_eq!(
-            violation(49, &[], 49),
+            violation(49, &[], ScenarioTime::from_nanos(49)),
             None,
             "clocks are not compared after a clock fault"
         );
@@ -652,6 +654,6 @@ mod tests {
         );
         assert_eq!(certificate.nodes, [3, 1, 2].map(HostId));
         assert_eq!(certificate.terms, [0, 1]);
-        assert_eq!(certificate.at_ns, Some(1));
+        assert_eq!(certificate.at, Some(ScenarioTime::from_nanos(1)));
     }
 }

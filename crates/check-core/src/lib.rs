@@ -26,6 +26,7 @@ pub use finding::{AnyFinding, Finding, OperationNames, Seconds};
 pub use linearizability::SearchBudget;
 pub use linearizability::sequential_model::{Invocation, Model, ModelVerdict, OperationTimes, ViolationEvidence};
 pub use rules::sort_most_specific_first;
+pub use schism_trace::time::ScenarioTime;
 pub use verdict::Verdict;
 
 use schism_trace::{Event, EventId, EventKind, HostId, MessageId, Trace};
@@ -66,7 +67,7 @@ impl Violation {
             finding: finding.into(),
             nodes: nodes.to_vec(),
             terms: terms.to_vec(),
-            at_ns: Some(event.t_ns),
+            at: Some(event.time),
             event: Some(event.id()),
             ..Certificate::default()
         };
@@ -92,12 +93,12 @@ pub struct Certificate {
     /// The messages involved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub messages: Vec<MessageId>,
-    /// The start of the violation in simulated nanoseconds, if it spans an interval. The interval ends at `at_ns`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub since_ns: Option<u64>,
-    /// The time at which the violation became certain, in simulated nanoseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub at_ns: Option<u64>,
+    /// The start of the violation, if it spans an interval. The interval ends at `at`.
+    #[serde(rename = "since_ns", default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<ScenarioTime>,
+    /// The time at which the violation became certain.
+    #[serde(rename = "at_ns", default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<ScenarioTime>,
     /// The event that broke the rule, if there is a single one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event: Option<EventId>,
@@ -113,13 +114,13 @@ impl fmt::Display for Certificate {
     }
 }
 
-/// Returns the cluster members at `instant_ns`, according to the latest configuration seen in any log. Returns all
+/// Returns the cluster members at `instant`, according to the latest configuration seen in any log. Returns all
 /// nodes if no configuration was recorded.
-fn members_at(trace: &Trace, instant_ns: u64) -> impl Iterator<Item = HostId> {
+fn members_at(trace: &Trace, instant: ScenarioTime) -> impl Iterator<Item = HostId> {
     let configurations = trace
         .events
         .iter()
-        .take_while(|event| event.t_ns <= instant_ns)
+        .take_while(|event| event.time <= instant)
         .filter_map(|event| {
             let EventKind::Members {
                 at,
@@ -225,9 +226,12 @@ pub enum CheckName {
     Reconfiguration,
 }
 
-/// Formats simulated nanoseconds as seconds, for example `1.250 s`.
-pub fn format_seconds(t_ns: u64) -> String {
-    Seconds(t_ns).to_string()
+/// Formats a [`ScenarioTime`] or a duration as seconds, for example `1.250 s`.
+pub fn format_seconds<T>(time: T) -> String
+where
+    Seconds<T>: fmt::Display,
+{
+    Seconds(time).to_string()
 }
 
 impl CheckName {
@@ -256,14 +260,30 @@ impl CheckName {
     }
 }
 
+/// Creates an interval from its bounds in nanoseconds.
+#[cfg(test)]
+fn test_interval(nanos: std::ops::Range<u64>) -> std::ops::Range<ScenarioTime> {
+    ScenarioTime::from_nanos(nanos.start)..ScenarioTime::from_nanos(nanos.end)
+}
+
 /// Creates the trace of a cluster of `nodes` nodes from `(time in nanoseconds, host, event kind)` steps.
 #[cfg(test)]
 fn test_trace(nodes: usize, steps: impl IntoIterator<Item = (u64, u16, EventKind)>) -> Trace {
+    test_trace_in(ScenarioTime::from_nanos, nodes, steps)
+}
+
+/// Like [`test_trace`], for times in the given `unit`.
+#[cfg(test)]
+fn test_trace_in(
+    unit: fn(u64) -> ScenarioTime,
+    nodes: usize,
+    steps: impl IntoIterator<Item = (u64, u16, EventKind)>,
+) -> Trace {
     let names = std::iter::once("world".to_owned())
         .chain((1..=nodes).map(|node| format!("n{node}")))
         .collect();
-    let events = (0..).zip(steps).map(|(seq, (t_ns, host, kind))| Event {
-        t_ns,
+    let events = (0..).zip(steps).map(|(seq, (time, host, kind))| Event {
+        time: unit(time),
         host: HostId(host),
         seq,
         kind,

@@ -10,16 +10,18 @@
 use super::{Certificate, CheckName, Finding, Seconds, Violation, replica_convergence};
 use crate::history::History;
 use schism_trace::kv::Op;
+use schism_trace::time::{DurationExt, ScenarioTime};
 use schism_trace::{HostSet, Trace};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Parameters of the liveness check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LivenessParams {
-    /// The time at which the last fault had ended and all nodes were up, in nanoseconds.
-    pub last_fault_end_ns: u64,
-    /// The time allowed for recovery, in nanoseconds: ten times the maximum election timeout.
-    pub limit_ns: u64,
+    /// The time at which the last fault had ended and all nodes were up.
+    pub last_fault_end: ScenarioTime,
+    /// The time allowed for recovery: ten times the maximum election timeout.
+    pub limit: Duration,
     /// The number of clients, each of which must be served.
     pub clients: u32,
     /// Whether liveness is required, which is the case if the faults left a quorum with intact disks.
@@ -39,30 +41,30 @@ pub struct LivenessReport {
     /// The violation, if liveness is required and does not hold.
     pub violation: Option<Violation>,
     /// The time from the end of the workload and the faults until every client had both a write and a get
-    /// acknowledged, in nanoseconds. `None` if some client was never served.
-    pub recovered_ns: Option<u64>,
+    /// acknowledged. `None` if some client was never served.
+    pub recovered: Option<Duration>,
 }
 
 /// A client's first attempt and first acknowledgement after the last fault, for one kind of operation.
 #[derive(Debug, Clone, Copy, Default)]
 struct Progress {
-    first_attempt_ns: Option<u64>,
-    first_ack_ns: Option<u64>,
+    first_attempt: Option<ScenarioTime>,
+    first_ack: Option<ScenarioTime>,
 }
 
 impl Progress {
     /// Records an operation, and the time at which it was served, if it was.
-    fn record(&mut self, start_ns: u64, served_ns: Option<u64>) {
-        let earliest = |known: Option<u64>, new: u64| Some(known.map_or(new, |known| known.min(new)));
-        self.first_attempt_ns = earliest(self.first_attempt_ns, start_ns);
-        if let Some(served_ns) = served_ns {
-            self.first_ack_ns = earliest(self.first_ack_ns, served_ns);
+    fn record(&mut self, start: ScenarioTime, served_at: Option<ScenarioTime>) {
+        let earliest = |known: Option<ScenarioTime>, new: ScenarioTime| Some(known.map_or(new, |known| known.min(new)));
+        self.first_attempt = earliest(self.first_attempt, start);
+        if let Some(served_at) = served_at {
+            self.first_ack = earliest(self.first_ack, served_at);
         }
     }
 
-    fn is_served_within(&self, limit_ns: u64) -> bool {
-        match (self.first_attempt_ns, self.first_ack_ns) {
-            (Some(attempt_ns), Some(ack_ns)) => ack_ns <= attempt_ns + limit_ns,
+    fn is_served_within(&self, limit: Duration) -> bool {
+        match (self.first_attempt, self.first_ack) {
+            (Some(attempt), Some(ack)) => ack <= attempt + limit,
             _ => false,
         }
     }
@@ -77,7 +79,7 @@ struct ClientProgress {
 
 /// Checks liveness; `trace` is used only for the replicas' final states.
 pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> LivenessReport {
-    let clients = progress_by_client(history, params.last_fault_end_ns);
+    let clients = progress_by_client(history, params.last_fault_end);
     let failure = match check_clients(&clients, params) {
         Some(finding) => Some((CheckName::Liveness, finding.into())),
         None if params.has_permanent_fault => None,
@@ -88,14 +90,14 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     let mut report = LivenessReport {
         live: failure.is_none(),
         violation: None,
-        recovered_ns: recovery_time_ns(&clients, params),
+        recovered: recovery_time(&clients, params),
     };
     if params.required
         && let Some((check, finding)) = failure
     {
         let certificate = Certificate {
             finding,
-            at_ns: Some(params.last_fault_end_ns + params.limit_ns),
+            at: Some(params.last_fault_end + params.limit),
             ..Certificate::default()
         };
         report.violation = Some(Violation { check, certificate });
@@ -103,52 +105,52 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     report
 }
 
-/// Returns the progress from `since_ns` on of every client that has invoked an operation at any time.
-fn progress_by_client(history: &History, since_ns: u64) -> BTreeMap<u32, ClientProgress> {
-    let grant_ns = first_lock_grant_ns(history, since_ns);
+/// Returns the progress from `since` on of every client that has invoked an operation at any time.
+fn progress_by_client(history: &History, since: ScenarioTime) -> BTreeMap<u32, ClientProgress> {
+    let first_grant = first_lock_grant(history, since);
 
     let mut clients: BTreeMap<u32, ClientProgress> = BTreeMap::new();
     for operation in &history.operations {
         let client = clients.entry(operation.client).or_default();
-        if operation.start_ns < since_ns {
+        if operation.start < since {
             continue;
         }
 
         let is_get = matches!(operation.op, Op::Get { .. });
-        let served_ns = if operation.outcome().is_none() {
+        let served_at = if operation.outcome().is_none() {
             None
         } else if is_get || operation.is_acknowledged_write() {
-            Some(operation.end_ns)
+            Some(operation.end)
         } else {
             // A lock need not be fair, so a rejection counts once any client has been granted the lock.
-            grant_ns.map(|grant_ns| operation.end_ns.max(grant_ns))
+            first_grant.map(|first_grant| operation.end.max(first_grant))
         };
 
         let progress = if is_get { &mut client.gets } else { &mut client.writes };
-        progress.record(operation.start_ns, served_ns);
+        progress.record(operation.start, served_at);
     }
     clients
 }
 
-/// Returns the time of the first successful write from `since_ns` on, if all of these writes are compare-and-sets.
-fn first_lock_grant_ns(history: &History, since_ns: u64) -> Option<u64> {
+/// Returns the time of the first successful write from `since` on, if all of these writes are compare-and-sets.
+fn first_lock_grant(history: &History, since: ScenarioTime) -> Option<ScenarioTime> {
     let writes = history
         .operations
         .iter()
-        .filter(|operation| operation.start_ns >= since_ns && operation.op.is_write());
+        .filter(|operation| operation.start >= since && operation.op.is_write());
     let is_lock = writes.clone().all(|write| matches!(write.op, Op::Cas { .. }));
     if !is_lock {
         return None;
     }
 
     let grants = writes.filter(|write| write.is_acknowledged_write());
-    grants.map(|grant| grant.end_ns).min()
+    grants.map(|grant| grant.end).min()
 }
 
 /// Returns a violation unless every client had a write and a get acknowledged in time.
 fn check_clients(clients: &BTreeMap<u32, ClientProgress>, params: &LivenessParams) -> Option<LivenessViolation> {
     let is_served = |client: &ClientProgress| {
-        client.writes.is_served_within(params.limit_ns) && client.gets.is_served_within(params.limit_ns)
+        client.writes.is_served_within(params.limit) && client.gets.is_served_within(params.limit)
     };
     let unserved: Vec<u32> = clients
         .iter()
@@ -172,19 +174,19 @@ fn check_clients(clients: &BTreeMap<u32, ClientProgress>, params: &LivenessParam
     }
 }
 
-/// Computes [`LivenessReport::recovered_ns`].
-fn recovery_time_ns(clients: &BTreeMap<u32, ClientProgress>, params: &LivenessParams) -> Option<u64> {
+/// Computes [`LivenessReport::recovered`].
+fn recovery_time(clients: &BTreeMap<u32, ClientProgress>, params: &LivenessParams) -> Option<Duration> {
     if clients.is_empty() || clients.len() < params.clients as usize {
         return None;
     }
 
-    let mut last_ack_ns = 0;
+    let mut last_ack = ScenarioTime::ZERO;
     for client in clients.values() {
-        let write_ns = client.writes.first_ack_ns?;
-        let get_ns = client.gets.first_ack_ns?;
-        last_ack_ns = last_ack_ns.max(write_ns).max(get_ns);
+        let write_ack = client.writes.first_ack?;
+        let get_ack = client.gets.first_ack?;
+        last_ack = last_ack.max(write_ack).max(get_ack);
     }
-    Some(last_ack_ns - params.last_fault_end_ns)
+    Some(last_ack - params.last_fault_end)
 }
 
 /// A failure to serve clients after the faults.
@@ -193,9 +195,9 @@ enum LivenessViolation {
     #[error(
         "{count} of {clients} clients, including client {client}, did not have each kind of request acknowledged \
          within {:.1} s, although {} {}",
-        .params.limit_ns as f64 / 1e9,
+        .params.limit.decimal_secs(),
         describe_circumstances(.params),
-        Seconds(.params.last_fault_end_ns)
+        Seconds(.params.last_fault_end)
     )]
     UnservedClients {
         count: usize,
@@ -233,8 +235,8 @@ mod tests {
     use std::ops::Range;
 
     const PARAMS: LivenessParams = LivenessParams {
-        last_fault_end_ns: 100,
-        limit_ns: 50,
+        last_fault_end: ScenarioTime::from_nanos(100),
+        limit: Duration::from_nanos(50),
         clients: 2,
         required: true,
         has_permanent_fault: false,
@@ -243,17 +245,22 @@ mod tests {
 
     const KEY: Key = Key(1);
 
-    fn acknowledged(client: u32, op: Op, span_ns: Range<u64>, outcome: Response) -> Operation {
-        Operation::new(client, op, span_ns, OperationStatus::Ok { outcome, by: None })
+    fn acknowledged(client: u32, op: Op, nanos: Range<u64>, outcome: Response) -> Operation {
+        Operation::new(
+            client,
+            op,
+            crate::test_interval(nanos),
+            OperationStatus::Ok { outcome, by: None },
+        )
     }
 
-    fn put(client: u32, span_ns: Range<u64>) -> Operation {
-        let value = span_ns.start;
-        acknowledged(client, Op::Put { key: KEY, value }, span_ns, Response::Done)
+    fn put(client: u32, nanos: Range<u64>) -> Operation {
+        let value = nanos.start;
+        acknowledged(client, Op::Put { key: KEY, value }, nanos, Response::Done)
     }
 
-    fn get(client: u32, span_ns: Range<u64>) -> Operation {
-        acknowledged(client, Op::Get { key: KEY }, span_ns, Response::Value(None))
+    fn get(client: u32, nanos: Range<u64>) -> Operation {
+        acknowledged(client, Op::Get { key: KEY }, nanos, Response::Value(None))
     }
 
     fn timed_out(operation: Operation) -> Operation {
@@ -283,7 +290,7 @@ mod tests {
             LivenessReport {
                 live: true,
                 violation: None,
-                recovered_ns: Some(40)
+                recovered: Some(Duration::from_nanos(40))
             }
         );
 
@@ -348,21 +355,21 @@ mod tests {
     #[test]
     fn certificate_counts_unserved_clients() {
         let params = LivenessParams {
-            last_fault_end_ns: 3_000_000_000,
-            limit_ns: 2_000_000_000,
+            last_fault_end: ScenarioTime::from_secs(3),
+            limit: Duration::from_secs(2),
             clients: 5,
             ..PARAMS
         };
         let operations = [timed_out(put(1, 4_000_000_000..4_000_000_001)), put(2, 0..1)];
 
-        let Certificate { finding, at_ns, .. } = run_check(&operations, [7, 7], &params).violation.unwrap().certificate;
+        let Certificate { finding, at, .. } = run_check(&operations, [7, 7], &params).violation.unwrap().certificate;
         let explanation = finding.to_string();
         assert_eq!(
             explanation,
             "5 of 5 clients, including client 1, did not have each kind of request acknowledged within 2.0 s, \
              although the last scheduled fault had ended by 3.000 s"
         );
-        assert_eq!(at_ns, Some(5_000_000_000));
+        assert_eq!(at, Some(ScenarioTime::from_secs(5)));
     }
 
     #[test]

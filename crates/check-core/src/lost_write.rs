@@ -28,6 +28,7 @@ mod value_lineage;
 use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
 use crate::history::{History, Operation};
 use schism_trace::kv::{Key, Op};
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use value_lineage::ValueFamilies;
 
@@ -42,7 +43,7 @@ pub fn check(history: &History, names: OperationNames) -> Vec<Violation> {
         .into_values()
         .flat_map(|operations| find_lost_writes(&operations))
         .collect();
-    lost.sort_by_key(|(write, _)| (write.start_ns, write.id));
+    lost.sort_by_key(|(write, _)| (write.start, write.id));
     lost.into_iter()
         .map(|(write, proof)| violation(write, proof, names))
         .collect()
@@ -71,25 +72,25 @@ pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
 
     let observers = on_key
         .iter()
-        .filter(|other| other.start_ns >= proof.start_ns && other.observed_value().is_some());
+        .filter(|other| other.start >= proof.start && other.observed_value().is_some());
     let (stale, newer): (Vec<&Operation>, Vec<_>) = observers.copied().partition(|other| families.misses(write, other));
 
     // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
     let later_writes = on_key
         .iter()
-        .filter(|other| other.is_acknowledged_write() && other.start_ns > write.end_ns);
-    let overwritten_ns = later_writes.chain(&newer).map(|other| other.end_ns).min();
-    let until_ns = overwritten_ns.unwrap_or(u64::MAX).max(proof.end_ns);
+        .filter(|other| other.is_acknowledged_write() && other.start > write.end);
+    let overwritten_at = later_writes.chain(&newer).map(|other| other.end).min();
+    let until = overwritten_at.unwrap_or(ScenarioTime::NEVER).max(proof.end);
 
     stale
         .into_iter()
-        .filter(|read| read.start_ns <= until_ns)
-        .all(|read| may_have_lagged(history, write, read, until_ns))
+        .filter(|read| read.start <= until)
+        .all(|read| may_have_lagged(history, write, read, until))
 }
 
 /// Returns `true` if `read` may have missed `write` only because its node lagged. The key was not known to have been
-/// overwritten before `until_ns`.
-fn may_have_lagged(history: &History, write: &Operation, read: &Operation, until_ns: u64) -> bool {
+/// overwritten before `until`.
+fn may_have_lagged(history: &History, write: &Operation, read: &Operation, until: ScenarioTime) -> bool {
     let node = |operation: &Operation| operation.acknowledger().map(|by| by.node);
     if read.is_acknowledged_write() || node(read) == node(write) {
         return false;
@@ -99,12 +100,12 @@ fn may_have_lagged(history: &History, write: &Operation, read: &Operation, until
         .operations
         .iter()
         .filter(|other| other.is_acknowledged_write() && node(other) == node(read));
-    let is_later = |other: &Operation| other.start_ns > write.end_ns;
+    let is_later = |other: &Operation| other.start > write.end;
 
     // A node that had acknowledged no earlier write takes over if it acknowledges one at any time in the period.
     let has_earlier_write = !own_writes.clone().all(is_later);
-    let limit_ns = if has_earlier_write { read.start_ns } else { until_ns };
-    let is_current = own_writes.any(|other| is_later(other) && other.end_ns <= limit_ns);
+    let limit = if has_earlier_write { read.start } else { until };
+    let is_current = own_writes.any(|other| is_later(other) && other.end <= limit);
     !is_current
 }
 
@@ -135,7 +136,7 @@ fn violation(write: &Operation, proof: &Operation, names: OperationNames) -> Vio
         operations: vec![write.id, proof.id],
         nodes: acknowledgers.iter().flatten().map(|by| by.node).collect(),
         terms: acknowledgers.iter().flatten().map(|by| by.term).collect(),
-        at_ns: Some(proof.end_ns),
+        at: Some(proof.end),
         ..Certificate::default()
     };
     Violation {
@@ -151,11 +152,11 @@ fn violation(write: &Operation, proof: &Operation, names: OperationNames) -> Vio
     .write.client,
     .names.format(.write.op),
     format_acknowledger(.write, "by"),
-    Seconds(.write.end_ns),
+    Seconds(.write.end),
     .proof.client,
     format_observation(.proof),
     format_acknowledger(.proof, "at"),
-    Seconds(.proof.end_ns)
+    Seconds(.proof.end)
 )]
 struct LostWrite {
     write: Operation,

@@ -13,7 +13,9 @@
 use super::{Certificate, CheckName, Finding, Seconds, Violation};
 use crate::history::{History, Operation};
 use schism_trace::kv::Op;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
+use std::time::Duration;
 
 /// The number of requests of one kind that must fail after the time limit. Fewer may have used stale connections, or
 /// gone to a node outside the majority.
@@ -26,10 +28,10 @@ pub struct ConnectedMajority {
     pub nodes: HostSet,
     /// The client hosts that could reach all of these nodes.
     pub clients: HostSet,
-    /// The start of the interval, in nanoseconds.
-    pub from_ns: u64,
-    /// The end of the interval, in nanoseconds.
-    pub until_ns: u64,
+    /// The start of the interval.
+    pub from: ScenarioTime,
+    /// The end of the interval.
+    pub until: ScenarioTime,
 }
 
 /// Parameters of the connected-majority check.
@@ -39,17 +41,17 @@ pub struct ConnectedMajorityParams<'a> {
     pub majorities: &'a [ConnectedMajority],
     /// The host of each client, indexed by client.
     pub client_hosts: &'a [HostId],
-    /// The maximum time for which clients may wait without any of them being served, in nanoseconds.
-    pub limit_ns: u64,
+    /// The maximum time for which clients may wait without any of them being served.
+    pub limit: Duration,
 }
 
 /// An interval in which no client was served.
 #[derive(Debug, Clone, Copy, Default)]
 struct Outage {
-    from_ns: u64,
-    until_ns: u64,
+    from: ScenarioTime,
+    until: ScenarioTime,
     /// The total time during which at least one client was waiting for a response.
-    waited_ns: u64,
+    waited: Duration,
     /// The number of operations that were in flight.
     attempted: usize,
     /// The number of unanswered operations that started after the time limit and ended within the interval.
@@ -82,21 +84,21 @@ fn check_kind(
             .filter(|operation| is_reachable(operation.client))
             .collect();
 
-        for outage in find_outages(&operations, majority, params.limit_ns) {
-            let waited_too_long = matches!(kind, RequestKind::Any) && outage.waited_ns > params.limit_ns;
+        for outage in find_outages(&operations, majority, params.limit) {
+            let waited_too_long = matches!(kind, RequestKind::Any) && outage.waited > params.limit;
             let is_excessive = waited_too_long || outage.late_failures >= MIN_LATE_FAILURES;
-            if is_excessive && received_request(trace, majority, outage.from_ns + params.limit_ns, outage.until_ns) {
+            if is_excessive && received_request(trace, majority, outage.from + params.limit, outage.until) {
                 excessive.push((majority.nodes, outage));
             }
         }
     }
 
-    let (nodes, outage) = excessive.into_iter().max_by_key(|(_, outage)| outage.waited_ns)?;
+    let (nodes, outage) = excessive.into_iter().max_by_key(|(_, outage)| outage.waited)?;
     let certificate = Certificate {
         finding: UnavailableMajority { nodes, outage, kind }.into(),
         nodes: nodes.iter().collect(),
-        since_ns: Some(outage.from_ns),
-        at_ns: Some(outage.until_ns),
+        since: Some(outage.from),
+        at: Some(outage.until),
         ..Certificate::default()
     };
     Some(Violation {
@@ -120,48 +122,48 @@ fn operations_of_kind(history: &History, kind: RequestKind) -> impl Iterator<Ite
     })
 }
 
-/// Returns the gaps longer than `limit_ns` between consecutive acknowledgements while `majority` was connected.
-fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit_ns: u64) -> Vec<Outage> {
-    let ConnectedMajority { from_ns, until_ns, .. } = *majority;
+/// Returns the gaps longer than `limit` between consecutive acknowledgements while `majority` was connected.
+fn find_outages(operations: &[&Operation], majority: &ConnectedMajority, limit: Duration) -> Vec<Outage> {
+    let ConnectedMajority { from, until, .. } = *majority;
     let acked = operations
         .iter()
         .filter(|operation| operation.outcome().is_some())
-        .map(|operation| operation.end_ns);
-    let mut boundaries: Vec<u64> = acked
-        .filter(|ns| (from_ns..until_ns).contains(ns))
-        .chain([from_ns, until_ns])
+        .map(|operation| operation.end);
+    let mut boundaries: Vec<ScenarioTime> = acked
+        .filter(|time| (from..until).contains(time))
+        .chain([from, until])
         .collect();
     boundaries.sort_unstable();
 
     boundaries
         .windows(2)
-        .filter(|gap| gap[1] - gap[0] > limit_ns)
-        .map(|gap| measure_outage(operations, gap[0], gap[1], limit_ns))
+        .filter(|gap| gap[1] - gap[0] > limit)
+        .map(|gap| measure_outage(operations, gap[0], gap[1], limit))
         .collect()
 }
 
 /// Measures how `operations`, which are sorted by start time, fared in an interval without acknowledgements.
-fn measure_outage(operations: &[&Operation], from_ns: u64, until_ns: u64, limit_ns: u64) -> Outage {
+fn measure_outage(operations: &[&Operation], from: ScenarioTime, until: ScenarioTime, limit: Duration) -> Outage {
     let mut outage = Outage {
-        from_ns,
-        until_ns,
+        from,
+        until,
         ..Outage::default()
     };
-    let mut counted_until_ns = from_ns;
+    let mut counted_until = from;
     for operation in operations {
-        let overlaps = operation.start_ns < until_ns && operation.end_ns > from_ns;
+        let overlaps = operation.start < until && operation.end > from;
         if !overlaps {
             continue;
         }
         outage.attempted += 1;
 
         // Time during which several clients wait counts once.
-        let wait_start_ns = operation.start_ns.max(counted_until_ns);
-        let wait_end_ns = operation.end_ns.min(until_ns);
-        outage.waited_ns += wait_end_ns.saturating_sub(wait_start_ns);
-        counted_until_ns = counted_until_ns.max(wait_end_ns);
+        let wait_start = operation.start.max(counted_until);
+        let wait_end = operation.end.min(until);
+        outage.waited += wait_end - wait_start;
+        counted_until = counted_until.max(wait_end);
 
-        if operation.start_ns > from_ns + limit_ns && operation.end_ns < until_ns {
+        if operation.start > from + limit && operation.end < until {
             outage.late_failures += 1;
         }
     }
@@ -169,9 +171,9 @@ fn measure_outage(operations: &[&Operation], from_ns: u64, until_ns: u64, limit_
 }
 
 /// Returns `true` if a node of `majority` received a client request in the given interval.
-fn received_request(trace: &Trace, majority: &ConnectedMajority, from_ns: u64, until_ns: u64) -> bool {
-    let at = |ns: u64| trace.events.partition_point(|event| event.t_ns < ns);
-    trace.events[at(from_ns)..at(until_ns)].iter().any(|event| {
+fn received_request(trace: &Trace, majority: &ConnectedMajority, since: ScenarioTime, until: ScenarioTime) -> bool {
+    let at = |time: ScenarioTime| trace.events.partition_point(|event| event.time < time);
+    trace.events[at(since)..at(until)].iter().any(|event| {
         let EventKind::Deliver { from, class, .. } = event.kind else {
             return false;
         };
@@ -185,8 +187,8 @@ fn received_request(trace: &Trace, majority: &ConnectedMajority, from_ns: u64, u
     "{} formed a connected majority from {:.3} to {} but served none of the {} {kind} that their clients \
      attempted",
     format_nodes(*.nodes),
-    .outage.from_ns as f64 / 1e9,
-    Seconds(.outage.until_ns),
+    .outage.from.as_secs_f64(),
+    Seconds(.outage.until),
     .outage.attempted
 )]
 struct UnavailableMajority {
@@ -231,7 +233,7 @@ mod tests {
 
     const CLIENTS: HostId = HostId(6);
     const UNREACHABLE_CLIENTS: HostId = HostId(7);
-    const LIMIT_NS: u64 = 7_000_000_000;
+    const LIMIT: Duration = Duration::from_secs(7);
     const ACKED: OperationStatus = OperationStatus::Ok {
         outcome: Response::Done,
         by: None,
@@ -240,8 +242,8 @@ mod tests {
 
     /// Creates an operation of `client` with start and end times in seconds.
     fn operation(client: u32, from_s: f64, until_s: f64, status: OperationStatus) -> Operation {
-        let span_ns = (from_s * 1e9) as u64..(until_s * 1e9) as u64;
-        Operation::new(client, Op::Get { key: Key(1) }, span_ns, status)
+        let at = |secs| ScenarioTime::ZERO + Duration::from_secs_f64(secs);
+        Operation::new(client, Op::Get { key: Key(1) }, at(from_s)..at(until_s), status)
     }
 
     /// Creates consecutive unacknowledged operations of client 0, each lasting two seconds.
@@ -265,9 +267,9 @@ mod tests {
                 message,
                 class: MessageKind::Request,
             };
-            (s * 1_000_000_000, target.0, kind)
+            (s, target.0, kind)
         };
-        let trace = crate::test_trace(5, (0..40).map(request));
+        let trace = crate::test_trace_in(ScenarioTime::from_secs, 5, (0..40).map(request));
 
         let mut history = History {
             operations: operations.to_vec(),
@@ -277,13 +279,13 @@ mod tests {
         let majorities = &[ConnectedMajority {
             nodes: [2, 3, 4].map(HostId).into_iter().collect(),
             clients: HostSet::singleton(CLIENTS),
-            from_ns: 8_000_000_000,
-            until_ns: 28_000_000_000,
+            from: ScenarioTime::from_secs(8),
+            until: ScenarioTime::from_secs(28),
         }];
         let params = ConnectedMajorityParams {
             majorities,
             client_hosts: &[CLIENTS, UNREACHABLE_CLIENTS],
-            limit_ns: LIMIT_NS,
+            limit: LIMIT,
         };
         check(&history, &trace, &params).map(|violation| violation.certificate)
     }
@@ -297,18 +299,18 @@ mod tests {
              that their clients attempted"
         );
         assert_eq!(certificate.nodes, [2, 3, 4].map(HostId));
-        assert_eq!(certificate.since_ns, Some(8_000_000_000));
-        assert_eq!(certificate.at_ns, Some(28_000_000_000));
+        assert_eq!(certificate.since, Some(ScenarioTime::from_secs(8)));
+        assert_eq!(certificate.at, Some(ScenarioTime::from_secs(28)));
     }
 
     #[test]
     fn acknowledgements_within_limit_prevent_violation() {
         let with = |operation| {
-            run_check(&[timed_out(8, 28), vec![operation]].concat(), HostId(3)).map(|certificate| certificate.since_ns)
+            run_check(&[timed_out(8, 28), vec![operation]].concat(), HostId(3)).map(|certificate| certificate.since)
         };
         assert_eq!(
             with(operation(0, 14.5, 14.6, ACKED)),
-            Some(Some(14_600_000_000)),
+            Some(Some(ScenarioTime::from_millis(14600))),
             "13.4 s pass without another acknowledgement"
         );
 
@@ -320,7 +322,7 @@ mod tests {
 
         assert_eq!(
             with(operation(1, 14.5, 14.6, ACKED)),
-            Some(Some(8_000_000_000)),
+            Some(Some(ScenarioTime::from_secs(8))),
             "clients that cannot reach the majority are ignored"
         );
     }

@@ -77,7 +77,7 @@ fn check_majority(
         counter: version.counter,
         key,
         writer: version.writer,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
         holders,
         nodes,
     })
@@ -93,7 +93,7 @@ fn check_not_reverted(event: &Event, key: Key, previous: Version, version: Versi
         counter: previous.counter,
         key,
         writer: previous.writer,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
     })
 }
 
@@ -142,7 +142,7 @@ mod tests {
 
     /// Checks `(node, action, counter)` steps on one key in a three-node cluster, and returns the violation message.
     fn violation_message(steps: &[(u16, Action, u64)]) -> Option<String> {
-        let steps = (0..).zip(steps).map(|(t_ns, &(node, action, counter))| {
+        let steps = (0..).zip(steps).map(|(time, &(node, action, counter))| {
             let kind = EventKind::Version {
                 key: Key(1),
                 counter,
@@ -152,7 +152,7 @@ mod tests {
                 },
                 returned: action == Returns,
             };
-            (t_ns, node, kind)
+            (time, node, kind)
         });
         check(&crate::test_trace(3, steps)).map(|violation| violation.certificate.to_string())
     }

@@ -36,9 +36,9 @@ pub fn check(trace: &Trace) -> Option<Violation> {
         let finding = TwoLeaders {
             term,
             first_node: first.host,
-            first_time: Seconds(first.t_ns),
+            first_time: Seconds(first.time),
             node: event.host,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
         };
         return Some(Violation::from_event(
             CheckName::ElectionSafety,

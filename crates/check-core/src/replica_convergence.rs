@@ -7,6 +7,7 @@
 //! required to converge.
 
 use super::{Certificate, CheckName, Finding, Violation, members_at};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
 
@@ -24,7 +25,7 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
     }
 
     let mut required: Vec<HostId> = if has_stale_membership_request(trace) {
-        members_at(trace, u64::MAX).collect()
+        members_at(trace, ScenarioTime::NEVER).collect()
     } else {
         trace.node_ids().collect()
     };
@@ -39,13 +40,13 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
         }
     };
 
-    let at_ns = trace.events.last().map(|event| event.t_ns);
+    let at = trace.events.last().map(|event| event.time);
     Some(Violation {
         check: CheckName::Convergence,
         certificate: Certificate {
             finding: finding.into(),
             nodes,
-            at_ns,
+            at,
             ..Default::default()
         },
     })
@@ -149,11 +150,11 @@ mod tests {
         );
         assert_eq!(reported_nodes(&[]), None, "the system does not expose its state");
 
-        let Certificate { finding, at_ns, .. } = certificate(&[(1, 7), (2, 7), (3, 8)]).unwrap();
+        let Certificate { finding, at, .. } = certificate(&[(1, 7), (2, 7), (3, 8)]).unwrap();
         assert_eq!(
             finding.to_string(),
             "n1 and n3 hold different states at the end of the run"
         );
-        assert_eq!(at_ns, Some(1));
+        assert_eq!(at, Some(ScenarioTime::from_nanos(1)));
     }
 }

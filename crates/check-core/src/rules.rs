@@ -2,6 +2,7 @@
 
 use crate::CheckName::{self, *};
 use crate::Violation;
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 
 /// The kinds of violation, from the one that says most about its cause to the one that says least.
@@ -28,7 +29,7 @@ pub fn sort_most_specific_first(violations: &mut [Violation]) {
     for (position, Violation { check, certificate }) in violations.iter().enumerate() {
         first_failures
             .entry(*check)
-            .or_insert((certificate.at_ns.unwrap_or(u64::MAX), position));
+            .or_insert((certificate.at.unwrap_or(ScenarioTime::NEVER), position));
     }
 
     violations.sort_by_key(|violation| (violation.check.specificity(), first_failures[&violation.check]));
@@ -165,10 +166,10 @@ mod tests {
             (LeaderCompleteness, 8),
             (SplitBrain, 4),
         ];
-        let mut violations = found.map(|(check, at_ns)| Violation {
+        let mut violations = found.map(|(check, at)| Violation {
             check,
             certificate: Certificate {
-                at_ns: Some(at_ns),
+                at: Some(ScenarioTime::from_nanos(at)),
                 ..Certificate::default()
             },
         });

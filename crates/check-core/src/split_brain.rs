@@ -20,8 +20,10 @@ use super::leader_tenures::{LeaderTenure, tenures};
 use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation};
 use crate::history::{History, Operation};
 use schism_trace::kv::{Key, Op, RequestId};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, KeyScope, MessageId, MessageKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// A key whose history is not linearizable, with its witness.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,14 +38,14 @@ pub struct NonLinearizableKey {
 /// the limit cannot make a run pass, because the key has already failed the linearizability check.
 const MAX_PAIRS: usize = 2_000_000;
 /// The longest time between two writes of a node that reports no role, for it to count as leader in between.
-const MAX_WRITE_GAP_NS: u64 = 2_000_000_000;
+const MAX_WRITE_GAP: Duration = Duration::from_secs(2);
 
 /// The point in a trace at which a node acknowledged a request.
 #[derive(Debug, Clone, Copy)]
 struct AckEvent {
     node: HostId,
     term: u64,
-    t_ns: u64,
+    time: ScenarioTime,
     /// Index of the `Acknowledge` event in the trace.
     event: usize,
 }
@@ -54,7 +56,7 @@ struct Ack<'a> {
     operation: &'a Operation,
     node: HostId,
     term: u64,
-    t_ns: u64,
+    time: ScenarioTime,
     /// Index of the `Acknowledge` event in the trace.
     event: usize,
     tenure: LeaderTenure,
@@ -106,21 +108,21 @@ fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
     {
         let Some(by) = write.acknowledger() else { continue };
         let is_continued = |period: &LeaderTenure| {
-            let gap = period.until_ns..write.end_ns;
-            write.end_ns < period.until_ns + MAX_WRITE_GAP_NS
+            let gap = period.until..write.end;
+            write.end < period.until + MAX_WRITE_GAP
                 && !crashes
                     .iter()
-                    .any(|crash| crash.host == by.node && gap.contains(&crash.t_ns))
+                    .any(|crash| crash.host == by.node && gap.contains(&crash.time))
         };
 
         match periods.iter_mut().rfind(|period| period.node == by.node) {
-            Some(period) if is_continued(period) => period.until_ns = period.until_ns.max(write.end_ns),
+            Some(period) if is_continued(period) => period.until = period.until.max(write.end),
             _ => periods.push(LeaderTenure {
                 node: by.node,
                 scope: KeyScope::All,
                 term: by.term,
-                from_ns: write.end_ns,
-                until_ns: write.end_ns,
+                from: write.end,
+                until: write.end,
             }),
         }
     }
@@ -131,8 +133,8 @@ fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
 /// `None` if the trace does not confirm that the node responded, because a client may follow redirects unnoticed.
 fn implied_ack(operation: &Operation, trace: &Trace) -> Option<AckEvent> {
     let by = operation.acknowledger()?;
-    let first = trace.events.partition_point(|event| event.t_ns < operation.start_ns);
-    let end = trace.events.partition_point(|event| event.t_ns <= operation.end_ns);
+    let first = trace.events.partition_point(|event| event.time < operation.start);
+    let end = trace.events.partition_point(|event| event.time <= operation.end);
 
     let has_responded = trace.events[first..end].iter().any(|event| {
         event.host == by.node && matches!(event.kind, EventKind::Send { to, .. } if to.index() > trace.nodes)
@@ -140,7 +142,7 @@ fn implied_ack(operation: &Operation, trace: &Trace) -> Option<AckEvent> {
     has_responded.then_some(AckEvent {
         node: by.node,
         term: by.term,
-        t_ns: operation.end_ns,
+        time: operation.end,
         event: end,
     })
 }
@@ -193,7 +195,7 @@ impl<'a> ApplyLog<'a> {
                     acks.push(AckEvent {
                         node: event.host,
                         term,
-                        t_ns: event.t_ns,
+                        time: event.time,
                         event: index,
                     });
                 }
@@ -225,7 +227,7 @@ impl<'a> ApplyLog<'a> {
     /// third-party nodes, returns `true` if a chain of messages could have informed the node of that write.
     fn was_aware_of(&self, ack: &Ack, other: &Ack) -> bool {
         if let Some(causality) = &self.causality {
-            return causality.has_causal_path(other.node, other.operation.start_ns, ack.node, ack.event);
+            return causality.has_causal_path(other.node, other.operation.start, ack.node, ack.event);
         }
         self.applied
             .get(&(other.operation.request_id, ack.node))
@@ -255,14 +257,13 @@ fn collect_acks<'a>(
                 continue;
             }
 
-            let covers = |tenure: &&LeaderTenure| {
-                tenure.node == ack.node && (tenure.from_ns..=tenure.until_ns).contains(&ack.t_ns)
-            };
+            let covers =
+                |tenure: &&LeaderTenure| tenure.node == ack.node && (tenure.from..=tenure.until).contains(&ack.time);
             acks.extend(tenures.iter().filter(covers).map(|tenure| Ack {
                 operation,
                 node: ack.node,
                 term: ack.term,
-                t_ns: ack.t_ns,
+                time: ack.time,
                 event: ack.event,
                 tenure: *tenure,
                 is_in_witness: witness.contains(&operation.id),
@@ -278,11 +279,10 @@ fn collect_acks<'a>(
 fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog, has_roles: bool) -> Option<(Ack<'a>, Ack<'a>)> {
     let conflict = |a: &Ack, b: &Ack| {
         let are_distinct = a.node != b.node && a.operation.id != b.operation.id;
-        let tenures_overlap = a.tenure.scope == b.tenure.scope
-            && a.tenure.from_ns < b.tenure.until_ns
-            && b.tenure.from_ns < a.tenure.until_ns;
+        let tenures_overlap =
+            a.tenure.scope == b.tenure.scope && a.tenure.from < b.tenure.until && b.tenure.from < a.tenure.until;
         // Leaderless systems legitimately accept concurrent writes at different nodes.
-        let is_excused = !has_roles && b.operation.start_ns <= a.operation.end_ns;
+        let is_excused = !has_roles && b.operation.start <= a.operation.end;
 
         are_distinct && tenures_overlap && !is_excused && !log.was_aware_of(a, b) && !log.was_aware_of(b, a)
     };
@@ -334,22 +334,22 @@ fn request_and_response(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
 }
 
 fn build_violation(a: Ack, b: Ack, trace: &Trace, names: OperationNames) -> Violation {
-    let from_ns = a.tenure.from_ns.max(b.tenure.from_ns);
-    let until_ns = a.tenure.until_ns.min(b.tenure.until_ns);
+    let from = a.tenure.from.max(b.tenure.from);
+    let until = a.tenure.until.min(b.tenure.until);
     let write = |ack: &Ack| LeaderWrite {
         node: ack.node,
         term: ack.term,
         client: ack.operation.client,
         op: ack.operation.op,
         names,
-        time: Seconds(ack.t_ns),
+        time: Seconds(ack.time),
     };
     let finding = SplitBrain {
         first: write(&a),
         second: write(&b),
         key: a.operation.key(),
-        since: Seconds(from_ns),
-        until: Seconds(until_ns),
+        since: Seconds(from),
+        until: Seconds(until),
     };
 
     let certificate = Certificate {
@@ -358,7 +358,7 @@ fn build_violation(a: Ack, b: Ack, trace: &Trace, names: OperationNames) -> Viol
         nodes: vec![a.node, b.node],
         terms: vec![a.term, b.term],
         messages: [request_and_response(trace, &a), request_and_response(trace, &b)].concat(),
-        at_ns: Some(b.t_ns),
+        at: Some(b.time),
         ..Certificate::default()
     };
     Violation {
@@ -418,7 +418,12 @@ mod tests {
         });
         Operation {
             request_id: request_id(id),
-            ..Operation::new(id, op, 0..100, OperationStatus::Ok { outcome, by })
+            ..Operation::new(
+                id,
+                op,
+                crate::test_interval(0..100),
+                OperationStatus::Ok { outcome, by },
+            )
         }
     }
 
@@ -474,7 +479,7 @@ mod tests {
 
     /// Runs the check on steps with explicit times in milliseconds.
     fn certificates_at(operations: &[Operation], steps: &[(u64, u16, EventKind)]) -> Vec<Certificate> {
-        let trace = crate::test_trace(2, steps.iter().map(|(ms, host, kind)| (ms * 1_000_000, *host, *kind)));
+        let trace = crate::test_trace_in(ScenarioTime::from_millis, 2, steps.iter().copied());
         let history = History {
             operations: operations.to_vec(),
         };
@@ -526,7 +531,7 @@ mod tests {
         assert_eq!(found[0].nodes, [HostId(1), HostId(2)]);
         assert_eq!(found[0].messages, [request, reply]);
         assert_eq!(found[0].terms, [0, 0]);
-        assert_eq!(found[0].at_ns, Some(6_000_000));
+        assert_eq!(found[0].at, Some(ScenarioTime::from_millis(6)));
         assert_eq!(
             found[0].to_string(),
             "n1 (term 0) acknowledged client 1's put k3=1 at 0.003 s and n2 (term 0) acknowledged client 2's put \

@@ -11,7 +11,8 @@ use schism_core::report::event_log::{LogEntry, LogKind};
 use schism_core::run::{RunHooks, RunOptions, System, execute_with_hooks};
 use schism_core::scenario::RunSpec;
 use schism_core::trace::HostId;
-use schism_viewer::terminal_style::{TerminalStyle, format_seconds, pluralize};
+use schism_core::trace::time::ScenarioTime;
+use schism_viewer::terminal_style::{TerminalStyle, format_time, pluralize};
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -25,8 +26,8 @@ const SIGNAL_RESPONSE_TIME: Duration = Duration::from_secs(1);
 #[derive(Args, Clone)]
 pub(crate) struct BreakpointArgs {
     /// Stop at this simulated time, such as 12.5s or 800ms, and list the processes of the nodes.
-    #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
-    pub at: Option<Duration>,
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub at: Option<ScenarioTime>,
     /// At that time, copy the data directory of each node into this new directory.
     #[arg(long, value_name = "DIR", requires = "at")]
     copy_data: Option<PathBuf>,
@@ -43,11 +44,15 @@ pub(crate) struct BreakpointArgs {
     process: Option<String>,
 }
 
+fn parse_time(text: &str) -> Result<ScenarioTime, humantime::DurationError> {
+    Ok(ScenarioTime::ZERO + humantime::parse_duration(text)?)
+}
+
 impl BreakpointArgs {
     /// Runs `spec` until `at`, and inspects `node` or all nodes.
     pub(crate) fn run(
         &self,
-        at: Duration,
+        at: ScenarioTime,
         spec: &RunSpec,
         system: System,
         node: Option<HostId>,
@@ -90,7 +95,7 @@ impl BreakpointArgs {
         let run = execute_with_hooks(spec, system, &RunOptions::default(), hooks);
 
         let Some(text) = report.take() else {
-            let end = format_seconds((run?.outcome.simulated_s * 1e9) as u64);
+            let end = format_time(ScenarioTime::from_nanos((run?.outcome.simulated_s * 1e9) as u64));
             return Err(CliError::Usage(format!(
                 "the run ends at {end}; give --at an earlier time"
             )));
@@ -100,8 +105,8 @@ impl BreakpointArgs {
     }
 
     /// Acts on the stopped `nodes`, and returns the text to print.
-    fn inspect(&self, at: Duration, nodes: &[&Host]) -> Result<String, CliError> {
-        let mut text = format!("stopped at {}\n", format_seconds(at.as_nanos() as u64));
+    fn inspect(&self, at: ScenarioTime, nodes: &[&Host]) -> Result<String, CliError> {
+        let mut text = format!("stopped at {}\n", format_time(at));
         for host in nodes {
             text += &format!("  {} {}\n", host.name(), describe_processes(host));
 
@@ -178,7 +183,7 @@ fn format_new_output(host: &Host, style: TerminalStyle) -> String {
     let output = host.sim_state().take_output();
     let lines = output.lines.into_iter().filter(|line| line.host == host.id());
     let entries = lines.map(|line| LogEntry {
-        t_ns: line.t_ns,
+        time: line.time,
         kind: LogKind::Output,
         host: None,
         source: host.name().to_owned(),

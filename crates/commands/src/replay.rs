@@ -15,8 +15,8 @@ use clap::Args;
 use schism_core::rng::seed_range::parse_seed;
 use schism_core::run::{RunOptions, System, Verdict, execute, generate};
 use schism_core::scenario::{Recording, RunSpec, is_system_file};
+use schism_core::trace::time::ScenarioTime;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// Arguments of `schism replay`.
 #[derive(Args)]
@@ -99,7 +99,12 @@ impl ReplayArgs {
         replay_batch::replay_all(&self.files, system, &options, self.update, terminal)
     }
 
-    fn stop_at_breakpoint(&self, file: &str, at: Duration, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+    fn stop_at_breakpoint(
+        &self,
+        file: &str,
+        at: ScenarioTime,
+        terminal: &mut Terminal,
+    ) -> Result<CommandStatus, CliError> {
         let recording = load_recording(file)?;
         let (spec, system) = self.overrides.apply(&recording)?;
         let node = self.show.selected_node(spec.settings.topology().node_count)?;

@@ -22,7 +22,7 @@ use schism_core::scenario::{RunInput, is_system_file};
 use schism_core::shrink::{ShrinkLimits, ShrinkResult, Shrinker, TrialResult, join_check_names};
 use schism_viewer::terminal_style::{LINE_WIDTH, wrap_text};
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The suffix in the file name of a shrunk recording.
 const SHRUNK_SUFFIX: &str = "-shrunk";
@@ -62,7 +62,7 @@ pub(crate) struct ShrinkArgs {
 /// The repetition of the shrunk run, from which its recording is written.
 struct Rerun {
     run: CompletedRun,
-    duration_s: f64,
+    duration: Duration,
 }
 
 impl ShrinkArgs {
@@ -125,7 +125,7 @@ impl ShrinkArgs {
             shrunk: &shrunk,
             is_interrupted,
             elapsed_s,
-            replay_s: rerun.as_ref().map(|rerun| rerun.duration_s),
+            replay_s: rerun.as_ref().map(|rerun| rerun.duration.as_secs_f64()),
             history: rerun.as_ref().map(|rerun| &rerun.run.history),
             file: &path,
         });
@@ -157,7 +157,7 @@ impl ShrinkArgs {
 
         let started = Instant::now();
         let run = runner.execute(&shrunk.recording.spec)?;
-        let duration_s = started.elapsed().as_secs_f64();
+        let duration = started.elapsed();
         if run.to_recording() != shrunk.recording {
             return Err(CliError::Harness(
                 "the shrunk run is not deterministic: repeating it gave a different result".into(),
@@ -173,7 +173,7 @@ impl ShrinkArgs {
                 terminal.print_note(&format!("saved: {command}"));
             }
         }
-        Ok((path, Some(Rerun { run, duration_s })))
+        Ok((path, Some(Rerun { run, duration })))
     }
 
     /// Returns the system and seed, preferring those of a recording.

@@ -21,12 +21,13 @@ pub fn warn_about_latency(settings: &RunSettings, system: System) {
     let links = topology
         .node_ids()
         .flat_map(|b| topology.node_ids().filter(move |a| *a < b).map(move |a| (a, b)));
-    let round_trips = links.map(|(a, b)| (2 * settings.one_way_latency_ns(&topology, a, b) / 1_000_000, a, b));
+    let round_trip = |a, b| 2 * settings.one_way_latency(&topology, a, b);
+    let round_trips = links.map(|(a, b)| (round_trip(a, b).as_millis(), a, b));
     let Some((round_trip_ms, a, b)) = round_trips.max() else {
         return;
     };
 
-    let timeout_ms = timeout.as_millis() as u64;
+    let timeout_ms = timeout.as_millis();
     if round_trip_ms < timeout_ms {
         return;
     }

@@ -18,6 +18,7 @@ use crate::run::{
 use crate::scenario::{
     AvailabilityBound, ExpectedSafety, RunInput, RunSettings, RunSpec, SweepTolerance, SystemExpectation,
 };
+use crate::trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -86,8 +87,9 @@ pub struct OperationDifference {
     pub operation: u32,
     /// The client that issued the operation.
     pub client: u32,
-    /// The scheduled start time, in simulated nanoseconds.
-    pub planned_ns: u64,
+    /// The scheduled start time.
+    #[serde(rename = "planned_ns")]
+    pub planned: ScenarioTime,
     /// The result on each system, in the order of the runs.
     pub results: Vec<ObservedResult>,
 }
@@ -265,7 +267,7 @@ fn first_difference(
             return Some(OperationDifference {
                 operation: id,
                 client: reference.client,
-                planned_ns: reference.planned_ns,
+                planned: reference.planned,
                 results: results
                     .iter()
                     .map(|(run, operation)| ObservedResult::new(run, operation))

@@ -130,10 +130,10 @@ fn completed_trial(run: RunSummary) -> TrialResult {
         Verdict::Inconclusive => format!("inconclusive: {}", outcome.inconclusive.join("; ")),
     };
 
-    let at_ns = outcome
+    let at = outcome
         .violations
         .iter()
-        .filter_map(|violation| violation.certificate.at_ns)
+        .filter_map(|violation| violation.certificate.at)
         .min();
     let start_cost_ms = if run.inputs.has_processes() { START_COST_MS } else { 0 };
     let simulated_ms = (outcome.simulated_s * 1000.0) as u64 + start_cost_ms;
@@ -141,7 +141,7 @@ fn completed_trial(run: RunSummary) -> TrialResult {
     TrialResult {
         failed,
         verdict,
-        at_ns,
+        at,
         simulated_ms,
         recording: run.recording,
         probes: run.probes,

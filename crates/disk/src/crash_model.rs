@@ -1,6 +1,7 @@
 //! Crash models, which define the data that survives a power loss.
 
 use super::keyed_random::{keyed_random, scale_below};
+use super::time::DiskTime;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -33,14 +34,14 @@ pub enum CrashModel {
 
 impl CrashModel {
     /// The journal time of a change that no journal commit makes durable.
-    pub(crate) const NOT_JOURNALLED: u64 = u64::MAX;
+    pub(crate) const NOT_JOURNALLED: DiskTime = DiskTime::NEVER;
     /// The maximum ages of uncommitted journal entries and of dirty data, respectively.
     const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
     const WRITEBACK_DELAY: Duration = Duration::from_secs(30);
 
     /// Returns the journal time of a metadata change made at `time`. The change becomes durable once the journal has
     /// been committed up to the returned time.
-    pub fn metadata_journal_time(self, time: u64) -> u64 {
+    pub fn metadata_journal_time(self, time: DiskTime) -> DiskTime {
         match self {
             CrashModel::Ext4 => time,
             CrashModel::Posix => CrashModel::NOT_JOURNALLED,
@@ -49,56 +50,55 @@ impl CrashModel {
 
     /// Returns the horizon that determines which changes are durable at time `now`. `committed` is the time of the last
     /// explicit journal commit.
-    pub fn durable_horizon(self, committed: u64, now: u64) -> DurableHorizon {
-        let before = |age: Duration| now.saturating_sub(age.as_nanos() as u64);
+    pub fn durable_horizon(self, committed: DiskTime, now: DiskTime) -> DurableHorizon {
         match self {
             CrashModel::Ext4 => DurableHorizon {
-                journal_time: committed.max(before(CrashModel::COMMIT_INTERVAL)),
-                writeback_time: before(CrashModel::WRITEBACK_DELAY),
+                journal_time: committed.max(now - CrashModel::COMMIT_INTERVAL),
+                writeback_time: now - CrashModel::WRITEBACK_DELAY,
                 is_ordered: true,
             },
             CrashModel::Posix => DurableHorizon {
-                journal_time: 0,
-                writeback_time: 0,
+                journal_time: DiskTime::ZERO,
+                writeback_time: DiskTime::ZERO,
                 is_ordered: false,
             },
         }
     }
 }
 
-/// The times up to which changes have become durable without a sync. Times are in nanoseconds, and 0 precedes all
-/// changes.
+/// The times up to which changes have become durable without a sync.
 #[derive(Debug, Clone, Copy)]
 pub struct DurableHorizon {
     /// The time up to which the journal is committed.
-    pub journal_time: u64,
+    pub journal_time: DiskTime,
     /// The time up to which data has been written back.
-    pub writeback_time: u64,
+    pub writeback_time: DiskTime,
     /// Whether newly allocated blocks are written before the length of their file is updated.
     pub is_ordered: bool,
 }
 
 impl DurableHorizon {
     /// Returns the horizon of a disk that was synced at `time` and writes nothing back on its own.
-    pub fn synced_at(time: u64) -> DurableHorizon {
+    pub fn synced_at(time: DiskTime) -> DurableHorizon {
         DurableHorizon {
             journal_time: time,
-            writeback_time: 0,
+            writeback_time: DiskTime::ZERO,
             is_ordered: false,
         }
     }
 
     /// Moves the time of the last journal commit forward to a random time no later than `now`. This models a power loss
     /// with torn writes.
-    pub fn with_torn_journal(self, seed: u64, now: u64) -> DurableHorizon {
-        let uncommitted_ns = now.saturating_sub(self.journal_time);
-        let journal_time = self.journal_time + scale_below(keyed_random(seed, 0), uncommitted_ns + 1);
+    pub fn with_torn_journal(self, seed: u64, now: DiskTime) -> DurableHorizon {
+        let uncommitted_ns = now.as_nanos().saturating_sub(self.journal_time.as_nanos());
+        let progress = Duration::from_nanos(scale_below(keyed_random(seed, 0), uncommitted_ns + 1));
+        let journal_time = self.journal_time + progress;
         DurableHorizon { journal_time, ..self }
     }
 
     /// Returns `true` if a change made at `time` is durable. A change is durable if it has been written back, or if the
     /// journal has been committed up to `journal_time`.
-    pub fn is_durable(&self, time: u64, journal_time: u64) -> bool {
+    pub fn is_durable(&self, time: DiskTime, journal_time: DiskTime) -> bool {
         journal_time <= self.journal_time || time <= self.writeback_time
     }
 }

@@ -7,6 +7,7 @@
 //! * [`crash_model`]: the rules for which data becomes durable without a sync.
 //! * [`faults`]: other disk faults and the operations that they affect.
 //! * [`keyed_random`]: the seeded randomness for torn writes.
+//! * [`time`]: the clock that orders changes.
 
 pub mod crash_model;
 pub mod faults;
@@ -14,3 +15,4 @@ pub mod keyed_random;
 pub mod lost_data;
 pub mod sim_file;
 pub mod sparse_content;
+pub mod time;

@@ -7,6 +7,7 @@ use super::crash_model::{CrashModel, DurableHorizon};
 use super::keyed_random::{keyed_random, scale_below};
 use super::lost_data::LostData;
 use super::sparse_content::{Extent, PAGE_SIZE, SparseContent};
+use super::time::DiskTime;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
@@ -33,7 +34,7 @@ pub struct SimFile {
     unwritten: BTreeMap<u64, Vec<u8>>,
     /// The time of the last change to the file's length or allocated pages. `fdatasync` must make such changes durable,
     /// along with the data.
-    pub resized_at: u64,
+    pub resized_at: DiskTime,
     /// Whether the file was truncated to zero length since it was last closed.
     pub was_emptied: bool,
 }
@@ -60,10 +61,10 @@ struct UnsyncedChange {
     /// The bytes that the change overwrote or truncated.
     before: Vec<Extent>,
     /// The time of the change.
-    time: u64,
+    time: DiskTime,
     /// The change becomes durable once the journal has been committed up to this time. The value is
     /// [`CrashModel::NOT_JOURNALLED`] if journal commits do not make the change durable.
-    journal_time: u64,
+    journal_time: DiskTime,
 }
 
 impl UnsyncedChange {
@@ -233,7 +234,7 @@ impl SimFile {
     }
 
     /// Writes `bytes` at `offset`, extending the file if necessary. An empty write changes nothing, as in write(2).
-    pub fn write(&mut self, offset: u64, bytes: &[u8], time: u64) {
+    pub fn write(&mut self, offset: u64, bytes: &[u8], time: DiskTime) {
         if bytes.is_empty() {
             return;
         }
@@ -256,7 +257,7 @@ impl SimFile {
     }
 
     /// Truncates the file or extends it with zeros.
-    pub fn set_length(&mut self, to: u64, crash_model: CrashModel, time: u64) {
+    pub fn set_length(&mut self, to: u64, crash_model: CrashModel, time: DiskTime) {
         let before = self.content.extents(to, self.length);
         self.push_undo(
             ChangeKind::Length(to),
@@ -272,7 +273,7 @@ impl SimFile {
     }
 
     /// Zeroes a range and frees its pages.
-    pub fn clear(&mut self, at: u64, end: u64, crash_model: CrashModel, time: u64) {
+    pub fn clear(&mut self, at: u64, end: u64, crash_model: CrashModel, time: DiskTime) {
         let end = end.min(self.length);
         if at < end {
             let before = self.content.extents(at, end);
@@ -287,7 +288,7 @@ impl SimFile {
         }
     }
 
-    fn push_undo(&mut self, kind: ChangeKind, before: Vec<Extent>, time: u64, journal_time: u64) {
+    fn push_undo(&mut self, kind: ChangeKind, before: Vec<Extent>, time: DiskTime, journal_time: DiskTime) {
         self.undo_bytes += before.iter().map(|(_, bytes)| bytes.len()).sum::<usize>();
         self.unsynced.push_back(UnsyncedChange {
             kind,
@@ -331,7 +332,7 @@ impl SimFile {
     /// from fsync Failures?", USENIX ATC 2020, section 3.3).
     ///
     /// A failed sync does not commit the journal, so the length after an append is not yet durable at `time`.
-    pub fn fail_sync(&mut self, crash_model: CrashModel, time: u64) {
+    pub fn fail_sync(&mut self, crash_model: CrashModel, time: DiskTime) {
         let dirty_offsets = self.dirty_page_offsets();
         if dirty_offsets.is_empty() {
             return;
@@ -388,10 +389,10 @@ impl SimFile {
         let at = scale_below(random, last as u64 + 1);
         if truncates {
             // An empty file could not be told from a new disk.
-            self.set_length(at.max(1).min(last as u64), CrashModel::Ext4, 0);
+            self.set_length(at.max(1).min(last as u64), CrashModel::Ext4, DiskTime::ZERO);
         } else {
             let flipped = bytes[at as usize] ^ (1 << (random % 8));
-            self.write(at, &[flipped], 0);
+            self.write(at, &[flipped], DiskTime::ZERO);
         }
         self.sync();
         true
@@ -439,7 +440,7 @@ impl SimFile {
 
     /// Adds all unsynced changes to the journal, so that they become durable once the journal has been committed up to
     /// `time`.
-    pub fn bind_to_journal(&mut self, time: u64) {
+    pub fn bind_to_journal(&mut self, time: DiskTime) {
         for change in &mut self.unsynced {
             change.journal_time = change.journal_time.min(time);
         }
@@ -623,10 +624,11 @@ mod tests {
     fn torn_appends(crash_model: CrashModel, synced: usize, appended: usize) -> BTreeSet<(usize, String)> {
         let tear = |seed| {
             let mut file = SimFile::default();
-            file.write(0, &vec![1; synced], 1);
+            file.write(0, &vec![1; synced], DiskTime::of_operation(1));
             file.sync();
-            file.write(synced as u64, &vec![2; appended], 2);
-            file.lose_power(&crash_model.durable_horizon(1, 3), Some(seed));
+            file.write(synced as u64, &vec![2; appended], DiskTime::of_operation(2));
+            let horizon = crash_model.durable_horizon(DiskTime::of_operation(1), DiskTime::of_operation(3));
+            file.lose_power(&horizon, Some(seed));
 
             let mut bytes = bytes(&file);
             let tail = bytes.split_off(synced);
@@ -665,18 +667,18 @@ mod tests {
     fn failed_sync_loses_a_page_unless_it_is_written_again() {
         for (rewrites, expected) in [(false, b"old\0\0"), (true, b"newe!")] {
             let mut file = SimFile::default();
-            file.write(0, b"old", 1);
+            file.write(0, b"old", DiskTime::of_operation(1));
             file.sync();
 
-            file.write(0, b"newer", 2);
-            file.fail_sync(CrashModel::Ext4, 2);
+            file.write(0, b"newer", DiskTime::of_operation(2));
+            file.fail_sync(CrashModel::Ext4, DiskTime::of_operation(2));
             assert_eq!(bytes(&file), b"newer");
 
             if rewrites {
-                file.write(4, b"!", 3);
+                file.write(4, b"!", DiskTime::of_operation(3));
             }
             file.sync();
-            file.lose_power(&DurableHorizon::synced_at(4), None);
+            file.lose_power(&DurableHorizon::synced_at(DiskTime::of_operation(4)), None);
             assert_eq!(bytes(&file), expected);
         }
     }
@@ -696,7 +698,7 @@ mod tests {
     struct VersionedFile {
         file: SimFile,
         versions: Vec<Vec<u8>>,
-        synced_at: u64,
+        synced_at: DiskTime,
         is_ordered: bool,
     }
 
@@ -705,13 +707,13 @@ mod tests {
             VersionedFile {
                 file: SimFile::default(),
                 versions: vec![Vec::new()],
-                synced_at: 0,
+                synced_at: DiskTime::ZERO,
                 is_ordered,
             }
         }
 
         /// Applies a step to the file, and adds the version that should result, unless the step changes no byte.
-        fn apply(&mut self, step: Step, now: u64) {
+        fn apply(&mut self, step: Step, now: DiskTime) {
             let mut expected = self.versions.last().unwrap().clone();
 
             match step {
@@ -749,13 +751,13 @@ mod tests {
             self.versions.push(expected);
         }
 
-        fn forget_versions(&mut self, now: u64) {
+        fn forget_versions(&mut self, now: DiskTime) {
             self.synced_at = now;
             self.versions.clear();
         }
 
         /// Cuts the power, and checks and returns the surviving contents.
-        fn lose_power(&mut self, torn: Option<u64>, now: u64) -> Vec<u8> {
+        fn lose_power(&mut self, torn: Option<u64>, now: DiskTime) -> Vec<u8> {
             let mut durable_up_to = DurableHorizon::synced_at(self.synced_at);
             durable_up_to.is_ordered = self.is_ordered;
             if let Some(seed) = torn {
@@ -804,8 +806,8 @@ mod tests {
         #[test]
         fn power_loss_keeps_durable_data_and_tears_only_at_sector_boundaries(steps in steps(), is_ordered: bool) {
             let mut versioned = VersionedFile::new(is_ordered);
-            for (now, step) in (1..).zip(steps) {
-                versioned.apply(step, now);
+            for (number, step) in (1..).zip(steps) {
+                versioned.apply(step, DiskTime::of_operation(number));
 
                 let VersionedFile { file, versions, .. } = &versioned;
                 prop_assert_eq!(&bytes(file), versions.last().unwrap());

@@ -11,6 +11,7 @@ use schism_disk::faults::{DiskFaults, DiskOperationCounter, IoOutcome};
 use schism_disk::keyed_random::{keyed_random, scale_below};
 use schism_disk::sim_file::SimFile;
 use schism_disk::sparse_content::PAGE_SIZE;
+use schism_disk::time::DiskTime;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
@@ -31,9 +32,9 @@ pub struct SimFileSystem {
     pub(super) next_inode: InodeId,
     /// The timestamp of the last operation. Every change has a unique timestamp, except that the two directory changes
     /// made by a rename share one.
-    pub(super) now: u64,
+    pub(super) now: DiskTime,
     /// The time up to which the journal has been committed.
-    pub(super) journal_committed: u64,
+    pub(super) journal_committed: DiskTime,
     /// The syncs that have started and not finished, oldest first.
     pub(super) started_syncs: Vec<StartedSync>,
     /// See [`SimFileSystem::defer_syncs`].
@@ -68,7 +69,7 @@ pub(super) struct StartedSync {
     /// The file or directory, or `None` for the whole file system.
     pub inode: Option<InodeId>,
     /// The time at which the sync started. It covers no later change.
-    pub time: u64,
+    pub time: DiskTime,
     pub commits_journal: bool,
 }
 
@@ -86,18 +87,18 @@ pub(super) struct Inode {
     /// observe may depend on this number.
     pub lookup_count: u64,
     /// The time of the last change of any kind.
-    pub last_change: u64,
+    pub last_change: DiskTime,
 }
 
 impl Inode {
     /// Records a change to the attributes or links.
-    fn mark_changed(&mut self, now: u64) {
+    fn mark_changed(&mut self, now: DiskTime) {
         self.last_change = now;
         self.meta.changed = now;
     }
 
     /// Records a change to the contents.
-    fn mark_modified(&mut self, now: u64) {
+    fn mark_modified(&mut self, now: DiskTime) {
         self.mark_changed(now);
         self.meta.modified = now;
     }
@@ -125,7 +126,7 @@ pub(super) enum InodeKind {
     Special,
 }
 
-/// The attributes of an inode, which always survive a power loss. Times are in nanoseconds since the Unix epoch.
+/// The attributes of an inode, which always survive a power loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct FileAttributes {
     /// The file type and permissions, as in `st_mode`.
@@ -137,11 +138,11 @@ pub struct FileAttributes {
     /// The device number of a device file.
     pub device: u32,
     /// The access time. It changes only when set explicitly.
-    pub accessed: u64,
+    pub accessed: DiskTime,
     /// The time of the last change to the contents.
-    pub modified: u64,
+    pub modified: DiskTime,
     /// The time of the last change to the contents or attributes.
-    pub changed: u64,
+    pub changed: DiskTime,
 }
 
 /// The result of `stat(2)`.
@@ -192,8 +193,8 @@ impl SimFileSystem {
             crash_model,
             inodes: BTreeMap::new(),
             next_inode: ROOT_INODE,
-            now: 1,
-            journal_committed: 0,
+            now: DiskTime::ZERO.next(),
+            journal_committed: DiskTime::ZERO,
             started_syncs: Vec::new(),
             defers_syncs: false,
             dirty_dirs: BTreeSet::new(),
@@ -216,14 +217,18 @@ impl SimFileSystem {
         files
     }
 
-    /// Sets the time of the next operation, in nanoseconds since the Unix epoch. The time always advances by at least 1
-    /// ns.
-    pub fn set_time(&mut self, now: u64) {
-        self.now = now.max(self.now + 1);
+    /// Sets the time of the next operation. The time always advances by at least 1 ns.
+    pub fn set_time(&mut self, now: DiskTime) {
+        self.now = now.max(self.now.next());
+    }
+
+    /// Advances the time just enough to give the next operation its own timestamp.
+    pub(crate) fn advance_time(&mut self) {
+        self.now = self.now.next();
     }
 
     /// Returns the time of the last operation.
-    pub fn now(&self) -> u64 {
+    pub fn now(&self) -> DiskTime {
         self.now
     }
 
@@ -663,7 +668,7 @@ impl SimFileSystem {
         id: InodeId,
         end: u64,
         written: Option<Range<u64>>,
-        change: impl FnOnce(&mut SimFile, CrashModel, u64),
+        change: impl FnOnce(&mut SimFile, CrashModel, DiskTime),
     ) -> Result<(), Errno> {
         self.check_writable()?;
         let crash_model = self.crash_model;

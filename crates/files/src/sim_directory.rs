@@ -2,6 +2,7 @@
 
 use schism_disk::crash_model::DurableHorizon;
 use schism_disk::keyed_random::keyed_random;
+use schism_disk::time::DiskTime;
 use std::collections::{BTreeMap, VecDeque};
 
 /// An inode number. The root is 1, and numbers are never reused.
@@ -22,8 +23,8 @@ pub struct SimDirectory {
 struct EntryChange {
     name: FileName,
     before: Option<InodeId>,
-    time: u64,
-    journal_time: u64,
+    time: DiskTime,
+    journal_time: DiskTime,
 }
 
 impl SimDirectory {
@@ -58,7 +59,7 @@ impl SimDirectory {
     }
 
     /// Sets the entry `name` to the inode `to`, or removes the entry if `to` is `None`. Records the change as unsynced.
-    pub fn set_entry(&mut self, name: &[u8], to: Option<InodeId>, time: u64, journal_time: u64) {
+    pub fn set_entry(&mut self, name: &[u8], to: Option<InodeId>, time: DiskTime, journal_time: DiskTime) {
         let before = self.replace_entry(name, to);
         self.unsynced.push_back(EntryChange {
             name: name.to_vec(),
@@ -108,8 +109,8 @@ impl SimDirectory {
 
             // Derive the random choice from the timestamp. The two halves of a rename share a timestamp, so they
             // survive or are lost together.
-            let survives_by_chance =
-                !durable_up_to.is_ordered && torn.is_some_and(|seed| keyed_random(seed, change.time) & 1 == 0);
+            let survives_by_chance = !durable_up_to.is_ordered
+                && torn.is_some_and(|seed| keyed_random(seed, change.time.as_nanos()) & 1 == 0);
             if survives_by_chance || durable_up_to.is_durable(change.time, change.journal_time) {
                 surviving.push((change.name, current));
             } else {

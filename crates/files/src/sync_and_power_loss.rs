@@ -7,6 +7,7 @@ use schism_disk::faults::IoOutcome;
 use schism_disk::keyed_random::keyed_random;
 use schism_disk::lost_data::LostData;
 use schism_disk::sim_file::SimFile;
+use schism_disk::time::DiskTime;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,7 +63,8 @@ impl SimFileSystem {
     /// # Errors
     /// Returns an error, without syncing, if the inode does not exist or if the disk fails or loses power.
     pub fn sync(&mut self, id: InodeId) -> Result<(), Errno> {
-        let needs_journal = self.inode(id)?.last_change > self.journal_committed;
+        let last_change = self.inode(id)?.last_change;
+        let needs_journal = last_change > self.journal_committed;
         self.start_sync(Some(id), needs_journal)
     }
 
@@ -117,13 +119,13 @@ impl SimFileSystem {
 
     /// Selects whether the syncs that start from now on take effect only in [`SimFileSystem::finish_syncs`].
     /// Returns the current time.
-    pub fn defer_syncs(&mut self, defers: bool) -> u64 {
+    pub fn defer_syncs(&mut self, defers: bool) -> DiskTime {
         self.defers_syncs = defers;
         self.now
     }
 
     /// Finishes the syncs that started no later than `until`. Each makes durable what was changed before it started.
-    pub fn finish_syncs(&mut self, until: u64) {
+    pub fn finish_syncs(&mut self, until: DiskTime) {
         let count = self.started_syncs.partition_point(|sync| sync.time <= until);
         let finished: Vec<_> = self.started_syncs.drain(..count).collect();
         for sync in finished {
@@ -133,7 +135,7 @@ impl SimFileSystem {
 
     fn finish_sync(&mut self, sync: StartedSync) {
         let covered = DurableHorizon {
-            journal_time: 0,
+            journal_time: DiskTime::ZERO,
             writeback_time: sync.time,
             is_ordered: false,
         };

@@ -8,17 +8,18 @@ use nix::libc::{S_IFDIR, S_IFREG};
 use proptest::prelude::*;
 use schism_disk::crash_model::CrashModel;
 use schism_disk::faults::{DiskFaults, PowerLossPoint};
+use schism_disk::time::DiskTime;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-const SECOND: u64 = 1_000_000_000;
 const FILE: FileAttributes = FileAttributes {
     mode: S_IFREG | 0o644,
     user: 0,
     group: 0,
     device: 0,
-    accessed: 0,
-    modified: 0,
-    changed: 0,
+    accessed: DiskTime::ZERO,
+    modified: DiskTime::ZERO,
+    changed: DiskTime::ZERO,
 };
 
 /// The path of a directory entry.
@@ -89,25 +90,25 @@ enum View {
 #[derive(Default)]
 struct ReferenceFs {
     crash_model: CrashModel,
-    now: u64,
-    committed: u64,
+    now: DiskTime,
+    committed: DiskTime,
     names: BTreeMap<EntryPath, InodeId>,
     contents: BTreeMap<InodeId, Vec<u8>>,
-    entry_changes: Vec<(u64, EntryPath, Option<InodeId>)>,
-    content_changes: Vec<(u64, InodeId, Step)>,
-    synced: Vec<(u64, InodeId)>,
-    synced_dirs: Vec<(u64, usize)>,
+    entry_changes: Vec<(DiskTime, EntryPath, Option<InodeId>)>,
+    content_changes: Vec<(DiskTime, InodeId, Step)>,
+    synced: Vec<(DiskTime, InodeId)>,
+    synced_dirs: Vec<(DiskTime, usize)>,
     /// The renames that replaced an existing file.
-    replaced: Vec<(u64, InodeId)>,
-    touched: BTreeMap<InodeId, u64>,
+    replaced: Vec<(DiskTime, InodeId)>,
+    touched: BTreeMap<InodeId, DiskTime>,
 }
 
 impl ReferenceFs {
     fn new(crash_model: CrashModel) -> ReferenceFs {
         ReferenceFs {
             crash_model,
-            now: 10,
-            committed: 1,
+            now: DiskTime::of_operation(10),
+            committed: DiskTime::of_operation(1),
             ..ReferenceFs::default()
         }
     }
@@ -147,13 +148,13 @@ impl ReferenceFs {
         names
     }
 
-    fn journal(&self) -> u64 {
-        self.committed.max(self.now.saturating_sub(5 * SECOND))
+    fn journal(&self) -> DiskTime {
+        self.committed.max(self.now - Duration::from_secs(5))
     }
 
     fn content(&self, id: InodeId, view: View) -> Vec<u8> {
         let journal = self.journal();
-        let writeback_time = self.now.saturating_sub(30 * SECOND);
+        let writeback_time = self.now - Duration::from_secs(30);
 
         let mut bytes = self.contents.get(&id).cloned().unwrap_or_default();
         for (at, _, step) in self.content_changes.iter().filter(|(_, file, _)| *file == id) {
@@ -294,12 +295,11 @@ impl Lockstep {
 
     /// Applies a step to both implementations.
     fn step(&mut self, step: &Step) -> Result<(), Errno> {
-        self.reference.now += if let Step::Wait(seconds) = step {
-            seconds * SECOND
-        } else {
-            1
+        let now = match step {
+            Step::Wait(seconds) => self.reference.now + Duration::from_secs(*seconds),
+            _ => self.reference.now.next(),
         };
-        let now = self.reference.now;
+        self.reference.now = now;
         self.files.set_time(now);
 
         match step {
@@ -391,7 +391,7 @@ proptest! {
 
         let mut versions = vec![Vec::new()];
         for (number, (sector, length)) in writes.iter().enumerate() {
-            files.set_time(number as u64);
+            files.advance_time();
             files.write(id, sector * 512, &vec![number as u8 + 1; *length as usize * 512]).unwrap();
             if number < synced {
                 files.sync_all();
@@ -467,7 +467,7 @@ fn deleted_file_has_no_effect_whether_or_not_the_kernel_has_forgotten_it() {
 
 #[test]
 fn ext4_replace_by_rename_never_leaves_an_empty_file() {
-    let replace = |crash_model: CrashModel, wait_s: u64| {
+    let replace = |crash_model: CrashModel, wait: Duration| {
         let mut files = SimFileSystem::new(crash_model, 1 << 30);
         let old = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
         files.write(old, 0, b"old").unwrap();
@@ -475,20 +475,20 @@ fn ext4_replace_by_rename_never_leaves_an_empty_file() {
 
         let new = files.create(ROOT_INODE, b"f.new", FILE, None).unwrap();
         files.write(new, 0, b"new").unwrap();
-        files.set_time(1);
+        files.advance_time();
         files
             .rename((ROOT_INODE, b"f.new"), (ROOT_INODE, b"f"), RenameMode::Replace)
             .unwrap();
 
-        files.set_time(wait_s * SECOND);
+        files.set_time(DiskTime::after_epoch(wait));
         files.lose_power(0);
         let id = files.lookup(ROOT_INODE, b"f").unwrap();
         read_all(&mut files, id)
     };
 
-    assert_eq!(replace(CrashModel::Ext4, 1), b"old");
-    assert_eq!(replace(CrashModel::Ext4, 6), b"new");
-    assert_eq!(replace(CrashModel::Posix, 6), b"old");
+    assert_eq!(replace(CrashModel::Ext4, Duration::from_secs(1)), b"old");
+    assert_eq!(replace(CrashModel::Ext4, Duration::from_secs(6)), b"new");
+    assert_eq!(replace(CrashModel::Posix, Duration::from_secs(6)), b"old");
 }
 
 #[test]

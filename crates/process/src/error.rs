@@ -3,6 +3,7 @@
 use schism_sim::host::Host;
 use schism_sim::sim::AbortCause;
 use std::io;
+use std::time::Duration;
 
 /// A problem with the machine or a limit of the simulator. It ends the run without a verdict on the program.
 #[derive(Debug, thiserror::Error)]
@@ -28,15 +29,16 @@ pub enum ProcessError {
     /// The program uses a feature of the kernel that is not simulated.
     #[error("the simulator does not support {0}")]
     Unsupported(String),
-    /// A thread ran for this many seconds of CPU time without a system call that the simulator handles.
+    /// A thread ran for this much CPU time without a system call that the simulator handles.
     #[error(
-        "a thread ran for {0} s without waiting; threads switch only at system calls, so a thread that spins until \
-         another one acts cannot be simulated"
+        "a thread ran for {} s without waiting; threads switch only at system calls, so a thread that spins until \
+         another one acts cannot be simulated",
+        .0.as_secs()
     )]
-    Spinning(u64),
-    /// A thread waited in the kernel for this many seconds.
-    #[error("a thread waited in the kernel for {0} s, on a file that is not simulated")]
-    Blocked(u64),
+    Spinning(Duration),
+    /// A thread waited in the kernel for this long.
+    #[error("a thread waited in the kernel for {} s, on a file that is not simulated", .0.as_secs())]
+    Blocked(Duration),
     /// Something outside the simulation killed a process.
     #[error("the process was killed from outside the simulation; the machine may be out of memory")]
     Killed,
@@ -53,7 +55,7 @@ pub(crate) fn cannot<E: Into<io::Error>>(action: &'static str) -> impl FnOnce(E)
 /// Ends the run because `program` cannot be simulated.
 pub(crate) fn abort_run(host: &Host, program: &str, error: &ProcessError) {
     let name = host.name();
-    let seconds = host.scenario_ns() as f64 / 1e9;
+    let seconds = host.scenario_time().as_secs_f64();
     let cause = match error {
         ProcessError::UnsupportedPlatform | ProcessError::NotFound | ProcessError::Environment(_) => {
             AbortCause::MissingRequirement

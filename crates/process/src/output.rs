@@ -4,20 +4,22 @@ use crate::exit_description::{exit_reason, has_stack_trace, is_crash};
 use schism_sim::executor::output_attribution;
 use schism_sim::executor::process_table::ExitReason;
 use schism_sim::host::Host;
+use schism_trace::time::TrueTime;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::fmt::Display;
 use std::process::ExitStatus;
 use std::rc::Rc;
 use std::sync::LazyLock;
+use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 /// The number of bytes of output that are kept.
 const TAIL_BYTES: usize = 64 << 10;
-/// The time that a process may take from the start of a stack trace to its exit, in nanoseconds.
-const STACK_TRACE_NS: u64 = 100_000_000;
+/// The time that a process may take from the start of a stack trace to its exit.
+const MAX_EXIT_DELAY: Duration = Duration::from_millis(100);
 /// The time in which a starting program may run helpers that fail, such as a test for an optional module.
-const STARTUP_NS: u64 = 1_000_000_000;
+const STARTUP_PERIOD: Duration = Duration::from_secs(1);
 
 /// The value of `SCHISM_PROCESS_LOG`. Any value prints the output of programs, and `syscalls` also their system calls.
 static LOG_LEVEL: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("SCHISM_PROCESS_LOG").ok());
@@ -32,7 +34,7 @@ pub(crate) fn log(host: &Host, line: impl Display) {
     if output_attribution::is_enabled() {
         eprintln!("{line}");
     } else {
-        eprintln!("[{} {:.3} s] {line}", host.name(), host.scenario_ns() as f64 / 1e9);
+        eprintln!("[{} {:.3} s] {line}", host.name(), host.scenario_time().as_secs_f64());
     }
 }
 
@@ -54,8 +56,8 @@ pub(crate) struct Output {
     pub tail: OutputTail,
     /// The start of a line that has not ended yet.
     partial_line: RefCell<Vec<u8>>,
-    /// The time at which the program started, in nanoseconds.
-    start_ns: u64,
+    /// The time at which the program started.
+    started_at: TrueTime,
     /// The number of stack traces so far.
     pub stack_traces: Cell<u64>,
     /// Notified when the program prints the message of a Rust panic.
@@ -71,7 +73,7 @@ impl Output {
             program: RefCell::new(program),
             tail: OutputTail::default(),
             partial_line: RefCell::default(),
-            start_ns: host.now_ns(),
+            started_at: host.now(),
             stack_traces: Cell::new(0),
             panicked: Notify::new(),
             failed_descendants: watch::Sender::default(),
@@ -79,10 +81,10 @@ impl Output {
     }
 
     /// Records the end of a descendant, if it crashed or printed a stack trace first. An exit code alone is not a failure,
-    /// because helpers such as `grep` return their results in it. `stack_trace_ns` is the time of its last stack trace.
-    pub(crate) fn on_descendant_exit(&self, program: &str, status: ExitStatus, stack_trace_ns: Option<u64>) {
-        let follows_trace = stack_trace_ns
-            .is_some_and(|ns| ns >= self.start_ns + STARTUP_NS && self.host.now_ns() < ns + STACK_TRACE_NS);
+    /// because helpers such as `grep` return their results in it. `stack_trace_at` is the time of its last stack trace.
+    pub(crate) fn on_descendant_exit(&self, program: &str, status: ExitStatus, stack_trace_at: Option<TrueTime>) {
+        let follows_trace = stack_trace_at
+            .is_some_and(|time| time >= self.started_at + STARTUP_PERIOD && self.host.now() < time + MAX_EXIT_DELAY);
         let has_error_code = status.code().is_some_and(|code| code != 0);
         if is_crash(status) || (follows_trace && has_error_code) {
             let description = exit_reason(program, status, &self.tail.to_string());

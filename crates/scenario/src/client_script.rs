@@ -387,7 +387,10 @@ mod tests {
         let script = generate_script(&workload, &[0; 3], 12_000, 5);
 
         for second in 2..12 {
-            let scheduled = script.iter().filter(|op| op.at_us / 1_000_000 == second).count();
+            let scheduled = script
+                .iter()
+                .filter(|op| op.at().since_start().as_secs() == second)
+                .count();
             assert_eq!(scheduled, 100, "second {second}");
         }
     }
@@ -503,7 +506,7 @@ mod tests {
             assert!(matches!(writes[0].op, Op::Put { .. }));
             assert!(matches!(writes[1].op, Op::Delete { .. }));
             assert_eq!(ops.last().unwrap().op, Op::Get { key });
-            deleted_at_s.insert(writes[1].at_us / 1_000_000);
+            deleted_at_s.insert(writes[1].at().since_start().as_secs());
         }
         assert!(deleted_at_s.len() >= 10, "{deleted_at_s:?}");
     }

@@ -5,9 +5,11 @@ use schism_sim::fault::schedule::MessageChaos;
 use schism_sim::fault::topology::{SiteSpec, Topology};
 use schism_sim::sim::SimulatorKind;
 use schism_trace::HostId;
+use schism_trace::time::{DurationExt, ScenarioTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::time::Duration;
 
 /// The parameters of a run other than its faults and operations. The factory of a system sees only these.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -191,7 +193,7 @@ impl RunSettings {
             timing.heartbeat_ms,
             timing.election_min_ms,
             timing.election_max_ms,
-            self.takeover_timeout_ms(),
+            self.takeover_timeout().whole_millis(),
             timing.failover_ms.unwrap_or(timing.election_max_ms),
             timing.attempt_timeout_ms,
             timing.operation_timeout_ms,
@@ -214,8 +216,8 @@ impl RunSettings {
         }))
     }
 
-    /// Returns the one-way latency between two hosts, in nanoseconds.
-    pub fn one_way_latency_ns(&self, topology: &Topology, a: HostId, b: HostId) -> u64 {
+    /// Returns the one-way latency between two hosts.
+    pub fn one_way_latency(&self, topology: &Topology, a: HostId, b: HostId) -> Duration {
         let name = |host| {
             topology
                 .site_index(host)
@@ -225,28 +227,27 @@ impl RunSettings {
             (Some(a), Some(b)) => self.latency.one_way_ms(a, b),
             _ => self.latency.local_ms,
         };
-        latency_ms * 1_000_000
+        Duration::from_millis(latency_ms)
     }
 
-    /// Returns the time without contact after which a dual-primary site takes over the other site's keys, in
-    /// milliseconds.
-    pub fn takeover_timeout_ms(&self) -> u64 {
-        self.timing.takeover_after_ms.unwrap_or(self.timing.election_max_ms)
+    /// Returns the time without contact after which a dual-primary site takes over the other site's keys.
+    pub fn takeover_timeout(&self) -> Duration {
+        Duration::from_millis(self.timing.takeover_after_ms.unwrap_or(self.timing.election_max_ms))
     }
 
-    /// Returns the time within which a connected majority must serve its clients, in milliseconds. `election_ms` is the
-    /// system's own maximum election timeout, if it does not use the scenario's.
+    /// Returns the time within which a connected majority must serve its clients. `election` is the system's own
+    /// maximum election timeout, if it does not use the scenario's.
     ///
     /// The limit is the sum of:
     /// * one lease period, to detect the loss of the leader;
     /// * one randomized election timeout;
     /// * three more election timeouts, for split votes and candidates with outdated logs;
     /// * time for each client to time out once at every node.
-    pub fn majority_limit_ms(&self, election_ms: Option<u64>) -> u64 {
+    pub fn majority_limit(&self, election: Option<Duration>) -> Duration {
         let timing = &self.timing;
-        let configured_ms = timing.election_max_ms.max(self.takeover_timeout_ms());
-        let lease_ms = configured_ms.max(election_ms.max(timing.failover_ms).unwrap_or(0));
-        5 * lease_ms + self.topology().node_count as u64 * timing.attempt_timeout_ms
+        let configured = timing.election_max().max(self.takeover_timeout());
+        let lease = configured.max(election.max(timing.failover()).unwrap_or_default());
+        5 * lease + self.topology().node_count as u32 * timing.attempt_timeout()
     }
 
     /// Returns the site index of each client, ordered by client number.
@@ -265,6 +266,56 @@ impl TimingConfig {
     /// Returns the factor by which `response_ms` lengthens those times, which is at least 1.
     pub fn time_scale(&self) -> u64 {
         (self.response_ms.unwrap_or(0) / TimingConfig::USUAL_RESPONSE_MS).max(1)
+    }
+
+    /// Returns the maximum tick length.
+    pub fn tick(&self) -> Duration {
+        Duration::from_millis(self.tick_ms)
+    }
+
+    /// Returns the duration of the workload and faults.
+    pub fn duration(&self) -> Duration {
+        Duration::from_millis(self.duration_ms)
+    }
+
+    /// Returns the time at which the workload and faults end.
+    pub fn end(&self) -> ScenarioTime {
+        ScenarioTime::from_millis(self.duration_ms)
+    }
+
+    /// Returns the heartbeat interval.
+    pub fn heartbeat(&self) -> Duration {
+        Duration::from_millis(self.heartbeat_ms)
+    }
+
+    /// Returns the minimum election timeout.
+    pub fn election_min(&self) -> Duration {
+        Duration::from_millis(self.election_min_ms)
+    }
+
+    /// Returns the maximum election timeout.
+    pub fn election_max(&self) -> Duration {
+        Duration::from_millis(self.election_max_ms)
+    }
+
+    /// Returns the time that the system takes to replace its leader or to restart, if it is specified.
+    pub fn failover(&self) -> Option<Duration> {
+        self.failover_ms.map(Duration::from_millis)
+    }
+
+    /// Returns the client timeout for a single attempt.
+    pub fn attempt_timeout(&self) -> Duration {
+        Duration::from_millis(self.attempt_timeout_ms)
+    }
+
+    /// Returns the client timeout for an operation, including retries.
+    pub fn operation_timeout(&self) -> Duration {
+        Duration::from_millis(self.operation_timeout_ms)
+    }
+
+    /// Returns the time after which a refused write is recorded as failed, if there is one.
+    pub fn late_refusal(&self) -> Option<Duration> {
+        self.late_refusal_ms.map(Duration::from_millis)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use schism_trace::HostId;
 use schism_trace::kv::{Key, Op};
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 
 /// The parameters of the client workload, an open-loop script generated from the seed.
@@ -42,6 +43,11 @@ pub struct WorkloadConfig {
 }
 
 impl WorkloadConfig {
+    /// Returns the scheduled time of the first operation.
+    pub fn start(&self) -> ScenarioTime {
+        ScenarioTime::from_millis(self.start_ms)
+    }
+
     pub(crate) fn to_settings(&self) -> WorkloadSettings {
         WorkloadSettings {
             keys: self.keys,
@@ -147,6 +153,11 @@ impl ScriptedOp {
             fixed_expectation: true,
             node: None,
         }
+    }
+
+    /// Returns the scheduled time.
+    pub fn at(&self) -> ScenarioTime {
+        ScenarioTime::from_micros(self.at_us)
     }
 }
 

@@ -4,9 +4,9 @@
 //!
 //! The [`macro@test`] attribute turns a function that returns a [`Service`](harness::Service) into a seeded
 //! fault-injection test. The [`prelude`] exports the types that such a test needs. [`net`] provides sockets, [`host`]
-//! provides a node's clock and disk, and [`fault`] defines the faults that a scripted test can inject. [`sometimes!`]
-//! and [`buggify!`] instrument the service's own code. A node is either an unmodified binary
-//! (`docs/guides/existing-service.md` in the repository) or code in the test's process
+//! provides a node's clock and disk, [`time`] has the instants of each clock, and [`fault`] defines the faults that a
+//! scripted test can inject. [`sometimes!`] and [`buggify!`] instrument the service's own code. A node is either an
+//! unmodified binary (`docs/guides/existing-service.md` in the repository) or code in the test's process
 //! (`docs/guides/test-a-service.md`).
 //!
 //! # Other crates
@@ -48,7 +48,7 @@ pub use schism_macros::test;
 #[doc(inline)]
 pub use schism_sim::{buggify, net, sometimes};
 #[doc(no_inline)]
-pub use schism_trace::{self as trace, rng};
+pub use schism_trace::{self as trace, rng, time};
 
 /// Fault definitions. See `docs/reference/faults.md` in the repository for a description of each kind.
 pub mod fault {

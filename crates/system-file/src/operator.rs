@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The time that a command may take, unless it has its own timeout.
-const DEFAULT_TIMEOUT_MS: u64 = 30_000;
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before a step of the set-up is repeated. The servers that it needs may still be starting.
 const SETUP_RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -206,7 +206,7 @@ impl Operator {
         node: HostId,
         definitions: PlaceholderDefinitions,
     ) -> Result<(), CommandError> {
-        let timeout = Duration::from_millis(command.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS));
+        let timeout = command.timeout_ms.map_or(DEFAULT_TIMEOUT, Duration::from_millis);
         let Some(parts) = command.request() else {
             let program = self.spec.complete(command.program(), definitions);
             let result = self.hosts.run_program(node, &program, timeout).await;

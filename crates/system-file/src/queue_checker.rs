@@ -7,6 +7,7 @@ use schism::harness::models::{Queue, QueueOp, QueueResponse};
 use schism::history::{History, Operation, OperationStatus};
 use schism::kv::{Response, Value};
 use schism::run::{ModelCheckResult, ModelChecker};
+use schism::trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 
 /// Checks a history against the model of `schism check --model queue`, but reports every lost item instead of only the
@@ -91,7 +92,7 @@ fn lost_items(history: &History) -> Vec<Violation> {
         .operations
         .iter()
         .filter_map(|operation| match to_queue_call(operation) {
-            (QueueOp::Enqueue(item), Some(_)) if operation.end_ns < empty.start_ns && !dequeued.contains(&item) => {
+            (QueueOp::Enqueue(item), Some(_)) if operation.end < empty.start && !dequeued.contains(&item) => {
                 Some((operation, item))
             }
             _ => None,
@@ -108,7 +109,7 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
             .acknowledger()
             .map_or(String::new(), |by| format!(" {preposition} {}", by.node))
     };
-    let seconds = |t_ns: u64| format!("{:.3} s", t_ns as f64 / 1e9);
+    let seconds = |time: ScenarioTime| format!("{:.3} s", time.as_secs_f64());
 
     let others = match indeterminate {
         0 => String::new(),
@@ -122,10 +123,10 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
          although the item was never dequeued{others}",
         enqueue.client,
         by(enqueue, "by"),
-        seconds(enqueue.end_ns),
+        seconds(enqueue.end),
         empty.client,
         by(empty, "at"),
-        seconds(empty.end_ns),
+        seconds(empty.end),
     );
 
     let nodes = [enqueue, empty]
@@ -137,7 +138,7 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
         finding: message.into(),
         operations: vec![enqueue.id, empty.id],
         nodes,
-        at_ns: Some(empty.end_ns),
+        at: Some(empty.end),
         ..Certificate::default()
     };
     Violation {
@@ -152,6 +153,7 @@ mod tests {
     use schism::history::Acknowledger;
     use schism::kv::{Key, Op, RequestId};
     use schism::trace::HostId;
+    use std::time::Duration;
 
     /// A call in a sequential history.
     struct Call {
@@ -163,7 +165,7 @@ mod tests {
 
     /// Returns the operation for a call that starts after `id` seconds.
     fn operation(id: u32, Call { item, outcome }: &Call) -> Operation {
-        let start_ns = u64::from(id) * 1_000_000_000;
+        let start = ScenarioTime::from_secs(id.into());
         let key = Key(id);
         let by = Some(Acknowledger {
             node: HostId(1),
@@ -178,9 +180,9 @@ mod tests {
                 sequence: 1,
             },
             op: item.map_or(Op::Get { key }, |value| Op::Put { key, value }),
-            planned_ns: start_ns,
-            start_ns,
-            end_ns: start_ns + 1000,
+            planned: start,
+            start,
+            end: start + Duration::from_micros(1),
             status: outcome.map_or(OperationStatus::Info, |outcome| OperationStatus::Ok { outcome, by }),
             attempts: 1,
         }

@@ -216,7 +216,7 @@ impl SystemFile {
     async fn monitor_node(&self, monitor: &RoleMonitor, host: &Host) {
         start_client(&*monitor.store, host).await;
 
-        let scenario_failover = Duration::from_millis(ClusterLayout::from_host(host).failover_ms);
+        let scenario_failover = ClusterLayout::from_host(host).failover;
         let failover = self.spec.election_timeout.unwrap_or(scenario_failover);
         let started_at = Instant::now();
         loop {
@@ -361,7 +361,7 @@ async fn start_client(store: &dyn StoreClient, host: &Host) {
 /// store that never recovers.
 async fn start_and_watch(store: Rc<dyn StoreClient>, host: Host) {
     start_client(&*store, &host).await;
-    let interval = Duration::from_millis(ClusterLayout::from_host(&host).attempt_timeout_ms).max(MIN_PING_INTERVAL);
+    let interval = ClusterLayout::from_host(&host).attempt_timeout.max(MIN_PING_INTERVAL);
     host.clone().spawn(async move {
         while store.ping(host.id(), interval).await.is_ok() {
             tokio::time::sleep(interval).await;

@@ -2,8 +2,10 @@
 
 use super::{HostId, HostSet};
 use crate::kv::{Key, RequestId};
+use crate::time::{LocalTime, ScenarioTime, serde_nanos, serde_optional_nanos};
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::time::Duration;
 
 /// A message identifier: the sender and a per-sender counter that persists across restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -175,8 +177,9 @@ pub enum KeyScope {
 /// One event of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Simulated time since the start of the run, in nanoseconds.
-    pub t_ns: u64,
+    /// The time at which the event occurred.
+    #[serde(rename = "t_ns")]
+    pub time: ScenarioTime,
     /// The host on which the event occurred.
     pub host: HostId,
     /// The per-host sequence number, which persists across restarts.
@@ -257,8 +260,9 @@ pub enum EventKind {
         to: HostId,
         /// The message ID.
         message: MessageId,
-        /// The extra delay, in nanoseconds.
-        by_ns: u64,
+        /// The extra delay.
+        #[serde(rename = "by_ns", with = "serde_nanos")]
+        by: Duration,
     },
     /// A message sent by this host is held until its link is released.
     Hold {
@@ -273,8 +277,9 @@ pub enum EventKind {
         to: HostId,
         /// The message ID.
         message: MessageId,
-        /// The extra delay of the second copy, in nanoseconds.
-        by_ns: u64,
+        /// The extra delay of the second copy.
+        #[serde(rename = "by_ns", with = "serde_nanos")]
+        by: Duration,
     },
     /// A fault started. Recorded on [`HostId::WORLD`].
     FaultStart {
@@ -466,10 +471,12 @@ pub enum EventKind {
         /// `true` if a node, possibly the grantor itself, requested the lease. `false` if a message from the holder
         /// renewed the lease, or if the lease was released.
         requested: bool,
-        /// The current time on the grantor's clock, in nanoseconds.
-        local_ns: u64,
-        /// The expiry time on the grantor's clock, in nanoseconds.
-        until_ns: u64,
+        /// The current time on the grantor's clock.
+        #[serde(rename = "local_ns")]
+        local_time: LocalTime,
+        /// The expiry time on the grantor's clock.
+        #[serde(rename = "until_ns")]
+        until: LocalTime,
     },
     /// The process panicked. A `Crash` event follows.
     Panic,
@@ -505,10 +512,12 @@ pub enum EventKind {
     Leased {
         /// The grantor.
         by: HostId,
-        /// The current time on the holder's clock, in nanoseconds.
-        local_ns: u64,
-        /// The time until which the holder assumes that the lease is valid, in nanoseconds on the holder's clock.
-        until_ns: u64,
+        /// The current time on the holder's clock.
+        #[serde(rename = "local_ns")]
+        local_time: LocalTime,
+        /// The time on the holder's clock until which it assumes that the lease is valid.
+        #[serde(rename = "until_ns")]
+        until: LocalTime,
     },
     /// The version of a key that the node persisted or returned to a client. Reported by leaderless systems.
     Version {
@@ -533,8 +542,9 @@ pub enum EventKind {
     Wipe,
     /// A Raft node restarted or stopped its election timer.
     ElectionTimer {
-        /// The timeout in nanoseconds on the node's clock, or `None` if the timer was stopped.
-        after_ns: Option<u64>,
+        /// The timeout on the node's clock, or `None` if the timer was stopped.
+        #[serde(rename = "after_ns", with = "serde_optional_nanos")]
+        after: Option<Duration>,
     },
     /// A Raft leader changed its record of a follower's log (Raft paper, figure 2).
     Progress {
@@ -549,8 +559,9 @@ pub enum EventKind {
     Lock {
         /// The client's number.
         client: u32,
-        /// The time for which the client now believes that it holds the lock, in nanoseconds. 0 after a release.
-        remaining_ns: u64,
+        /// The time for which the client now believes that it holds the lock. It is zero after a release.
+        #[serde(rename = "remaining_ns", with = "serde_nanos")]
+        remaining: Duration,
     },
     /// An unmodified program is about to rename a file.
     Rename,

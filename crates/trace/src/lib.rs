@@ -13,6 +13,7 @@ mod host_set;
 pub mod kv;
 pub mod postcard_encoding;
 pub mod rng;
+pub mod time;
 
 pub use attempt_id::AttemptId;
 pub use event::{
@@ -24,6 +25,7 @@ pub use host_set::HostSet;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
+use time::ScenarioTime;
 
 /// The maximum number of events in a run. The `chaos` scenario reaches this limit after about twenty simulated minutes.
 ///
@@ -32,7 +34,7 @@ use std::fmt;
 pub const MAX_EVENTS: usize = 5_000_000;
 
 /// How often a continuously renewed lease is recorded in the trace, in records per lease duration.
-pub const RECORDS_PER_LEASE: u64 = 8;
+pub const RECORDS_PER_LEASE: u32 = 8;
 
 /// The index of a host in the topology. Index 0 is the simulator, followed by the nodes and then the client hosts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -84,22 +86,22 @@ impl Trace {
     /// Events can be out of order only within a simulator step, so the events of each step are sorted separately.
     /// Sorting the whole trace at once took about 8% of the run time.
     pub fn sort(&mut self) {
-        let mut latest_before_ns = Vec::with_capacity(self.events.len());
-        let mut latest_ns = 0;
+        let mut latest_before = Vec::with_capacity(self.events.len());
+        let mut latest = ScenarioTime::ZERO;
         for event in &self.events {
-            latest_before_ns.push(latest_ns);
-            latest_ns = latest_ns.max(event.t_ns);
+            latest_before.push(latest);
+            latest = latest.max(event.time);
         }
 
         // Going backwards, a range can be sorted by itself once it is later than all events that precede it.
         let mut end = self.events.len();
-        let mut earliest_ns = u64::MAX;
+        let mut earliest = ScenarioTime::NEVER;
         for start in (0..self.events.len()).rev() {
-            earliest_ns = earliest_ns.min(self.events[start].t_ns);
-            if start == 0 || latest_before_ns[start] < earliest_ns {
-                self.events[start..end].sort_by_key(|event| (event.t_ns, event.host, event.seq));
+            earliest = earliest.min(self.events[start].time);
+            if start == 0 || latest_before[start] < earliest {
+                self.events[start..end].sort_by_key(|event| (event.time, event.host, event.seq));
                 end = start;
-                earliest_ns = u64::MAX;
+                earliest = ScenarioTime::NEVER;
             }
         }
     }
@@ -124,11 +126,12 @@ mod tests {
         #[test]
         fn sort_yields_canonical_order(events in prop::collection::vec((0..20u64, 0..4u16), 0..60)) {
             let mut trace = Trace::default();
-            for (seq, (t_ns, host)) in (0..).zip(events) {
-                trace.events.push(Event { t_ns, host: HostId(host), seq, kind: EventKind::Start });
+            for (seq, (nanos, host)) in (0..).zip(events) {
+                let time = ScenarioTime::from_nanos(nanos);
+                trace.events.push(Event { time, host: HostId(host), seq, kind: EventKind::Start });
             }
             let mut expected = trace.events.clone();
-            expected.sort_by_key(|event| (event.t_ns, event.host, event.seq));
+            expected.sort_by_key(|event| (event.time, event.host, event.seq));
 
             trace.sort();
 

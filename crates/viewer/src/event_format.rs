@@ -7,13 +7,15 @@ use schism_trace::kv::{Key, RequestId};
 use schism_trace::{Event, HostId, HostSet, Trace};
 use serde::Deserialize;
 use serde_json::Value;
+use std::time::Duration;
 
 /// Formats an event as time, host and description: `4.210123 s n2 sends append_entries m2.17 to n3`.
 pub fn format_event(trace: &Trace, event: &Event) -> String {
-    let seconds = event.t_ns / 1_000_000_000;
-    let micros = event.t_ns / 1000 % 1_000_000;
+    let elapsed = event.time.since_start();
     format!(
-        "{seconds}.{micros:06} s {} {}",
+        "{}.{:06} s {} {}",
+        elapsed.as_secs(),
+        elapsed.subsec_micros(),
         trace.name(event.host),
         describe_event(trace, event)
     )
@@ -67,7 +69,7 @@ fn format_segment(segment: TemplateSegment, fields: &Value, trace: &Trace, name_
 fn format_number(number: u64, format: &str, trace: &Trace) -> Option<String> {
     match format {
         "host" => Some(trace.name(HostId(number as u16)).to_owned()),
-        "seconds" => Some(format_seconds(number)),
+        "seconds" => Some(format_seconds(Duration::from_nanos(number))),
         "hash" => Some(format!("{number:016x}")),
         "operation" => Some(format!("#{number}")),
         "fault" => Some(format!("fault {number}")),

@@ -1,7 +1,7 @@
 //! The text template for each kind of event, shared by [`event_format`](super::event_format) and the HTML viewer.
 //!
 //! The text follows the name of the event's host. `{field}` is replaced by a field of the event, `{at.index}` by a
-//! nested field, and `{field:format}` by a field in one of these formats:
+//! nested field, and `{field:format}` by a field in one of the formats below. Fields go by their JSON names.
 //!
 //! | format | output | output if the run's history and faults are available |
 //! |---|---|---|
@@ -103,8 +103,8 @@ pub fn event_template(kind: &EventKind) -> &'static str {
         EventKind::Rename => "renames a file",
         EventKind::Accept => "accepts a connection",
         EventKind::NewOutput { .. } => "prints a new kind of line",
-        EventKind::ElectionTimer { after_ns: None } => "stops its election timer",
-        EventKind::ElectionTimer { after_ns: Some(_) } => "sets its election timer to {after_ns:seconds}",
+        EventKind::ElectionTimer { after: None } => "stops its election timer",
+        EventKind::ElectionTimer { after: Some(_) } => "sets its election timer to {after_ns:seconds}",
         EventKind::Progress { .. } => "has nextIndex {next_index} and matchIndex {match_index} for {follower:host}",
         EventKind::Restored { upto: None } => "finds an empty state machine on disk",
         EventKind::Restored { upto: Some(_) } => {

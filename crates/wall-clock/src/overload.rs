@@ -3,26 +3,27 @@
 //! Scheduling delay can cause a violation only of a check that involves time: liveness, availability and lease
 //! exclusivity. The other checks must hold under any delay, so their violations always stand.
 
-use super::scheduling_delay::{SchedulingDelay, TotalDelay, WHOLE_RUN_NS};
+use super::scheduling_delay::{SchedulingDelay, TotalDelay, WHOLE_RUN};
 use schism::check::{CheckName, Violation, format_seconds};
 use schism::run::{CompletedRun, InconclusiveReason, UnmetRequirement};
+use schism::trace::time::ScenarioTime;
 use schism_core::compare::unmet_expectations;
 use std::ops::Range;
+use std::time::Duration;
 
 /// The machine was overloaded in a period if the scheduling delay was at least this percentage of it.
-const OVERLOAD_PERCENT: u64 = 25;
+const OVERLOAD_PERCENT: u32 = 25;
 
 /// Replaces the violations and unmet expectations that `delay` can explain with reasons why the run is inconclusive.
-/// `lease_ms` is the duration of a lease or lock session.
-pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingDelay, lease_ms: u64) {
-    let recovery_ns = run.plan.load.recovery_ms * 1_000_000;
-    let lease_ns = lease_ms * 1_000_000;
+/// `lease` is the duration of a lease or lock session.
+pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingDelay, lease: Duration) {
+    let recovery = run.plan.load.recovery;
     let violations = std::mem::take(&mut run.outcome.violations);
     let had_violations = !violations.is_empty();
 
     let mut reasons = Vec::new();
     for violation in violations {
-        let Some(overload) = explain_violation(&violation, delay, recovery_ns, lease_ns) else {
+        let Some(overload) = explain_violation(&violation, delay, recovery, lease) else {
             run.outcome.violations.push(violation);
             continue;
         };
@@ -34,7 +35,7 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
 
     if !had_violations
         && let Some(unmet) = unmet_expectations(&run.spec.settings, &run.outcome).first()
-        && let Some(overload) = describe_overload(delay, &WHOLE_RUN_NS, None)
+        && let Some(overload) = describe_overload(delay, &WHOLE_RUN, None)
     {
         let requirement = UnmetRequirement::Evidence(CheckName::FaultCoverage);
         let message = format!("{overload}, which may be why {unmet}");
@@ -51,41 +52,45 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
 fn explain_violation(
     violation: &Violation,
     delay: &SchedulingDelay,
-    recovery_ns: u64,
-    lease_ns: u64,
+    recovery: Duration,
+    lease: Duration,
 ) -> Option<String> {
-    let since_ns = violation.certificate.since_ns;
-    let at_ns = violation.certificate.at_ns?;
+    let since = violation.certificate.since;
+    let at = violation.certificate.at?;
 
     match violation.check {
         // Any delay while the lease is valid can extend it by as much.
         CheckName::LeaseExclusivity => {
-            let period_ns = since_ns.unwrap_or(at_ns).saturating_sub(lease_ns)..at_ns;
-            let overlap_ns = since_ns.map(|since_ns| at_ns - since_ns);
-            describe_overload(delay, &period_ns, overlap_ns)
+            let period = (since.unwrap_or(at) - lease)..at;
+            let overlap = since.map(|since| at - since);
+            describe_overload(delay, &period, overlap)
         }
         check if check.is_safety() => None,
         _ => {
-            let from_ns = since_ns.unwrap_or(at_ns.saturating_sub(recovery_ns));
-            describe_overload(delay, &(from_ns..at_ns), None)
+            let from = since.unwrap_or(at - recovery);
+            describe_overload(delay, &(from..at), None)
         }
     }
 }
 
-/// Describes the delay in a period if it reaches either [`OVERLOAD_PERCENT`] or `limit_ns`.
-fn describe_overload(delay: &SchedulingDelay, period_ns: &Range<u64>, limit_ns: Option<u64>) -> Option<String> {
-    let TotalDelay { delay_ns, length_ns } = delay.during(period_ns);
-    let reaches_percentage = delay_ns >= length_ns / 100 * OVERLOAD_PERCENT;
-    let reaches_limit = limit_ns.is_some_and(|limit_ns| delay_ns >= limit_ns);
-    let is_overloaded = delay_ns > 0 && (reaches_percentage || reaches_limit);
+/// Describes the delay in a period if it reaches either [`OVERLOAD_PERCENT`] or `limit`.
+fn describe_overload(
+    measured: &SchedulingDelay,
+    period: &Range<ScenarioTime>,
+    limit: Option<Duration>,
+) -> Option<String> {
+    let TotalDelay { delay, length } = measured.during(period);
+    let reaches_percentage = delay >= length / 100 * OVERLOAD_PERCENT;
+    let reaches_limit = limit.is_some_and(|limit| delay >= limit);
+    let is_overloaded = !delay.is_zero() && (reaches_percentage || reaches_limit);
     if !is_overloaded {
         return None;
     }
 
     Some(format!(
         "the machine was overloaded: processes waited for a CPU for {} of {}",
-        format_seconds(delay_ns),
-        format_seconds(length_ns)
+        format_seconds(delay),
+        format_seconds(length)
     ))
 }
 
@@ -98,7 +103,8 @@ mod tests {
     use schism::scenario::Scenario;
     use schism_kv::RAFT;
 
-    const SECOND: u64 = 1_000_000_000;
+    const SECOND: Duration = Duration::from_secs(1);
+    const LEASE: Duration = Duration::from_secs(4);
     /// The recovery deadline is 10 s.
     const SCENARIO: &str = r#"
 version = 1
@@ -118,13 +124,13 @@ workload = { operations = 20, keys = 1 }
     }
 
     /// Returns 30 samples of one second, with a delay of `percent` in the given seconds and none in the others.
-    fn delay(seconds: Range<u64>, percent: u64) -> SchedulingDelay {
+    fn delay(seconds: Range<u64>, percent: u32) -> SchedulingDelay {
         let sample = |s| DelaySample {
-            period_ns: s * SECOND..(s + 1) * SECOND,
-            delay_ns: if seconds.contains(&s) {
+            period: ScenarioTime::from_secs(s)..ScenarioTime::from_secs(s + 1),
+            delay: if seconds.contains(&s) {
                 percent * SECOND / 100
             } else {
-                0
+                Duration::ZERO
             },
         };
         SchedulingDelay {
@@ -140,15 +146,15 @@ workload = { operations = 20, keys = 1 }
         let passing = passing_run();
         let assert_verdict = |check: CheckName, since_ms: Option<u64>, delay: SchedulingDelay, verdict: Verdict| {
             let certificate = Certificate {
-                since_ns: since_ms.map(|ms| ms * 1_000_000),
-                at_ns: Some(30 * SECOND),
+                since: since_ms.map(ScenarioTime::from_millis),
+                at: Some(ScenarioTime::from_secs(30)),
                 ..Certificate::default()
             };
             let mut run = passing.clone();
             run.outcome.verdict = Verdict::Violation;
             run.outcome.violations = vec![Violation { check, certificate }];
 
-            excuse_delayed_results(&mut run, &delay, 4000);
+            excuse_delayed_results(&mut run, &delay, LEASE);
             assert_eq!(run.outcome.verdict, verdict, "{check:?} with {delay:?}");
         };
 
@@ -173,15 +179,15 @@ workload = { operations = 20, keys = 1 }
     #[test]
     fn overload_excuses_an_unmet_expectation_and_keeps_a_pass() {
         let mut run = passing_run();
-        excuse_delayed_results(&mut run, &delay(0..30, 100), 4000);
+        excuse_delayed_results(&mut run, &delay(0..30, 100), LEASE);
         assert_eq!(run.outcome.verdict, Verdict::Pass);
 
         run.outcome.liveness = LivenessResult::Failed;
-        excuse_delayed_results(&mut run, &delay(0..30, 10), 4000);
+        excuse_delayed_results(&mut run, &delay(0..30, 10), LEASE);
         assert_eq!(unmet_expectations(&run.spec.settings, &run.outcome).len(), 1);
         assert_eq!(run.outcome.verdict, Verdict::Pass);
 
-        excuse_delayed_results(&mut run, &delay(0..30, 100), 4000);
+        excuse_delayed_results(&mut run, &delay(0..30, 100), LEASE);
         assert_eq!(unmet_expectations(&run.spec.settings, &run.outcome).len(), 0);
         assert_eq!(run.outcome.verdict, Verdict::Inconclusive);
     }

@@ -11,6 +11,7 @@ use rustix::time::{
     ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, clock_gettime, timerfd_create,
     timerfd_settime,
 };
+use schism::trace::time::TrueTime;
 use schism::trace::{DropReason, HostId, MessageKind};
 use schism_core::host::sim_state::SimState;
 use schism_core::network::ip_address::host_at_address;
@@ -24,6 +25,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use tun_rs::SyncDevice;
 
 /// The maximum number of packets read from one device before the others are served.
@@ -44,19 +46,19 @@ struct Packet {
 /// The time of a link's next event. Entries are ordered by that time.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct DueLink {
-    at_ns: u64,
+    at: TrueTime,
     index: usize,
 }
 
 struct LinkTable {
     /// The links, indexed by sender and then by receiver.
     links: Vec<DirectedLink<Packet>>,
-    /// The next event of each link. An entry is stale if its time differs from the link's time in `scheduled_ns`.
+    /// The next event of each link. An entry is stale if its time differs from the link's time in `scheduled`.
     due: BinaryHeap<Reverse<DueLink>>,
-    /// The time of each link's current entry in `due`, or `u64::MAX` if there is none.
-    scheduled_ns: Vec<u64>,
-    /// The delivery lag of each packet, in nanoseconds.
-    lags_ns: Vec<u32>,
+    /// The time of each link's current entry in `due`, or `NEVER` if there is none.
+    scheduled: Vec<TrueTime>,
+    /// The delivery lag of each packet.
+    lags: Vec<Duration>,
 }
 
 /// Routes the packets of a run.
@@ -76,32 +78,29 @@ pub(crate) struct PacketRouter {
 pub(crate) struct DeliveryLag {
     /// The number of delivered packets.
     pub packets: u64,
-    /// The median lag, in nanoseconds.
-    pub median_ns: u64,
-    /// The 99th percentile of the lag, in nanoseconds.
-    pub p99_ns: u64,
+    /// The median lag.
+    pub median: Duration,
+    /// The 99th percentile of the lag.
+    pub p99: Duration,
 }
 
 impl PacketRouter {
-    /// Creates a router between `devices`. `latency_ns` is the latency matrix, with one row per sender.
+    /// Creates a router between `devices`. `latency` is the latency matrix, with one row per sender.
     ///
     /// # Errors
     /// Returns an error if the timer or the event descriptor cannot be created.
     pub(crate) fn new(
         sim_state: Arc<SimState>,
         devices: Vec<SyncDevice>,
-        latency_ns: &[u64],
+        latency: &[Duration],
     ) -> io::Result<Arc<PacketRouter>> {
-        let links: Vec<DirectedLink<Packet>> = latency_ns
-            .iter()
-            .map(|latency_ns| DirectedLink::new(*latency_ns))
-            .collect();
-        let scheduled_ns = vec![u64::MAX; links.len()];
+        let links: Vec<DirectedLink<Packet>> = latency.iter().map(|latency| DirectedLink::new(*latency)).collect();
+        let scheduled = vec![TrueTime::NEVER; links.len()];
         let table = LinkTable {
             links,
             due: BinaryHeap::new(),
-            scheduled_ns,
-            lags_ns: Vec::new(),
+            scheduled,
+            lags: Vec::new(),
         };
 
         Ok(Arc::new(PacketRouter {
@@ -131,7 +130,7 @@ impl PacketRouter {
         epoll::add(&poller, &self.wake_fd, EventData::new_u64(WAKE_TOKEN), EventFlags::IN)?;
 
         let mut events = [MaybeUninit::<epoll::Event>::uninit(); 64];
-        let mut alarm_ns = 0;
+        let mut alarm = None;
         while !self.is_stopped.load(Ordering::Acquire) {
             let (ready, _) = match epoll::wait(&poller, &mut events, None) {
                 Err(rustix::io::Errno::INTR) => continue,
@@ -146,24 +145,25 @@ impl PacketRouter {
                 }
             }
 
-            let next_ns = self.deliver_due();
-            if next_ns != alarm_ns {
-                self.set_alarm(next_ns)?;
-                alarm_ns = next_ns;
+            let next = self.deliver_due();
+            if next != alarm {
+                self.set_alarm(next)?;
+                alarm = next;
             }
         }
         Ok(())
     }
 
-    /// Sets the timer to a monotonic time, or disarms it if `at_ns` is 0.
-    fn set_alarm(&self, at_ns: u64) -> io::Result<()> {
-        let at = Timespec {
-            tv_sec: (at_ns / 1_000_000_000) as i64,
-            tv_nsec: (at_ns % 1_000_000_000) as _,
-        };
+    /// Sets the timer to a time of [`monotonic_now`], or disarms it.
+    fn set_alarm(&self, at: Option<TrueTime>) -> io::Result<()> {
+        // A value of zero disarms the timer.
+        let value = at.map_or(Duration::ZERO, TrueTime::since_start);
         let once = Itimerspec {
             it_interval: Timespec { tv_sec: 0, tv_nsec: 0 },
-            it_value: at,
+            it_value: Timespec {
+                tv_sec: value.as_secs() as i64,
+                tv_nsec: value.subsec_nanos() as _,
+            },
         };
         timerfd_settime(&self.timer, TimerfdTimerFlags::ABSTIME, &once)?;
         Ok(())
@@ -175,7 +175,7 @@ impl PacketRouter {
         for from in hosts() {
             for to in hosts() {
                 let state = self.sim_state.with_active_faults(|active| active.link_state(from, to));
-                self.with_link(from, to, |link, now_ns| link.set_state(now_ns, state));
+                self.with_link(from, to, |link, now| link.set_state(now, state));
             }
         }
 
@@ -188,13 +188,13 @@ impl PacketRouter {
         self.is_stopped.store(true, Ordering::Release);
         let _ = rustix::io::write(&self.wake_fd, &1u64.to_ne_bytes());
 
-        let mut lags_ns = std::mem::take(&mut self.table().lags_ns);
-        lags_ns.sort_unstable();
-        let percentile = |percent: usize| lags_ns.get(lags_ns.len() * percent / 100).copied().unwrap_or(0).into();
+        let mut lags = std::mem::take(&mut self.table().lags);
+        lags.sort_unstable();
+        let percentile = |percent: usize| lags.get(lags.len() * percent / 100).copied().unwrap_or_default();
         DeliveryLag {
-            packets: lags_ns.len() as u64,
-            median_ns: percentile(50),
-            p99_ns: percentile(99),
+            packets: lags.len() as u64,
+            median: percentile(50),
+            p99: percentile(99),
         }
     }
 
@@ -237,18 +237,14 @@ impl PacketRouter {
             payload: bytes,
             attempt_number: None,
         };
-        let SentMessage {
-            meta,
-            decision,
-            jitter_ns,
-        } = self.sim_state.network().record_send(outgoing);
+        let SentMessage { meta, decision, jitter } = self.sim_state.network().record_send(outgoing);
 
         let packet = Packet {
             meta,
             bytes: bytes.into(),
         };
-        self.with_link(from, to, |link, now_ns| {
-            link.send(now_ns, packet, DeliveryPolicy::Datagram, &decision, jitter_ns)
+        self.with_link(from, to, |link, now| {
+            link.send(now, packet, DeliveryPolicy::Datagram, &decision, jitter)
         });
     }
 
@@ -257,12 +253,12 @@ impl PacketRouter {
         &self,
         from: HostId,
         to: HostId,
-        change: impl FnOnce(&mut DirectedLink<Packet>, u64) -> Vec<LinkEffect<Packet>>,
+        change: impl FnOnce(&mut DirectedLink<Packet>, TrueTime) -> Vec<LinkEffect<Packet>>,
     ) {
         let index = from.index() * self.hosts + to.index();
         let effects = {
             let mut table = self.table();
-            let effects = change(&mut table.links[index], monotonic_ns());
+            let effects = change(&mut table.links[index], monotonic_now());
             table.schedule(index);
             effects
         };
@@ -276,27 +272,25 @@ impl PacketRouter {
         }
     }
 
-    /// Delivers the packets that are due. Returns the time of the next event, or 0 if there is none.
-    fn deliver_due(&self) -> u64 {
+    /// Delivers the packets that are due. Returns the time of the next event, if any.
+    fn deliver_due(&self) -> Option<TrueTime> {
         loop {
             let mut table = self.table();
-            let now_ns = monotonic_ns();
-            let Some(&Reverse(DueLink { at_ns, index })) = table.due.peek() else {
-                return 0;
-            };
-            if at_ns > now_ns {
-                return at_ns;
+            let now = monotonic_now();
+            let Reverse(DueLink { at, index }) = *table.due.peek()?;
+            if at > now {
+                return Some(at);
             }
 
             table.due.pop();
-            let is_stale = table.scheduled_ns[index] != at_ns;
+            let is_stale = table.scheduled[index] != at;
             if is_stale {
                 continue;
             }
 
-            table.scheduled_ns[index] = u64::MAX;
-            let effects = table.links[index].depart(now_ns);
-            let arrived = table.take_arrived(index, now_ns);
+            table.scheduled[index] = TrueTime::NEVER;
+            let effects = table.links[index].depart(now);
+            let arrived = table.take_arrived(index, now);
             table.schedule(index);
             drop(table);
 
@@ -321,34 +315,34 @@ impl PacketRouter {
 
 impl LinkTable {
     /// Takes the next packet that has arrived on a link, if any, and records how late it is.
-    fn take_arrived(&mut self, index: usize, now_ns: u64) -> Option<Packet> {
+    fn take_arrived(&mut self, index: usize, now: TrueTime) -> Option<Packet> {
         let link = &mut self.links[index];
-        let arrives_ns = link.next_arrival_ns(LinkEnd::Receiver);
-        let packet = link.take_arrived(now_ns, LinkEnd::Receiver)?;
+        let arrives = link.next_arrival(LinkEnd::Receiver);
+        let packet = link.take_arrived(now, LinkEnd::Receiver)?;
 
-        let lag_ns = now_ns.saturating_sub(arrives_ns.unwrap_or(now_ns));
-        self.lags_ns.push(u32::try_from(lag_ns).unwrap_or(u32::MAX));
+        self.lags.push(now - arrives.unwrap_or(now));
         Some(packet)
     }
 
     /// Schedules the next event of a link.
     fn schedule(&mut self, index: usize) {
         let link = &mut self.links[index];
-        let departure_ns = link.next_departure_ns().unwrap_or(u64::MAX);
-        let arrival_ns = link.next_arrival_ns(LinkEnd::Receiver).unwrap_or(u64::MAX);
+        let departure = link.next_departure().unwrap_or(TrueTime::NEVER);
+        let arrival = link.next_arrival(LinkEnd::Receiver).unwrap_or(TrueTime::NEVER);
 
-        let at_ns = departure_ns.min(arrival_ns);
-        if at_ns < self.scheduled_ns[index] {
-            self.scheduled_ns[index] = at_ns;
-            self.due.push(Reverse(DueLink { at_ns, index }));
+        let at = departure.min(arrival);
+        if at < self.scheduled[index] {
+            self.scheduled[index] = at;
+            self.due.push(Reverse(DueLink { at, index }));
         }
     }
 }
 
-/// Returns the kernel's monotonic clock in nanoseconds, from an arbitrary epoch.
-fn monotonic_ns() -> u64 {
+/// Returns the kernel's monotonic clock, which the links use as their true time. Its epoch is arbitrary, so its
+/// instants must not leave the router.
+fn monotonic_now() -> TrueTime {
     let now = clock_gettime(ClockId::Monotonic);
-    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
+    TrueTime::ZERO + Duration::new(now.tv_sec as u64, now.tv_nsec as u32)
 }
 
 /// The fields of an IPv4 header by which a packet is routed.

@@ -160,36 +160,36 @@ impl RunDriver<'_> {
         tasks: &[tokio::task::JoinHandle<()>],
     ) -> Result<(), RealRunError> {
         let mut transitions = self.spec.timeline().transitions.into_iter().peekable();
-        let quiet_ns = self.spec.quiet_period_start_ns();
+        let quiet_start = self.spec.quiet_period_start();
 
         loop {
-            let limit_ns = quiet_ns + clients.drain_timeout().as_nanos() as u64;
-            let now_ns = self.sim_state.recorder().now_ns();
-            clients.begin_instant(Duration::from_nanos(now_ns), &self.sim_state);
-            while let Some(transition) = transitions.next_if(|transition| transition.t_ns <= now_ns) {
+            let limit = quiet_start + clients.drain_timeout();
+            let now = self.sim_state.recorder().now();
+            clients.begin_instant(now, &self.sim_state);
+            while let Some(transition) = transitions.next_if(|transition| transition.time <= now) {
                 self.apply_transition(&transition);
             }
             self.poll_nodes(Phase::Scenario)?;
 
-            if now_ns >= limit_ns {
+            if now >= limit {
                 return Ok(());
             }
             // A majority can serve the clients before a node that cannot restart has even exited, so wait for it.
-            if now_ns >= quiet_ns && self.restarting_nodes().is_empty() && clients.is_done(now_ns) {
+            if now >= quiet_start && self.restarting_nodes().is_empty() && clients.is_done(now) {
                 return Ok(());
             }
 
             // A client task finishes this early only if it panicked. The panic message has already been printed.
-            if now_ns < quiet_ns && tasks.iter().any(tokio::task::JoinHandle::is_finished) {
+            if now < quiet_start && tasks.iter().any(tokio::task::JoinHandle::is_finished) {
                 return Err(RealRunError::ClientPanicked);
             }
             if self.sim_state.recorder().event_count() > MAX_EVENTS {
                 return Err(RealRunError::TooManyEvents);
             }
 
-            let until_transition = transitions.peek().map_or(STEP_INTERVAL, |transition| {
-                Duration::from_nanos(transition.t_ns.saturating_sub(now_ns))
-            });
+            let until_transition = transitions
+                .peek()
+                .map_or(STEP_INTERVAL, |transition| transition.time - now);
             tokio::time::sleep(until_transition.min(STEP_INTERVAL)).await;
         }
     }

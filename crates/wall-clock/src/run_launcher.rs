@@ -97,7 +97,7 @@ fn check_output(
         schedule: plan.spec.schedule.clone(),
         message_faults,
         ineffective: [unsupported, output.ineffective].concat(),
-        ended_ns: output.ended_ns,
+        ended: output.ended,
         bytes_between_nodes: output.bytes_between_nodes,
         ..SimOutput::default()
     };
@@ -120,11 +120,9 @@ fn check_output(
         ));
     }
 
-    let lease_ms = match store.spec.protocol.lock_session() {
-        Some(session) => session.as_millis() as u64,
-        None => run_spec.settings.takeover_timeout_ms(),
-    };
-    overload::excuse_delayed_results(&mut run, &output.scheduling_delay, lease_ms);
+    let lock_session = store.spec.protocol.lock_session();
+    let lease = lock_session.unwrap_or_else(|| run_spec.settings.takeover_timeout());
+    overload::excuse_delayed_results(&mut run, &output.scheduling_delay, lease);
 
     Ok(RealRun {
         run,

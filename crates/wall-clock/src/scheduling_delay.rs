@@ -4,6 +4,7 @@
 //! alone would miss most of it, because the scheduler favours threads that mostly sleep. The sampler's own lateness is
 //! still included, to detect a suspended or swapping machine.
 
+use schism::trace::time::ScenarioTime;
 use schism_core::host::sim_state::SimState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -15,10 +16,10 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-const SAMPLE_INTERVAL_NS: u64 = 500_000_000;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A period that includes every sample.
-pub(crate) const WHOLE_RUN_NS: Range<u64> = 0..u64::MAX;
+pub(crate) const WHOLE_RUN: Range<ScenarioTime> = ScenarioTime::ZERO..ScenarioTime::NEVER;
 
 /// The scheduling delay over the course of a run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -30,33 +31,33 @@ pub(crate) struct SchedulingDelay {
 /// An interval of the run, with the longest time that one thread waited in it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct DelaySample {
-    pub period_ns: Range<u64>,
-    pub delay_ns: u64,
+    pub period: Range<ScenarioTime>,
+    pub delay: Duration,
 }
 
 /// The sums over several samples.
 pub(crate) struct TotalDelay {
-    pub delay_ns: u64,
-    pub length_ns: u64,
+    pub delay: Duration,
+    pub length: Duration,
 }
 
 impl SchedulingDelay {
-    /// Returns the total of the samples that overlap `period_ns`.
-    pub(crate) fn during(&self, period_ns: &Range<u64>) -> TotalDelay {
-        let mut delay_ns = 0;
-        let mut length_ns = 0;
+    /// Returns the total of the samples that overlap `period`.
+    pub(crate) fn during(&self, period: &Range<ScenarioTime>) -> TotalDelay {
+        let mut delay = Duration::ZERO;
+        let mut length = Duration::ZERO;
         for sample in &self.samples {
-            let Range { start, end } = sample.period_ns;
-            if start < period_ns.end && period_ns.start < end {
-                delay_ns += sample.delay_ns;
-                length_ns += end - start;
+            let Range { start, end } = sample.period;
+            if start < period.end && period.start < end {
+                delay += sample.delay;
+                length += end - start;
             }
         }
 
         // The kernel reports a wait when it ends, so a sample can include time from earlier intervals.
         TotalDelay {
-            delay_ns: delay_ns.min(length_ns),
-            length_ns,
+            delay: delay.min(length),
+            length,
         }
     }
 }
@@ -84,22 +85,22 @@ impl DelaySampler {
 
 fn sample_until_stopped(sim_state: &SimState, stopped: &mpsc::Receiver<()>) -> SchedulingDelay {
     let mut samples = Vec::new();
-    let mut previous_waits_ns = read_waits_ns();
+    let mut previous_waits = read_waits();
     let mut sampled_at = Instant::now();
     loop {
-        let woken = stopped.recv_timeout(Duration::from_nanos(SAMPLE_INTERVAL_NS));
+        let woken = stopped.recv_timeout(SAMPLE_INTERVAL);
 
-        let waits_ns = read_waits_ns();
-        let length_ns = sampled_at.elapsed().as_nanos() as u64;
-        let own_lateness_ns = length_ns.saturating_sub(SAMPLE_INTERVAL_NS);
-        let delay_ns = longest_wait_ns(&previous_waits_ns, &waits_ns).max(own_lateness_ns);
-        previous_waits_ns = waits_ns;
-        sampled_at += Duration::from_nanos(length_ns);
+        let waits = read_waits();
+        let length = sampled_at.elapsed();
+        let own_lateness = length.saturating_sub(SAMPLE_INTERVAL);
+        let delay = longest_wait(&previous_waits, &waits).max(own_lateness);
+        previous_waits = waits;
+        sampled_at += length;
 
         if sim_state.recorder().has_started() {
-            let now_ns = sim_state.recorder().now_ns();
-            let period_ns = now_ns.saturating_sub(length_ns)..now_ns;
-            samples.push(DelaySample { period_ns, delay_ns });
+            let now = sim_state.recorder().now();
+            let period = (now - length)..now;
+            samples.push(DelaySample { period, delay });
         }
         if woken != Err(RecvTimeoutError::Timeout) {
             return SchedulingDelay { samples };
@@ -107,17 +108,17 @@ fn sample_until_stopped(sim_state: &SimState, stopped: &mpsc::Receiver<()>) -> S
     }
 }
 
-/// Returns the longest time that one thread has waited between two results of [`read_waits_ns`].
-fn longest_wait_ns(before: &BTreeMap<PathBuf, u64>, after: &BTreeMap<PathBuf, u64>) -> u64 {
-    let waits_ns = after.iter().map(|(thread, total_ns)| {
-        let earlier_ns = before.get(thread).copied().unwrap_or(0);
-        total_ns.saturating_sub(earlier_ns)
+/// Returns the longest time that one thread has waited between two results of [`read_waits`].
+fn longest_wait(before: &BTreeMap<PathBuf, Duration>, after: &BTreeMap<PathBuf, Duration>) -> Duration {
+    let waits = after.iter().map(|(thread, total)| {
+        let earlier = before.get(thread).copied().unwrap_or_default();
+        total.saturating_sub(earlier)
     });
-    waits_ns.max().unwrap_or(0)
+    waits.max().unwrap_or_default()
 }
 
 /// Returns the total time for which each thread has waited for a CPU. Skips threads that exit in the meantime.
-fn read_waits_ns() -> BTreeMap<PathBuf, u64> {
+fn read_waits() -> BTreeMap<PathBuf, Duration> {
     let entries = |dir: &Path| {
         fs::read_dir(dir)
             .into_iter()
@@ -129,8 +130,8 @@ fn read_waits_ns() -> BTreeMap<PathBuf, u64> {
 
     let read = |thread: PathBuf| {
         let statistics = fs::read_to_string(thread.join("schedstat")).ok()?;
-        let wait_ns = statistics.split(' ').nth(1)?.parse().ok()?;
-        Some((thread, wait_ns))
+        let nanos = statistics.split(' ').nth(1)?.parse().ok()?;
+        Some((thread, Duration::from_nanos(nanos)))
     };
     threads.filter_map(read).collect()
 }

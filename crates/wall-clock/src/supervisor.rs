@@ -17,6 +17,7 @@ use schism::history::History;
 use schism::run::{RunError, RunPlan};
 use schism::scenario::{RunSettings, RunSpec};
 use schism::systems::Cluster;
+use schism::trace::time::ScenarioTime;
 use schism::trace::{Event, HostId};
 use schism_core::clients::{ClientReport, ClusterSimulation};
 use schism_core::fault::active_faults::Topology;
@@ -70,8 +71,8 @@ pub(crate) struct SupervisorOutput {
     pub ineffective: Vec<IneffectiveFault>,
     /// What the clients have observed apart from the history.
     pub clients: ClientReport,
-    /// The time at which the run ended, in nanoseconds.
-    pub ended_ns: u64,
+    /// The time at which the run ended.
+    pub ended: ScenarioTime,
     /// The total size of the packets between nodes in bytes, including headers.
     pub bytes_between_nodes: u64,
     /// The lag with which the router delivered packets.
@@ -123,7 +124,7 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
 
     let mut output = SupervisorOutput {
         clients: clients.take_report(),
-        ended_ns: sim_state.recorder().now_ns(),
+        ended: sim_state.recorder().now(),
         history: clients.finish(sim_state.recorder()),
         delivery_lag: driver.router.stop(),
         events: sim_state.recorder().take_trace().events,
@@ -165,7 +166,7 @@ async fn set_up<'a>(
     let (networks, devices) = NetworkNamespaces::new(topology.host_count() - 1).map_err(RealRunError::Network)?;
     let networks = Arc::new(networks);
     let sim_state = build_sim_state(&plan.spec)?;
-    let router = PacketRouter::new(sim_state.clone(), devices, &plan.spec.latency_ns).map_err(RealRunError::Network)?;
+    let router = PacketRouter::new(sim_state.clone(), devices, &plan.spec.latency).map_err(RealRunError::Network)?;
     let routing = router.clone();
     std::thread::spawn(move || {
         // The run is meaningless without the router.
@@ -255,7 +256,7 @@ fn build_sim_state(spec: &SimulationSpec) -> Result<Arc<SimState>, RealRunError>
     let recorder = EventRecorder::new(spec.topology.host_names.clone(), spec.topology.node_count).with_real_time();
     let config = SimStateConfig {
         seed: spec.seed,
-        latency_ns: spec.latency_ns.clone(),
+        latency: spec.latency.clone(),
         active_faults: spec
             .initial_fault_state()
             .map_err(|error| RealRunError::Harness(error.to_string()))?,

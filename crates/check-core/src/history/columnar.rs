@@ -9,16 +9,15 @@
 
 use super::{History, OperationStatus};
 use schism_trace::kv::{Op, Response};
+use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
-/// The completion time of an indeterminate operation, which may take effect at any later time.
-pub const NEVER_NS: u64 = u64::MAX;
-
-/// The maximum timestamp in a history, in nanoseconds (146 years). The limit leaves spare bits for breaking ties
-/// between equal timestamps.
-pub const MAX_TIME_NS: u64 = 1 << 62;
+/// The maximum timestamp in a history (146 years). The limit leaves spare bits for breaking ties between equal
+/// timestamps.
+pub const MAX_TIME: ScenarioTime = ScenarioTime::from_nanos(1 << 62);
 
 /// The client ID of the synthetic writes that set initial values. See [`ColumnarHistory::add_initial_values`].
 pub(crate) const INITIAL_CLIENT: u32 = u32::MAX;
@@ -80,10 +79,10 @@ pub struct OperationRow {
     pub key: u32,
     /// The request and its result.
     pub call: RegisterCall,
-    /// The invocation time, in nanoseconds.
-    pub start_ns: u64,
-    /// The completion time in nanoseconds, or [`NEVER_NS`] if the outcome is indeterminate.
-    pub end_ns: u64,
+    /// The invocation time.
+    pub start: ScenarioTime,
+    /// The completion time, or [`ScenarioTime::NEVER`] if the outcome is indeterminate.
+    pub end: ScenarioTime,
     /// The completion type.
     pub completion: CompletionType,
 }
@@ -278,8 +277,8 @@ struct Mismatch {
 /// A nemesis action, shown on timelines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NemesisEvent {
-    /// The start time, in nanoseconds.
-    pub at_ns: u64,
+    /// The start time.
+    pub at: ScenarioTime,
     /// The name of the action.
     pub name: String,
 }
@@ -380,10 +379,10 @@ pub struct ColumnarHistory {
     pub(crate) observed: Vec<u64>,
     /// The written values. Valid only for operations that write a value.
     pub written: Vec<u64>,
-    /// The invocation times, in nanoseconds.
-    pub starts: Vec<u64>,
-    /// The completion times in nanoseconds, or [`NEVER_NS`] for indeterminate operations.
-    pub ends: Vec<u64>,
+    /// The invocation times.
+    pub starts: Vec<ScenarioTime>,
+    /// The completion times, or [`ScenarioTime::NEVER`] for indeterminate operations.
+    pub ends: Vec<ScenarioTime>,
     /// The failed cas operations, sorted by row.
     mismatches: Vec<Mismatch>,
     /// The interned keys, clients and values.
@@ -439,11 +438,11 @@ impl ColumnarHistory {
         self.observed.push(call.observed);
         self.written.push(call.written);
 
-        let start = row.start_ns.min(MAX_TIME_NS);
+        let start = row.start.min(MAX_TIME);
         self.starts.push(start);
         self.ends.push(match row.completion {
-            CompletionType::Info => NEVER_NS,
-            CompletionType::Ok | CompletionType::Fail => row.end_ns.clamp(start, MAX_TIME_NS),
+            CompletionType::Info => ScenarioTime::NEVER,
+            CompletionType::Ok | CompletionType::Fail => row.end.clamp(start, MAX_TIME),
         });
     }
 
@@ -494,8 +493,8 @@ impl ColumnarHistory {
             client: self.clients[index],
             key: self.keys[index],
             call,
-            start_ns: self.starts[index],
-            end_ns: self.ends[index],
+            start: self.starts[index],
+            end: self.ends[index],
             completion,
         }
     }
@@ -518,11 +517,11 @@ impl ColumnarHistory {
     ///
     /// A history that starts at time 0 is shifted by one nanosecond to make room.
     pub fn add_initial_values(&mut self, initial: &[(u32, u64)]) {
-        if !initial.is_empty() && self.starts.contains(&0) {
-            let nemesis_times = self.nemesis_events.iter_mut().map(|event| &mut event.at_ns);
-            for time_ns in self.starts.iter_mut().chain(&mut self.ends).chain(nemesis_times) {
-                if *time_ns != NEVER_NS {
-                    *time_ns = (*time_ns + 1).min(MAX_TIME_NS);
+        if !initial.is_empty() && self.starts.contains(&ScenarioTime::ZERO) {
+            let nemesis_times = self.nemesis_events.iter_mut().map(|event| &mut event.at);
+            for time in self.starts.iter_mut().chain(&mut self.ends).chain(nemesis_times) {
+                if *time != ScenarioTime::NEVER {
+                    *time = (*time + Duration::from_nanos(1)).min(MAX_TIME);
                 }
             }
         }
@@ -536,8 +535,8 @@ impl ColumnarHistory {
                 client: INITIAL_CLIENT,
                 key: *key,
                 call,
-                start_ns: 0,
-                end_ns: 0,
+                start: ScenarioTime::ZERO,
+                end: ScenarioTime::ZERO,
                 completion: CompletionType::Ok,
             });
             id = id.saturating_add(1);
@@ -576,8 +575,8 @@ impl From<&History> for ColumnarHistory {
                 client: operation.client,
                 key: operation.key().0,
                 call: to_call(operation.op, operation.outcome()),
-                start_ns: operation.start_ns,
-                end_ns: operation.end_ns,
+                start: operation.start,
+                end: operation.end,
                 completion: match operation.status {
                     OperationStatus::Ok { .. } => CompletionType::Ok,
                     OperationStatus::Fail => CompletionType::Fail,
@@ -656,20 +655,20 @@ mod tests {
         ];
 
         let completions = [
-            (CompletionType::Ok, 9),
-            (CompletionType::Fail, 9),
-            (CompletionType::Info, NEVER_NS),
+            (CompletionType::Ok, ScenarioTime::from_nanos(9)),
+            (CompletionType::Fail, ScenarioTime::from_nanos(9)),
+            (CompletionType::Info, ScenarioTime::NEVER),
         ];
         let mut rows = Vec::new();
         for (id, call) in (0..).zip(calls) {
-            for (completion, end_ns) in completions {
+            for (completion, end) in completions {
                 rows.push(OperationRow {
                     id,
                     client: 1,
                     key: 2,
                     call,
-                    start_ns: 3,
-                    end_ns,
+                    start: ScenarioTime::from_nanos(3),
+                    end,
                     completion,
                 });
             }

@@ -11,6 +11,7 @@ pub use columnar::ColumnarHistory;
 
 use schism_trace::HostId;
 use schism_trace::kv::{Key, Op, RequestId, Response};
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
@@ -33,13 +34,15 @@ pub struct Operation {
     pub request_id: RequestId,
     /// The requested operation.
     pub op: Op,
-    /// The scheduled start time, in nanoseconds since the start of the run.
-    pub planned_ns: u64,
-    /// The invocation time in nanoseconds. Later than `planned_ns` if the client was busy.
-    pub start_ns: u64,
-    /// The time at which the client received a response or gave up, in nanoseconds. An `info` operation may still take
-    /// effect later.
-    pub end_ns: u64,
+    /// The scheduled start time.
+    #[serde(rename = "planned_ns")]
+    pub planned: ScenarioTime,
+    /// The invocation time. Later than `planned` if the client was busy.
+    #[serde(rename = "start_ns")]
+    pub start: ScenarioTime,
+    /// The time at which the client received a response or gave up. An `info` operation may still take effect later.
+    #[serde(rename = "end_ns")]
+    pub end: ScenarioTime,
     /// The outcome of the operation.
     pub status: OperationStatus,
     /// The number of attempts sent.
@@ -73,9 +76,9 @@ pub struct Acknowledger {
 }
 
 impl Operation {
-    /// Creates an operation that ran during `span_ns`, in nanoseconds. It has a single attempt, which started on
-    /// schedule, and its own client and session, both numbered `id`.
-    pub fn new(id: u32, op: Op, span_ns: Range<u64>, status: OperationStatus) -> Operation {
+    /// Creates an operation that ran during `interval`. It has a single attempt, which started on schedule, and its own
+    /// client and session, both numbered `id`.
+    pub fn new(id: u32, op: Op, interval: Range<ScenarioTime>, status: OperationStatus) -> Operation {
         let request_id = RequestId {
             session: u64::from(id),
             sequence: 1,
@@ -85,9 +88,9 @@ impl Operation {
             client: id,
             request_id,
             op,
-            planned_ns: span_ns.start,
-            start_ns: span_ns.start,
-            end_ns: span_ns.end,
+            planned: interval.start,
+            start: interval.start,
+            end: interval.end,
             status,
             attempts: 1,
         }
@@ -139,7 +142,6 @@ impl Operation {
 impl History {
     /// Sorts the operations by invocation time and then by ID.
     pub fn sort(&mut self) {
-        self.operations
-            .sort_by_key(|operation| (operation.start_ns, operation.id));
+        self.operations.sort_by_key(|operation| (operation.start, operation.id));
     }
 }

@@ -4,6 +4,7 @@ use super::partition_by_key::PackedOp;
 use super::violation_witness::{Conflict, Witness, WitnessReason};
 use crate::history::ColumnarHistory;
 use schism_trace::kv::Key;
+use schism_trace::time::ScenarioTime;
 
 /// Builds a witness by translating the per-key indices in `conflict` to operation IDs.
 pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], conflict: Conflict) -> Witness {
@@ -18,14 +19,14 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
     }
     rows.sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
 
-    let last_completion_ns = rows
+    let last_completion = rows
         .iter()
         .map(|row| columns.ends[*row])
-        .filter(|end| *end != u64::MAX)
+        .filter(|end| *end != ScenarioTime::NEVER)
         .max();
-    let at_ns = match &reason {
-        WitnessReason::NoLinearization { until_ns, .. } if *until_ns != u64::MAX => *until_ns,
-        _ => last_completion_ns.unwrap_or(0),
+    let at = match &reason {
+        WitnessReason::NoLinearization { until, .. } if *until != ScenarioTime::NEVER => *until,
+        _ => last_completion.unwrap_or(ScenarioTime::ZERO),
     };
 
     let operations = rows.iter().map(|row| columns.ids[*row]).collect();
@@ -35,7 +36,7 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
         operations,
         reason,
         explanation,
-        at_ns,
+        at,
     }
 }
 

@@ -5,11 +5,13 @@
 //! value that was overwritten before the read was invoked.
 
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternTable, InternedValue, OperationRow, RegisterCall};
 use rand::RngExt;
 use schism_trace::rng::{self, RngStream};
+use schism_trace::time::{DurationExt, ScenarioTime};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::time::Duration;
 
 /// The parameters of a generated history.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -48,15 +50,15 @@ pub enum OperationMix {
 /// Generates a history. The same arguments produce the same history on every platform.
 pub fn generate_history(config: GeneratorConfig, seed: u64) -> ColumnarHistory {
     let mut generator = Generator::new(config, seed);
-    let mut now_ns = 0;
+    let mut now = ScenarioTime::ZERO;
     while generator.rows.len() < config.operations {
-        now_ns += 1;
-        generator.advance_to(now_ns);
+        now += Duration::from_nanos(1);
+        generator.advance_to(now);
         if !generator.idle.is_empty() {
-            generator.invoke(now_ns);
+            generator.invoke(now);
         }
     }
-    generator.advance_to(u64::MAX);
+    generator.advance_to(ScenarioTime::NEVER);
 
     if config.stale {
         inject_stale_read(&mut generator.rows);
@@ -76,7 +78,7 @@ struct Generator {
     /// The clients without an operation.
     idle: Vec<u32>,
     /// The other clients, as `(end of the operation, client)`.
-    busy: BinaryHeap<Reverse<(u64, u32)>>,
+    busy: BinaryHeap<Reverse<(ScenarioTime, u32)>>,
     /// The next unique value to write.
     next_value: u64,
 }
@@ -98,24 +100,24 @@ impl Generator {
         }
     }
 
-    /// Ends the operations and applies the effects that precede `now_ns`.
-    fn advance_to(&mut self, now_ns: u64) {
-        while let Some(Reverse((end_ns, client))) = self.busy.peek().copied()
-            && end_ns < now_ns
+    /// Ends the operations and applies the effects that precede `now`.
+    fn advance_to(&mut self, now: ScenarioTime) {
+        while let Some(Reverse((end, client))) = self.busy.peek().copied()
+            && end < now
         {
             self.busy.pop();
             self.idle.push(client);
         }
-        self.store.advance_to(now_ns, &mut self.rows);
+        self.store.advance_to(now, &mut self.rows);
     }
 
     /// Makes an idle client invoke a random operation, and schedules its effect.
-    fn invoke(&mut self, now_ns: u64) {
+    fn invoke(&mut self, now: ScenarioTime) {
         let config = self.config;
         let chosen = self.random.random_range(0..self.idle.len());
         let client = self.idle.swap_remove(chosen);
-        let length = self.random.random_range(2..=2 * config.clients as u64 + 2);
-        self.busy.push(Reverse((now_ns + length, client)));
+        let length = Duration::from_nanos(self.random.random_range(2..=2 * config.clients as u64 + 2));
+        self.busy.push(Reverse((now + length, client)));
 
         let key = self.random.random_range(0..config.keys);
         let unknown = self.random.random_range(0..1_000_000) < config.unknown_ppm;
@@ -133,8 +135,8 @@ impl Generator {
             client,
             key: key as u32,
             call,
-            start_ns: now_ns,
-            end_ns: if unknown { NEVER_NS } else { now_ns + length },
+            start: now,
+            end: if unknown { ScenarioTime::NEVER } else { now + length },
             completion: if unknown {
                 CompletionType::Info
             } else {
@@ -145,8 +147,8 @@ impl Generator {
         // Half of the indeterminate operations never take effect.
         let takes_effect = !unknown || self.random.random_bool(0.5);
         if takes_effect {
-            let effect_ns = now_ns + self.random.random_range(0..=length);
-            self.store.in_flight.push(Reverse((effect_ns, id)));
+            let effect_time = now + Duration::from_nanos(self.random.random_range(0..=length.whole_nanos()));
+            self.store.in_flight.push(Reverse((effect_time, id)));
         }
     }
 }
@@ -154,15 +156,15 @@ impl Generator {
 /// A simulated store: the value of each key, and the in-flight operations as `(effect time, row)`.
 struct Store {
     values: Vec<Option<u64>>,
-    in_flight: BinaryHeap<Reverse<(u64, u32)>>,
+    in_flight: BinaryHeap<Reverse<(ScenarioTime, u32)>>,
     interned: InternTable,
 }
 
 impl Store {
-    /// Applies every operation that takes effect before `now_ns`.
-    fn advance_to(&mut self, now_ns: u64, rows: &mut [OperationRow]) {
-        while let Some(Reverse((effect_ns, at))) = self.in_flight.peek().copied()
-            && effect_ns < now_ns
+    /// Applies every operation that takes effect before `now`.
+    fn advance_to(&mut self, now: ScenarioTime, rows: &mut [OperationRow]) {
+        while let Some(Reverse((effect_time, at))) = self.in_flight.peek().copied()
+            && effect_time < now
         {
             self.in_flight.pop();
             let row = &mut rows[at as usize];
@@ -189,8 +191,8 @@ fn inject_stale_read(rows: &mut [OperationRow]) {
         }
 
         let puts = || rows[..at].iter().rev().filter(|row| row.key == read.key && put(row));
-        if let Some(newer) = puts().find(|row| row.end_ns < read.start_ns)
-            && let Some(older) = puts().find(|row| row.end_ns < newer.start_ns)
+        if let Some(newer) = puts().find(|row| row.end < read.start)
+            && let Some(older) = puts().find(|row| row.end < newer.start)
             && let RegisterCall::Put(value) = older.call
         {
             rows[at].call = RegisterCall::Get(Some(value));

@@ -12,7 +12,7 @@
 //!
 //! Removing a write whose value is still observed would create a false violation.
 
-use super::partition_by_key::{EventTime, PackedOp, completion_ns};
+use super::partition_by_key::{EventTime, PackedOp, decode_completion};
 use super::violation_witness::Conflict;
 use super::zone_algorithm::{self, ZoneResult};
 use crate::history::columnar::InternTable;
@@ -96,7 +96,7 @@ pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violatio
         operations,
         since,
         breaking_operation,
-        until_ns: completion_ns(until),
+        until: decode_completion(until),
     }
 }
 

@@ -224,7 +224,7 @@ pub fn check_columns(columns: &ColumnarHistory, options: CheckOptions) -> Linear
 
     let first = report
         .witnesses()
-        .min_by_key(|witness| (witness.at_ns, witness.key))
+        .min_by_key(|witness| (witness.at, witness.key))
         .cloned();
     if let Some(witness) = first {
         report.verdict = LinearizabilityVerdict::Violation {

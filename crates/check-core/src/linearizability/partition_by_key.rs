@@ -3,7 +3,8 @@
 //! Linearizability is a local property (Herlihy and Wing, 1990, theorem 1), so each key can be checked independently.
 //! One sequential pass packs the fields that the algorithms need into contiguous memory.
 
-use crate::history::columnar::{ColumnarHistory, EffectFlags, NEVER_NS};
+use crate::history::columnar::{ColumnarHistory, EffectFlags};
+use schism_trace::time::ScenarioTime;
 use std::ops::Range;
 
 /// The time of an event, encoded so that integer comparison orders all events. An invocation at time `t` is stored as
@@ -13,17 +14,25 @@ pub(super) type EventTime = u64;
 /// The completion time of an indeterminate operation. Odd, like every completion time.
 pub(super) const NEVER: EventTime = u64::MAX;
 
-pub(super) fn invocation_time(start_ns: u64) -> EventTime {
-    2 * start_ns + 2
+pub(super) fn invocation_time(start: ScenarioTime) -> EventTime {
+    2 * start.as_nanos() + 2
 }
 
-pub(super) fn completion_time(end_ns: u64) -> EventTime {
-    if end_ns == NEVER_NS { NEVER } else { 2 * end_ns + 3 }
+pub(super) fn completion_time(end: ScenarioTime) -> EventTime {
+    if end == ScenarioTime::NEVER {
+        NEVER
+    } else {
+        2 * end.as_nanos() + 3
+    }
 }
 
 /// The inverse of [`completion_time`].
-pub(super) fn completion_ns(end: EventTime) -> u64 {
-    if end == NEVER { NEVER_NS } else { (end - 3) / 2 }
+pub(super) fn decode_completion(end: EventTime) -> ScenarioTime {
+    if end == NEVER {
+        ScenarioTime::NEVER
+    } else {
+        ScenarioTime::from_nanos((end - 3) / 2)
+    }
 }
 
 /// An operation on one key, in the compact form that the algorithms use.

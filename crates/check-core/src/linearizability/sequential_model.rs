@@ -5,8 +5,9 @@ use super::exhaustive_search::{Interval, SearchMachine, SearchOutcome, search};
 use super::model_state_interner::{StateCache, StateSet};
 use super::partition_by_key::{NEVER, completion_time, invocation_time};
 use crate::history::Operation;
-use crate::history::columnar::MAX_TIME_NS;
+use crate::history::columnar::MAX_TIME;
 use crate::{Certificate, CheckName, Violation};
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use std::hash::Hash;
 use std::ops::Range;
@@ -79,16 +80,16 @@ pub trait Model {
     }
 }
 
-/// The invocation and completion times of an operation, in nanoseconds since the start of the run.
+/// The invocation and completion times of an operation.
 ///
 /// The operation takes effect at some instant between the two, or at any instant after the invocation if it is
 /// indeterminate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OperationTimes {
     /// The invocation time.
-    pub called_ns: u64,
+    pub called: ScenarioTime,
     /// The completion time, or `None` if the outcome is indeterminate.
-    pub returned_ns: Option<u64>,
+    pub returned: Option<ScenarioTime>,
 }
 
 /// An operation in a history that is checked against a [`Model`].
@@ -100,50 +101,45 @@ pub struct Invocation<Op, Ret> {
     pub op: Op,
     /// The response, or `None` if the operation is indeterminate and may take effect at any later time, or never.
     pub ret: Option<Ret>,
-    /// The invocation time, in nanoseconds.
-    pub start_ns: u64,
-    /// The completion time, in nanoseconds. Ignored if there is no response.
-    pub end_ns: u64,
+    /// The invocation time.
+    pub start: ScenarioTime,
+    /// The completion time. Ignored if there is no response.
+    pub end: ScenarioTime,
 }
 
 impl<Op, Ret> Invocation<Op, Ret> {
-    /// Creates an operation that was invoked at `time_ns.start` and returned `ret` at `time_ns.end`.
-    pub fn ok(client: u32, time_ns: Range<u64>, op: Op, ret: Ret) -> Self {
+    /// Creates an operation that was invoked at `interval.start` and returned `ret` at `interval.end`.
+    pub fn ok(client: u32, interval: Range<ScenarioTime>, op: Op, ret: Ret) -> Self {
         Invocation {
             client,
             op,
             ret: Some(ret),
-            start_ns: time_ns.start,
-            end_ns: time_ns.end,
+            start: interval.start,
+            end: interval.end,
         }
     }
 
     /// Creates an indeterminate operation, such as one that timed out. Operations that definitely failed should be left
     /// out of the history.
-    pub fn unknown(client: u32, start_ns: u64, op: Op) -> Self {
+    pub fn unknown(client: u32, start: ScenarioTime, op: Op) -> Self {
         Invocation {
             client,
             op,
             ret: None,
-            start_ns,
-            end_ns: u64::MAX,
+            start,
+            end: ScenarioTime::NEVER,
         }
     }
 
     /// Creates an operation with the client and times of `operation` and the given request and response.
     pub fn from_operation(operation: &Operation, op: Op, ret: Option<Ret>) -> Self {
-        let Operation {
-            client,
-            start_ns,
-            end_ns,
-            ..
-        } = *operation;
+        let Operation { client, start, end, .. } = *operation;
         Invocation {
             client,
             op,
             ret,
-            start_ns,
-            end_ns,
+            start,
+            end,
         }
     }
 
@@ -158,8 +154,8 @@ impl<Op, Ret> Invocation<Op, Ret> {
             client: self.client,
             op,
             ret,
-            start_ns: self.start_ns,
-            end_ns: self.end_ns,
+            start: self.start,
+            end: self.end,
         }
     }
 }
@@ -205,16 +201,16 @@ impl ViolationEvidence {
     /// Panics if an operation index is out of bounds for `checked`.
     pub fn into_violation(self, check: CheckName, checked: &[&Operation]) -> Violation {
         let involved = || self.operations.iter().map(|at| checked[*at]);
-        let at_ns = involved()
+        let at = involved()
             .filter(|operation| operation.outcome().is_some())
-            .map(|operation| operation.end_ns)
+            .map(|operation| operation.end)
             .max();
         let operations = involved().map(|operation| operation.id).collect();
 
         let certificate = Certificate {
             finding: self.message.into(),
             operations,
-            at_ns,
+            at,
             ..Certificate::default()
         };
         Violation { check, certificate }
@@ -259,16 +255,14 @@ fn check_key<M: Model>(
     budget: SearchBudget,
 ) -> SearchVerdict {
     let interval = |at: &usize| {
-        let Invocation {
-            start_ns, end_ns, ret, ..
-        } = &history[*at];
-        let start = invocation_time((*start_ns).min(MAX_TIME_NS));
-        let end = if ret.is_some() {
-            completion_time((*end_ns).clamp(*start_ns, MAX_TIME_NS))
+        let call = &history[*at];
+        let start = invocation_time(call.start.min(MAX_TIME));
+        let end = if call.ret.is_some() {
+            completion_time(call.end.clamp(call.start, MAX_TIME))
         } else {
             NEVER
         };
-        Interval::new(start, end, ret.is_none())
+        Interval::new(start, end, call.ret.is_none())
     };
     let intervals: Vec<Interval> = operations.iter().map(interval).collect();
 
@@ -315,15 +309,11 @@ impl<'a, M: Model> ModelMachine<'a, M> {
     /// Returns all states that `operation` can reach from `current`.
     fn successors(&self, current: &[M::State], operation: u32) -> Vec<M::State> {
         let Invocation {
-            op,
-            ret,
-            start_ns,
-            end_ns,
-            ..
+            op, ret, start, end, ..
         } = self.call(operation);
         let times = OperationTimes {
-            called_ns: *start_ns,
-            returned_ns: ret.as_ref().map(|_| *end_ns),
+            called: *start,
+            returned: ret.as_ref().map(|_| *end),
         };
         current
             .iter()

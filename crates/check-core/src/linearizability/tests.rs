@@ -2,10 +2,13 @@
 
 use super::*;
 use crate::history::OperationStatus;
-use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
 use rand::RngExt;
 use schism_trace::kv::Op;
 use schism_trace::rng;
+use schism_trace::time::ScenarioTime;
+use std::ops::Range;
+use std::time::Duration;
 
 mod appends;
 mod corrupted_certificates;
@@ -20,7 +23,11 @@ fn format_history(columns: &ColumnarHistory) -> String {
     let line = |row: OperationRow| {
         format!(
             "{} {:?} [{}, {}] {:?}",
-            row.id, row.call, row.start_ns, row.end_ns, row.completion
+            row.id,
+            row.call,
+            row.start.as_nanos(),
+            row.end.as_nanos(),
+            row.completion
         )
     };
     columns.rows().map(line).collect::<Vec<_>>().join("\n")
@@ -147,15 +154,15 @@ fn to_client_operation(row: OperationRow) -> Operation {
         OperationStatus::Info
     };
     // A client records when it gave up.
-    let end_ns = if row.end_ns == NEVER_NS {
-        row.start_ns + 1
+    let end = if row.end == ScenarioTime::NEVER {
+        row.start + Duration::from_nanos(1)
     } else {
-        row.end_ns
+        row.end
     };
 
     Operation {
         client: row.client,
-        ..Operation::new(row.id, op, row.start_ns..end_ns, status)
+        ..Operation::new(row.id, op, row.start..end, status)
     }
 }
 
@@ -202,8 +209,17 @@ const UNMATCHED_CAS: RegisterCall = RegisterCall::CasMismatch {
     found: None,
 };
 
-fn row(id: u32, client: u32, call: RegisterCall, start_ns: u64, end_ns: u64) -> OperationRow {
-    let completion = if end_ns == NEVER_NS {
+/// The `end` of an indeterminate [`row`].
+const NO_RESPONSE: u64 = ScenarioTime::NEVER.as_nanos();
+
+/// Creates an operation from its times in nanoseconds.
+fn row(id: u32, client: u32, call: RegisterCall, start: u64, end: u64) -> OperationRow {
+    row_during(id, client, call, crate::test_interval(start..end))
+}
+
+fn row_during(id: u32, client: u32, call: RegisterCall, interval: Range<ScenarioTime>) -> OperationRow {
+    let Range { start, end } = interval;
+    let completion = if end == ScenarioTime::NEVER {
         CompletionType::Info
     } else {
         CompletionType::Ok
@@ -213,8 +229,8 @@ fn row(id: u32, client: u32, call: RegisterCall, start_ns: u64, end_ns: u64) -> 
         client,
         key: 7,
         call,
-        start_ns,
-        end_ns,
+        start,
+        end,
         completion,
     }
 }
@@ -231,20 +247,22 @@ fn witness_of(rows: &[OperationRow]) -> Witness {
         .clone()
 }
 
-const MS: u64 = 1_000_000;
+fn ms(millis: u64) -> ScenarioTime {
+    ScenarioTime::from_millis(millis)
+}
 
 #[test]
 fn stale_read_is_explained_as_stale() {
     let witness = witness_of(&[
-        row(0, 1, RegisterCall::Put(17), 3_000 * MS, 3_100 * MS),
-        row(1, 2, RegisterCall::Put(21), 3_900 * MS, 3_980 * MS),
-        row(2, 3, RegisterCall::Get(Some(17)), 4_210 * MS, 4_250 * MS),
+        row_during(0, 1, RegisterCall::Put(17), ms(3_000)..ms(3_100)),
+        row_during(1, 2, RegisterCall::Put(21), ms(3_900)..ms(3_980)),
+        row_during(2, 3, RegisterCall::Get(Some(17)), ms(4_210)..ms(4_250)),
     ]);
 
     let expected = "client 3 read 17 at 4.210 s, but 21 had replaced it at 3.980 s, and both writes were acknowledged.";
     assert_eq!(witness.explanation, expected);
     assert_eq!(witness.operations, [0, 1, 2]);
-    assert_eq!(witness.at_ns, 4_250 * MS);
+    assert_eq!(witness.at, ms(4_250));
 }
 
 #[test]
@@ -269,9 +287,9 @@ fn fork_names_both_cas_operations_and_the_writer() {
 #[test]
 fn read_of_value_replaced_by_cas_is_explained_as_stale() {
     let witness = witness_of(&[
-        row(0, 1, RegisterCall::Put(1), 1_000 * MS, 1_005 * MS),
-        row(1, 2, cas(1, 2), 1_010 * MS, 1_020 * MS + 3),
-        row(2, 3, RegisterCall::Get(Some(1)), 1_030 * MS, 1_040 * MS),
+        row_during(0, 1, RegisterCall::Put(1), ms(1_000)..ms(1_005)),
+        row_during(1, 2, cas(1, 2), ms(1_010)..ms(1_020) + Duration::from_nanos(3)),
+        row_during(2, 3, RegisterCall::Get(Some(1)), ms(1_030)..ms(1_040)),
     ]);
 
     let expected = "client 3 read 1 at 1.030 s, but 2 had replaced 1 at 1.020 s in a cas acknowledged to client 2.";
@@ -386,7 +404,7 @@ fn appended_value_is_not_reported_as_never_written() {
         operations: vec![2],
         reason,
         explanation: String::new(),
-        at_ns: 20,
+        at: ScenarioTime::from_nanos(20),
     };
     assert!(verify::verify_witness(&columns, &witness).is_err());
 }
@@ -426,8 +444,8 @@ fn too_few_deletes_witness_includes_only_necessary_lifetimes() {
 fn indeterminate_write_takes_effect_only_if_needed() {
     let columns: ColumnarHistory = [
         row(0, 1, RegisterCall::Put(1), 0, 5),
-        row(1, 2, RegisterCall::Put(2), 6, NEVER_NS),
-        row(2, 2, RegisterCall::Put(3), 7, NEVER_NS),
+        row(1, 2, RegisterCall::Put(2), 6, NO_RESPONSE),
+        row(2, 2, RegisterCall::Put(3), 7, NO_RESPONSE),
         row(3, 3, RegisterCall::Get(Some(1)), 100, 110),
         row(4, 3, RegisterCall::Get(Some(2)), 120, 130),
     ]
@@ -466,8 +484,13 @@ fn exhausted_budget_is_inconclusive() {
 
 #[test]
 fn simulator_histories_are_checked_directly() {
-    let operation = |id, op, outcome, start_ns, end_ns| {
-        Operation::new(id, op, start_ns..end_ns, OperationStatus::Ok { outcome, by: None })
+    let operation = |id, op, outcome, start, end| {
+        Operation::new(
+            id,
+            op,
+            crate::test_interval(start..end),
+            OperationStatus::Ok { outcome, by: None },
+        )
     };
     let key = Key(7);
     let operations = [
@@ -500,9 +523,9 @@ fn simulator_histories_are_checked_directly() {
 #[test]
 fn timeline_shows_operation_intervals() {
     let rows = [
-        row(0, 1, RegisterCall::Put(17), 3_000 * MS, 3_100 * MS),
-        row(1, 2, RegisterCall::Put(21), 3_900 * MS, 3_980 * MS),
-        row(2, 3, RegisterCall::Get(Some(17)), 4_210 * MS, 4_250 * MS),
+        row_during(0, 1, RegisterCall::Put(17), ms(3_000)..ms(3_100)),
+        row_during(1, 2, RegisterCall::Put(21), ms(3_900)..ms(3_980)),
+        row_during(2, 3, RegisterCall::Get(Some(17)), ms(4_210)..ms(4_250)),
     ];
     let witness = witness_of(&rows);
     let columns: ColumnarHistory = rows.into_iter().collect();
@@ -524,8 +547,8 @@ client 3  get k7 -> 17              |--| 4.210 s to 4.250 s
 /// Creates sequential operations, 10 ns apart, from three clients in turn.
 fn sequential(calls: &[RegisterCall]) -> Vec<OperationRow> {
     let to_row = |(id, call): (u32, &RegisterCall)| {
-        let start_ns = 10 * u64::from(id);
-        row(id, id % 3, *call, start_ns, start_ns + 5)
+        let start = 10 * u64::from(id);
+        row(id, id % 3, *call, start, start + 5)
     };
     (0..).zip(calls).map(to_row).collect()
 }
@@ -676,7 +699,7 @@ fn whole_history_witness_is_dated_at_the_last_response() {
         .map(|at| row(at, at, RegisterCall::Put(at.into()), 0, 100 + u64::from(at)))
         .collect();
     rows.extend([
-        row(40, 40, RegisterCall::Put(7), 0, NEVER_NS),
+        row(40, 40, RegisterCall::Put(7), 0, NO_RESPONSE),
         row(41, 41, RegisterCall::Get(Some(99)), 0, 10),
         row(42, 42, RegisterCall::Get(Some(7)), 0, 200),
         row(43, 43, RegisterCall::Get(None), 300, 310),
@@ -685,7 +708,7 @@ fn whole_history_witness_is_dated_at_the_last_response() {
 
     let report = check_columns(&columns, CheckOptions::default());
     let witness = report.witnesses().next().unwrap();
-    assert_eq!(witness.at_ns, 310);
+    assert_eq!(witness.at, ScenarioTime::from_nanos(310));
     assert!(
         explain::timeline_operation_ids(&columns, witness, explain::TimelineDetail::Core).contains(&43),
         "the last response should be shown"
@@ -807,13 +830,13 @@ mod generated {
         }
     }
 
-    /// Returns the history up to `until_ns`, in which the operation `id` has no response.
-    fn prefix_without_response(columns: &ColumnarHistory, id: u32, until_ns: u64) -> ColumnarHistory {
+    /// Returns the history up to `until`, in which the operation `id` has no response.
+    fn prefix_without_response(columns: &ColumnarHistory, id: u32, until: ScenarioTime) -> ColumnarHistory {
         let mut prefix = ColumnarHistory::default();
-        for mut row in columns.rows().filter(|row| row.start_ns <= until_ns) {
-            if row.id == id || row.end_ns > until_ns {
+        for mut row in columns.rows().filter(|row| row.start <= until) {
+            if row.id == id || row.end > until {
                 row.completion = CompletionType::Info;
-                row.end_ns = NEVER_NS;
+                row.end = ScenarioTime::NEVER;
             }
             prefix.push(row);
         }
@@ -843,7 +866,7 @@ mod generated {
             };
             let WitnessReason::NoLinearization {
                 breaking_operation,
-                until_ns,
+                until,
                 ..
             } = witness.reason
             else {
@@ -858,7 +881,7 @@ mod generated {
             assert!(shown.contains(&breaking_operation), "seed {seed}");
             has_long_witness |= witness.operations.len() > explain::TimelineDetail::MAX_OPERATIONS;
 
-            let prefix = prefix_without_response(&columns, breaking_operation, until_ns);
+            let prefix = prefix_without_response(&columns, breaking_operation, until);
             let report = check_columns(&prefix, CheckOptions::default());
             assert_eq!(
                 report.is_linearizable(),

@@ -1,6 +1,7 @@
 //! Witnesses: small, sound and manually checkable proofs that no linearization exists.
 
 use schism_trace::kv::Key;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 
 /// A proof that the operations on one key are not linearizable.
@@ -17,9 +18,9 @@ pub struct Witness {
     pub reason: WitnessReason,
     /// A one-sentence, human-readable explanation.
     pub explanation: String,
-    /// The time at which the violation became certain, in nanoseconds. This is the time of the last response in the
-    /// proof.
-    pub at_ns: u64,
+    /// The time at which the violation became certain. This is the time of the last response in the proof.
+    #[serde(rename = "at_ns")]
+    pub at: ScenarioTime,
 }
 
 /// The lifetime of a chain of writes, in which each cas replaced the value of the previous write.
@@ -106,7 +107,7 @@ pub enum WitnessReason {
         /// The lifetimes during which no delete or read of absence can take effect.
         lifetimes: Vec<ChainLifetime>,
     },
-    /// An exhaustive search found no linearization. Operations still in flight at `until_ns` are treated as
+    /// An exhaustive search found no linearization. Operations still in flight at `until` are treated as
     /// indeterminate.
     NoLinearization {
         /// The operations that were searched.
@@ -118,8 +119,9 @@ pub enum WitnessReason {
         since: Option<u32>,
         /// The operation without whose response the others are linearizable, if known.
         breaking_operation: Option<u32>,
-        /// The time up to which the history was examined, in nanoseconds.
-        until_ns: u64,
+        /// The time up to which the history was examined.
+        #[serde(rename = "until_ns")]
+        until: ScenarioTime,
     },
 }
 
@@ -196,12 +198,12 @@ impl WitnessReason {
                 operations,
                 since,
                 breaking_operation,
-                until_ns,
+                until,
             } => WitnessReason::NoLinearization {
                 operations: all(operations),
                 since: since.map(map),
                 breaking_operation: breaking_operation.map(map),
-                until_ns,
+                until,
             },
         }
     }

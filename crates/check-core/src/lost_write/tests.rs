@@ -7,6 +7,7 @@ use rand::Rng;
 use schism_trace::HostId;
 use schism_trace::kv::Response;
 use schism_trace::rng;
+use schism_trace::time::ScenarioTime;
 
 const KEY: Key = Key(7);
 
@@ -52,7 +53,9 @@ fn unknown((op, _): (Op, OperationStatus)) -> (Op, OperationStatus) {
 fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
     let mut history = History::default();
     for (id, &(start, end, (op, status))) in (0..).zip(operations) {
-        history.operations.push(Operation::new(id, op, start..end, status));
+        history
+            .operations
+            .push(Operation::new(id, op, crate::test_interval(start..end), status));
     }
     history.sort();
 
@@ -248,10 +251,10 @@ fn lag_explains(first_writer: u16, later: &[(u16, (Op, OperationStatus))]) -> bo
         if let OperationStatus::Ok { by: Some(by), .. } = &mut status {
             by.node = HostId(node);
         }
-        let start_ns = 2 * u64::from(id);
+        let start = 2 * u64::from(id);
         history
             .operations
-            .push(Operation::new(id, op, start_ns..start_ns + 1, status));
+            .push(Operation::new(id, op, crate::test_interval(start..start + 1), status));
     }
 
     may_be_stale_read(&check(&history, OperationNames::PutGet)[0], &history)
@@ -292,19 +295,20 @@ fn lagging_replica_is_told_from_a_lost_write() {
 
 #[test]
 fn certificate_names_clients_times_and_nodes() {
-    let operation = |id, span_ns, (op, status)| Operation::new(id, op, span_ns, status);
+    let operation = |id, interval, (op, status)| Operation::new(id, op, interval, status);
+    let ms = ScenarioTime::from_millis;
     let history = History {
         operations: vec![
-            operation(0, 0..1_000_000_000, put(17)),
-            operation(1, 4_000_000_000..4_210_000_000, put(21)),
-            operation(2, 9_800_000_000..9_900_000_000, get(Some(17))),
+            operation(0, ms(0)..ms(1000), put(17)),
+            operation(1, ms(4000)..ms(4210), put(21)),
+            operation(2, ms(9800)..ms(9900), get(Some(17))),
         ],
     };
 
     let certificate = &check(&history, OperationNames::PutGet)[0].certificate;
     assert_eq!(certificate.nodes, [HostId(1), HostId(1)]);
     assert_eq!(certificate.terms.len(), 2);
-    assert_eq!(certificate.at_ns, Some(9_900_000_000));
+    assert_eq!(certificate.at, Some(ScenarioTime::from_millis(9900)));
     assert_eq!(
         certificate.to_string(),
         "client 1's put k7=21, acknowledged by n1 at 4.210 s, was lost: client 2 read 17 at n1 at 9.900 s although \
@@ -337,7 +341,7 @@ fn random_history(seed: u64) -> History {
 
         let is_unknown = below(8) == 0;
         let status = if is_unknown { OperationStatus::Info } else { status };
-        operations.push(Operation::new(id as u32, op, start..end, status));
+        operations.push(Operation::new(id as u32, op, crate::test_interval(start..end), status));
     }
 
     let mut history = History { operations };

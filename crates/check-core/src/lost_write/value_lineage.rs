@@ -5,10 +5,8 @@
 
 use crate::history::{Operation, OperationStatus};
 use schism_trace::kv::{Op, Value};
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
-
-/// The completion time of an indeterminate write, later than any time in a history.
-const NEVER: u64 = u64::MAX;
 
 /// A written value.
 struct ValueNode<'a> {
@@ -18,11 +16,11 @@ struct ValueNode<'a> {
     /// The index of the root of this node's family.
     root: usize,
     /// The earliest completion among the writes and reads of the values in this node's lineage.
-    lineage_end: u64,
+    lineage_end: ScenarioTime,
     /// The operations that observed this value, in order of invocation.
     observers: Vec<&'a Operation>,
     /// The latest completion of an operation that observed this value or a descendant.
-    last_seen: u64,
+    last_seen: ScenarioTime,
 }
 
 /// The value families of one key, indexed for finding lost writes.
@@ -31,30 +29,31 @@ pub(crate) struct ValueFamilies<'a> {
     by_value: BTreeMap<Value, usize>,
     /// The operations that observed absence, in order of invocation.
     absent: Vec<&'a Operation>,
-    /// The sorted starts of the deletes that may have taken effect, each with the latest `effective_end_ns` so far.
-    deletes: Vec<(u64, u64)>,
+    /// The sorted starts of the deletes that may have taken effect, each with the latest `effective_end` so far.
+    deletes: Vec<(ScenarioTime, ScenarioTime)>,
     /// One pair for each observed node, sorted by the first element, which is the node's `lineage_end`. The second
     /// element is the latest invocation time of any operation that observed this node or an earlier one in the list.
-    by_lineage_end: Vec<(u64, u64)>,
+    by_lineage_end: Vec<(ScenarioTime, ScenarioTime)>,
     /// The latest invocation of an observer of each family, by root index.
-    family_seen: BTreeMap<usize, u64>,
+    family_seen: BTreeMap<usize, ScenarioTime>,
     /// The roots of observed families that start with a cas expecting absence.
     from_absence: Vec<usize>,
 }
 
-fn effective_end_ns(operation: &Operation) -> u64 {
+/// Returns the completion time of `operation`. An indeterminate one never completes.
+fn effective_end(operation: &Operation) -> ScenarioTime {
     if operation.status == OperationStatus::Info {
-        NEVER
+        ScenarioTime::NEVER
     } else {
-        operation.end_ns
+        operation.end
     }
 }
 
 /// Sorts `pairs`, and replaces the second element of each with the maximum so far.
-fn sort_with_running_maximum(pairs: &mut [(u64, u64)]) {
+fn sort_with_running_maximum(pairs: &mut [(ScenarioTime, ScenarioTime)]) {
     pairs.sort();
 
-    let mut maximum = 0;
+    let mut maximum = ScenarioTime::ZERO;
     for (_, value) in pairs {
         maximum = maximum.max(*value);
         *value = maximum;
@@ -101,14 +100,14 @@ impl<'a> ValueFamilies<'a> {
                     writer: operation,
                     parent: None,
                     root: index,
-                    lineage_end: effective_end_ns(operation),
+                    lineage_end: effective_end(operation),
                     observers: Vec::new(),
-                    last_seen: 0,
+                    last_seen: ScenarioTime::ZERO,
                 });
             }
 
             if matches!(operation.op, Op::Delete { .. }) {
-                self.deletes.push((operation.start_ns, effective_end_ns(operation)));
+                self.deletes.push((operation.start, effective_end(operation)));
             }
         }
         Some(())
@@ -123,8 +122,8 @@ impl<'a> ValueFamilies<'a> {
                     if let Some(&index) = self.by_value.get(&value) {
                         let node = &mut self.nodes[index];
                         node.observers.push(operation);
-                        node.lineage_end = node.lineage_end.min(operation.end_ns);
-                        node.last_seen = node.last_seen.max(operation.end_ns);
+                        node.lineage_end = node.lineage_end.min(operation.end);
+                        node.last_seen = node.last_seen.max(operation.end);
                     }
                 }
             }
@@ -176,9 +175,9 @@ impl<'a> ValueFamilies<'a> {
     fn index(&mut self) {
         for node in &self.nodes {
             let Some(last) = node.observers.last() else { continue };
-            self.by_lineage_end.push((node.lineage_end, last.start_ns));
+            self.by_lineage_end.push((node.lineage_end, last.start));
             let seen = self.family_seen.entry(node.root).or_default();
-            *seen = (*seen).max(last.start_ns);
+            *seen = (*seen).max(last.start);
         }
 
         let from_absence = |root: &usize| matches!(self.nodes[*root].writer.op, Op::Cas { expected: None, .. });
@@ -190,7 +189,7 @@ impl<'a> ValueFamilies<'a> {
 
     /// Returns `true` if a delete can take effect between an operation invoked at `after` and one that completes at
     /// `before`.
-    fn delete_fits(&self, after: u64, before: u64) -> bool {
+    fn delete_fits(&self, after: ScenarioTime, before: ScenarioTime) -> bool {
         let candidates = self.deletes.partition_point(|(start, _)| *start <= before);
         self.deletes[..candidates]
             .last()
@@ -210,7 +209,7 @@ impl<'a> ValueFamilies<'a> {
             Some(own) => self.nodes[own].last_seen,
             None => self.absence_seen_after(write),
         };
-        let visible_until = write.end_ns.max(last_seen);
+        let visible_until = write.end.max(last_seen);
         if !self.may_be_lost(write, own, visible_until) {
             return None;
         }
@@ -218,16 +217,16 @@ impl<'a> ValueFamilies<'a> {
         let incompatible_nodes = (0..self.nodes.len()).filter(|index| self.proves(write, own, *index));
         let value_observers = incompatible_nodes.filter_map(|index| {
             let observers = &self.nodes[index].observers;
-            let first_later = observers.partition_point(|observer| observer.start_ns <= visible_until);
+            let first_later = observers.partition_point(|observer| observer.start <= visible_until);
             observers.get(first_later).copied()
         });
         let absence_observers = self.absences_after(visible_until).iter().copied();
         let absence_observers =
-            absence_observers.filter(|observer| own.is_some() && !self.delete_fits(write.start_ns, observer.end_ns));
+            absence_observers.filter(|observer| own.is_some() && !self.delete_fits(write.start, observer.end));
 
         value_observers
             .chain(absence_observers)
-            .min_by_key(|observer| (observer.start_ns, observer.id))
+            .min_by_key(|observer| (observer.start, observer.id))
     }
 
     /// Returns `true` if `observer` found a state that cannot follow `write`. Assumes that it was invoked after `write`
@@ -239,15 +238,15 @@ impl<'a> ValueFamilies<'a> {
                 .by_value
                 .get(&value)
                 .is_some_and(|seen| self.proves(write, own, *seen)),
-            None => own.is_some() && !self.delete_fits(write.start_ns, observer.end_ns),
+            None => own.is_some() && !self.delete_fits(write.start, observer.end),
         }
     }
 
     /// Returns `false` if `write` is certainly not lost. This filter takes only O(log n) time.
-    fn may_be_lost(&self, write: &Operation, own: Option<usize>, visible_until: u64) -> bool {
+    fn may_be_lost(&self, write: &Operation, own: Option<usize>, visible_until: ScenarioTime) -> bool {
         let older = self
             .by_lineage_end
-            .partition_point(|(lineage_end, _)| *lineage_end < write.start_ns);
+            .partition_point(|(lineage_end, _)| *lineage_end < write.start);
         let is_older_value_seen = self.by_lineage_end[..older]
             .last()
             .is_some_and(|(_, last_seen)| *last_seen > visible_until);
@@ -266,7 +265,7 @@ impl<'a> ValueFamilies<'a> {
     /// invoked after `write` was last visible.
     fn proves(&self, write: &Operation, own: Option<usize>, seen: usize) -> bool {
         let node = &self.nodes[seen];
-        if node.lineage_end < write.start_ns {
+        if node.lineage_end < write.start {
             return true;
         }
 
@@ -278,19 +277,19 @@ impl<'a> ValueFamilies<'a> {
         }
 
         let root = &self.nodes[node.root].writer;
-        matches!(root.op, Op::Cas { expected: None, .. }) && !self.delete_fits(write.start_ns, node.lineage_end)
+        matches!(root.op, Op::Cas { expected: None, .. }) && !self.delete_fits(write.start, node.lineage_end)
     }
 
-    fn absences_after(&self, after: u64) -> &[&'a Operation] {
-        &self.absent[self.absent.partition_point(|observer| observer.start_ns <= after)..]
+    fn absences_after(&self, after: ScenarioTime) -> &[&'a Operation] {
+        &self.absent[self.absent.partition_point(|observer| observer.start <= after)..]
     }
 
     /// Returns the latest completion time among the reads that found the key absent and were invoked before the delete
     /// that follows `delete`.
-    fn absence_seen_after(&self, delete: &Operation) -> u64 {
-        let next = self.deletes.partition_point(|(start, _)| *start <= delete.start_ns);
-        let until = self.deletes.get(next).map_or(NEVER, |(start, _)| *start);
-        let seen = self.absent.iter().filter(|observer| observer.start_ns < until);
-        seen.map(|observer| observer.end_ns).max().unwrap_or(0)
+    fn absence_seen_after(&self, delete: &Operation) -> ScenarioTime {
+        let next = self.deletes.partition_point(|(start, _)| *start <= delete.start);
+        let until = self.deletes.get(next).map_or(ScenarioTime::NEVER, |(start, _)| *start);
+        let seen = self.absent.iter().filter(|observer| observer.start < until);
+        seen.map(|observer| observer.end).max().unwrap_or(ScenarioTime::ZERO)
     }
 }

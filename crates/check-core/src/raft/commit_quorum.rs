@@ -182,7 +182,7 @@ impl CommitQuorum {
             let finding = MinorityCommit {
                 node: event.host,
                 index: upto.index,
-                time: Seconds(event.t_ns),
+                time: Seconds(event.time),
                 holders,
                 voters,
             };

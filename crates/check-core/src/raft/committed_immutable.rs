@@ -148,7 +148,7 @@ fn check_same_entry(
         action,
         index: at.index,
         leader,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
         known: *known,
     };
     let nodes = [event.host, known.reported_by];
@@ -173,7 +173,7 @@ fn check_removal(event: &Event, before: &ClusterState, from: u64, action: LogAct
     let last = removed.next_back().map_or(index, |(last, _)| last);
 
     let finding = CommittedEntryChange::Removed {
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
         node: event.host,
         action,
         index,
@@ -193,7 +193,7 @@ enum CommittedEntryChange {
          committed at that index as of {}",
         .known.reported_by,
         .known.leader,
-        Seconds(.known.at_ns)
+        Seconds(.known.at)
     )]
     Replaced {
         node: HostId,
@@ -209,7 +209,7 @@ enum CommittedEntryChange {
         .known.leader.node,
         .known.leader.term,
         .known.reported_by,
-        Seconds(.known.at_ns)
+        Seconds(.known.at)
     )]
     Removed {
         time: Seconds,

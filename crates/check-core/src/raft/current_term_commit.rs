@@ -23,7 +23,7 @@ pub(super) fn check(event: &Event, upto: LogPosition, before: &ClusterState) -> 
         leader,
         index: upto.index,
         term: upto.term,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
     };
     Some(violation(
         CheckName::CommitQuorum,

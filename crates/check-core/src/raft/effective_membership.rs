@@ -80,7 +80,7 @@ pub(super) fn check(trace: &Trace) -> Option<Violation> {
         }
 
         let finding = WrongConfiguration {
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             node: event.host,
             voters,
             index,

@@ -16,6 +16,7 @@
 use super::replicas::SavedVote;
 use super::{ClusterState, LeaderId, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,19 +25,19 @@ use std::collections::{BTreeMap, BTreeSet};
 struct VoteRegression {
     voter: HostId,
     higher: LeaderId,
-    at_ns: u64,
+    at: ScenarioTime,
     granted: LeaderId,
-    granted_at_ns: u64,
+    granted_at: ScenarioTime,
 }
 
 /// Checker for the election safety invariant.
 #[derive(Default)]
 pub(crate) struct ElectionSafety {
     campaigned: BTreeSet<LeaderId>,
-    campaigned_again: BTreeMap<LeaderId, u64>,
+    campaigned_again: BTreeMap<LeaderId, ScenarioTime>,
     won: BTreeSet<LeaderId>,
     /// The elections in which each node participated, with the time of its first vote in each.
-    participation: BTreeMap<HostId, BTreeMap<LeaderId, u64>>,
+    participation: BTreeMap<HostId, BTreeMap<LeaderId, ScenarioTime>>,
     regressions: Vec<VoteRegression>,
 }
 
@@ -50,25 +51,25 @@ impl ElectionSafety {
         }
 
         let elections = self.participation.entry(event.host).or_default();
-        elections.entry(vote.leader).or_insert(event.t_ns);
+        elections.entry(vote.leader).or_insert(event.time);
     }
 
     fn record_grant(&mut self, event: &Event, leader: LeaderId) {
         if leader.node == event.host {
             let is_first_campaign = self.campaigned.insert(leader);
             if !is_first_campaign || self.won.contains(&leader) {
-                self.campaigned_again.entry(leader).or_insert(event.t_ns);
+                self.campaigned_again.entry(leader).or_insert(event.time);
             }
         }
 
         if let Some(elections) = self.participation.get(&event.host) {
             let above = elections.range(leader..).filter(|(higher, _)| **higher != leader);
-            self.regressions.extend(above.map(|(higher, at_ns)| VoteRegression {
+            self.regressions.extend(above.map(|(higher, at)| VoteRegression {
                 voter: event.host,
                 higher: *higher,
-                at_ns: *at_ns,
+                at: *at,
                 granted: leader,
-                granted_at_ns: event.t_ns,
+                granted_at: event.time,
             }));
         }
     }
@@ -79,13 +80,13 @@ impl ElectionSafety {
         if !vote.committed || candidate != event.host {
             return None;
         }
-        let again_ns = self.campaigned_again.get(&vote.leader)?;
+        let again = self.campaigned_again.get(&vote.leader)?;
 
         let finding = ElectionViolation::ReusedLeaderId {
             candidate,
             term,
-            time: Seconds(event.t_ns),
-            campaign_time: Seconds(*again_ns),
+            time: Seconds(event.time),
+            campaign_time: Seconds(*again),
         };
         Some(violation(
             CheckName::ElectionSafety,
@@ -121,7 +122,7 @@ fn check_leader_role(event: &Event, term: u64, before: &ClusterState) -> Option<
 
     let finding = ElectionViolation::DeposedLeader {
         node: event.host,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
         accepted,
     };
     Some(violation(
@@ -186,8 +187,8 @@ enum ElectionViolation {
          both candidates were elected",
         .regression.voter,
         .regression.higher,
-        Seconds(.regression.at_ns),
-        Seconds(.regression.granted_at_ns),
+        Seconds(.regression.at),
+        Seconds(.regression.granted_at),
         .regression.granted
     )]
     ElectedOutOfOrder { regression: VoteRegression },

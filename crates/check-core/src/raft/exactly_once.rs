@@ -39,7 +39,7 @@ impl Property for ExactlyOnce {
             request_id,
             index,
             node: event.host,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             first_index,
             first_node,
         };

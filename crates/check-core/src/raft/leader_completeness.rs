@@ -43,7 +43,7 @@ impl Property for LeaderCompleteness {
 
         let finding = IncompleteLeader {
             leader,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             index: *index,
             known: *entry,
         };
@@ -77,7 +77,7 @@ fn find_missing_entry(leader: LeaderId, cluster: &ClusterState) -> Option<(&u64,
     .known.leader.node,
     .known.leader.term,
     .known.reported_by,
-    Seconds(.known.at_ns)
+    Seconds(.known.at)
 )]
 struct IncompleteLeader {
     leader: LeaderId,

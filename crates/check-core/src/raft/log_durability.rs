@@ -55,7 +55,7 @@ impl LogDurability {
 
         let finding = DurabilityViolation::StateNotDurable {
             node: event.host,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             applied,
             action,
             index,
@@ -75,7 +75,7 @@ fn check_recovered_log_is_durable(event: &Event, surviving: Option<LogPosition>,
         node: event.host,
         recovered,
         surviving,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
     };
     Some(violation(CheckName::LogDurability, event, &[event.host], &[], finding))
 }
@@ -103,7 +103,7 @@ fn check_log_end(
         node: event.host,
         action,
         recovered,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
         index,
         leader,
     };

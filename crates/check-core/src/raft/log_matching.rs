@@ -72,7 +72,7 @@ impl LogMatching {
                 node: event.host,
                 index: at.index,
                 leader,
-                time: Seconds(event.t_ns),
+                time: Seconds(event.time),
             };
             return Some(violation(CheckName::LogMatching, event, &nodes, &[at.term], finding));
         }
@@ -110,7 +110,7 @@ fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ClusterSta
     let finding = LogMismatch::Snapshot {
         node,
         index: upto.index,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
         own,
     };
     Some(violation(

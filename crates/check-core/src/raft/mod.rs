@@ -128,6 +128,7 @@ mod testing {
     //! Helpers for building traces with one event per millisecond.
 
     use super::*;
+    use schism_trace::time::ScenarioTime;
     use schism_trace::{HostSet, LogPosition};
 
     /// Returns the ID of node `n`.
@@ -212,12 +213,8 @@ mod testing {
 
     /// Creates a trace from `(node, event kind)` pairs.
     pub(crate) fn trace(steps: &[(u16, EventKind)]) -> Trace {
-        crate::test_trace(
-            5,
-            (1..)
-                .zip(steps)
-                .map(|(ms, (host, kind))| (ms * 1_000_000, *host, *kind)),
-        )
+        let timed = (1..).zip(steps).map(|(ms, (host, kind))| (ms, *host, *kind));
+        crate::test_trace_in(ScenarioTime::from_millis, 5, timed)
     }
 
     /// Returns the checks that the events violate.

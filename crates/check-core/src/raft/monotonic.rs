@@ -63,7 +63,7 @@ fn check_vote(event: &Event, old: SavedVote, new: SavedVote) -> Option<Violation
         node: event.host,
         candidate: new.leader.node,
         term: new.leader.term,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
         leader: old.leader,
     };
     let terms = [old.leader.term, new.leader.term];
@@ -85,7 +85,7 @@ fn check_surviving_vote(event: &Event, saved: SavedVote, surviving: LeaderId) ->
     let finding = Regression::VoteNotDurable {
         node: event.host,
         leader: saved.leader,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
     };
     let terms = [saved.leader.term, surviving.term];
     Some(violation(CheckName::Monotonic, event, &[event.host], &terms, finding))
@@ -97,7 +97,7 @@ fn regression(event: &Event, kind: IndexKind, last: u64, now: u64) -> Violation 
         node: event.host,
         last,
         now,
-        time: Seconds(event.t_ns),
+        time: Seconds(event.time),
     };
     violation(CheckName::Monotonic, event, &[event.host], &[], finding)
 }

@@ -9,6 +9,7 @@
 use super::{ClusterState, Property, violation};
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::RequestId;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, Role};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,7 @@ struct AcknowledgedWrite {
     /// The node that acknowledged the write.
     by: HostId,
     /// The time of the acknowledgement.
-    at_ns: u64,
+    at: ScenarioTime,
 }
 
 /// Checker for the ReadIndex invariant.
@@ -45,7 +46,7 @@ pub(crate) struct ReadIndex {
 impl ReadIndex {
     fn record_request(&mut self, event: &Event, request_id: RequestId, operation: Option<u32>) {
         let mut writes = self.highest.iter().chain(&self.previous_highest);
-        let before = writes.find(|write| write.at_ns < event.t_ns);
+        let before = writes.find(|write| write.at < event.time);
         if let Some(before) = before {
             self.requests.entry(request_id).or_insert((*before, operation));
         }
@@ -57,7 +58,7 @@ impl ReadIndex {
             self.highest = Some(AcknowledgedWrite {
                 index,
                 by: event.host,
-                at_ns: event.t_ns,
+                at: event.time,
             });
         }
     }
@@ -72,11 +73,11 @@ impl ReadIndex {
 
         let finding = StaleRead {
             node: event.host,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             applied,
             writer: required.by,
             write_index: required.index,
-            write_time: Seconds(required.at_ns),
+            write_time: Seconds(required.at),
         };
         let mut found = violation(
             CheckName::ReadIndex,
@@ -298,7 +299,7 @@ mod tests {
         // Invokes the read at the instant of the last acknowledgement.
         let is_stale_if_concurrent = |writes: &[(u16, EventKind)]| {
             let mut trace = trace(&[writes, &read].concat());
-            trace.events[writes.len()].t_ns = trace.events[writes.len() - 1].t_ns;
+            trace.events[writes.len()].time = trace.events[writes.len() - 1].time;
             check(&trace)
                 .iter()
                 .any(|violation| violation.check == CheckName::ReadIndex)

@@ -6,17 +6,19 @@
 use super::violation;
 use crate::leader_tenures::{LeaderTenure, tenures};
 use crate::{Certificate, CheckName, Finding, Seconds, Violation};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 /// Parameters of the check.
 #[derive(Debug, Clone, Copy)]
 pub struct ReconfigurationParams {
-    /// The time in which a healthy cluster completes a change and elects a leader, in nanoseconds.
-    pub settle_ns: u64,
-    /// The start of the first fault that is not a membership change, or else the end of the run, in nanoseconds.
-    pub healthy_until_ns: u64,
+    /// The time in which a healthy cluster completes a change and elects a leader.
+    pub settle: Duration,
+    /// The start of the first fault that is not a membership change, or else the end of the run.
+    pub healthy_until: ScenarioTime,
 }
 
 /// The result of the check.
@@ -54,18 +56,18 @@ pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationRe
     let mut violation = None;
 
     for (position, configuration) in configurations.iter().enumerate().skip(1) {
-        let replaced_ns = configurations
+        let replaced_at = configurations
             .get(position + 1)
-            .map_or(u64::MAX, |next| next.event.t_ns);
-        let settled_ns = configuration.event.t_ns + params.settle_ns..replaced_ns.min(params.healthy_until_ns);
-        if settled_ns.is_empty() {
+            .map_or(ScenarioTime::NEVER, |next| next.event.time);
+        let settled = configuration.event.time + params.settle..replaced_at.min(params.healthy_until);
+        if settled.is_empty() {
             continue;
         }
 
         settled_changes += 1;
         violation = violation
-            .or_else(|| check_leader(&leaders, configuration, &settled_ns))
-            .or_else(|| check_replication(trace, configuration, &settled_ns, params.settle_ns));
+            .or_else(|| check_leader(&leaders, configuration, &settled))
+            .or_else(|| check_replication(trace, configuration, &settled, params.settle));
     }
 
     let violation = violation.or_else(|| check_promotions(trace, &configurations));
@@ -100,50 +102,54 @@ fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
     configurations
 }
 
-/// Checks that one member leads throughout `settled_ns`.
-fn check_leader(leaders: &[LeaderTenure], configuration: &Configuration, settled_ns: &Range<u64>) -> Option<Violation> {
-    let is_current = |tenure: &&LeaderTenure| (tenure.from_ns..tenure.until_ns).contains(&settled_ns.start);
+/// Checks that one member leads throughout `settled`.
+fn check_leader(
+    leaders: &[LeaderTenure],
+    configuration: &Configuration,
+    settled: &Range<ScenarioTime>,
+) -> Option<Violation> {
+    let is_current = |tenure: &&LeaderTenure| (tenure.from..tenure.until).contains(&settled.start);
     let Some(leader) = leaders.iter().find(is_current) else {
-        return Some(configuration.violation(settled_ns.start, &[], Disruption::NoLeader));
+        return Some(configuration.violation(settled.start, &[], Disruption::NoLeader));
     };
 
     let node = leader.node;
     if !configuration.members.contains(node) {
         let problem = Disruption::RemovedLeader { node };
-        return Some(configuration.violation(settled_ns.start, &[node], problem));
+        return Some(configuration.violation(settled.start, &[node], problem));
     }
-    if leader.until_ns < settled_ns.end {
+    if leader.until < settled.end {
         let problem = Disruption::DeposedLeader { node };
-        return Some(configuration.violation(leader.until_ns, &[node], problem));
+        return Some(configuration.violation(leader.until, &[node], problem));
     }
     None
 }
 
-/// Checks that every member stores an entry within `limit_ns` of the first append in `settled_ns`.
+/// Checks that every member stores an entry within `limit` of the first append in `settled`.
 fn check_replication(
     trace: &Trace,
     configuration: &Configuration,
-    settled_ns: &Range<u64>,
-    limit_ns: u64,
+    settled: &Range<ScenarioTime>,
+    limit: Duration,
 ) -> Option<Violation> {
-    let (first, index) = stored_indices(trace).find(|(event, _)| settled_ns.contains(&event.t_ns))?;
-    let deadline_ns = first.t_ns + limit_ns;
-    if deadline_ns > settled_ns.end {
+    let (first, index) = stored_indices(trace).find(|(event, _)| settled.contains(&event.time))?;
+    let deadline = first.time + limit;
+    if deadline > settled.end {
         return None;
     }
 
     let node = configuration
         .members
         .iter()
-        .find(|node| last_stored_index(trace, *node, deadline_ns) < index)?;
+        .find(|node| last_stored_index(trace, *node, deadline) < index)?;
 
     let problem = Disruption::LaggingMember {
         node,
         index,
         holder: first.host,
-        time: Seconds(first.t_ns),
+        time: Seconds(first.time),
     };
-    Some(configuration.violation(deadline_ns, &[node, first.host], problem))
+    Some(configuration.violation(deadline, &[node, first.host], problem))
 }
 
 /// Checks that a node becomes a voter only once it has the entries that were committed before it joined.
@@ -151,20 +157,20 @@ fn check_promotions(trace: &Trace, configurations: &[Configuration]) -> Option<V
     let mut missed_indices = BTreeMap::new();
 
     for (old, new) in configurations.iter().zip(configurations.iter().skip(1)) {
-        let now_ns = new.event.t_ns;
+        let now = new.event.time;
         for node in new.members.difference(old.members).iter() {
-            missed_indices.insert(node, commit_index(trace, now_ns));
+            missed_indices.insert(node, commit_index(trace, now));
         }
 
         for node in new.voters.difference(old.voters).iter() {
             let Some(missed) = missed_indices.remove(&node) else {
                 continue;
             };
-            let stored = last_stored_index(trace, node, now_ns);
+            let stored = last_stored_index(trace, node, now);
             if stored < missed {
                 let finding = ReconfigurationViolation::EarlyPromotion {
                     node,
-                    time: Seconds(now_ns),
+                    time: Seconds(now),
                     stored,
                     missed,
                 };
@@ -189,32 +195,32 @@ fn stored_indices(trace: &Trace) -> impl Iterator<Item = (&Event, u64)> {
     })
 }
 
-fn last_stored_index(trace: &Trace, node: HostId, at_ns: u64) -> u64 {
-    let stored = stored_indices(trace).filter(|(event, _)| event.host == node && event.t_ns <= at_ns);
+fn last_stored_index(trace: &Trace, node: HostId, time: ScenarioTime) -> u64 {
+    let stored = stored_indices(trace).filter(|(event, _)| event.host == node && event.time <= time);
     stored.map(|(_, index)| index).max().unwrap_or(0)
 }
 
-/// Returns the highest index that any node committed before `at_ns`.
-fn commit_index(trace: &Trace, at_ns: u64) -> u64 {
+/// Returns the highest index that any node committed before `time`.
+fn commit_index(trace: &Trace, time: ScenarioTime) -> u64 {
     let commits = trace.events.iter().filter_map(|event| match event.kind {
-        EventKind::Commit { upto } if event.t_ns < at_ns => Some(upto.index),
+        EventKind::Commit { upto } if event.time < time => Some(upto.index),
         _ => None,
     });
     commits.max().unwrap_or(0)
 }
 
 impl Configuration<'_> {
-    fn violation(&self, at_ns: u64, nodes: &[HostId], problem: Disruption) -> Violation {
+    fn violation(&self, time: ScenarioTime, nodes: &[HostId], problem: Disruption) -> Violation {
         let finding = ReconfigurationViolation::Unsettled {
             members: self.members,
-            since: Seconds(self.event.t_ns),
-            time: Seconds(at_ns),
+            since: Seconds(self.event.time),
+            time: Seconds(time),
             problem,
         };
         let certificate = Certificate {
             finding: finding.into(),
             nodes: nodes.to_vec(),
-            at_ns: Some(at_ns),
+            at: Some(time),
             ..Certificate::default()
         };
         Violation {
@@ -274,8 +280,8 @@ mod tests {
     type Step = (u64, u16, EventKind);
 
     const PARAMS: ReconfigurationParams = ReconfigurationParams {
-        settle_ns: 10,
-        healthy_until_ns: 100,
+        settle: Duration::from_nanos(10),
+        healthy_until: ScenarioTime::from_nanos(100),
     };
 
     fn position(index: u64) -> LogPosition {

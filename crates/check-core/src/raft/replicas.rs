@@ -1,6 +1,7 @@
 //! Cluster state reconstructed from trace events: each node's log, vote and positions, and the entries known to be
 //! committed. Logs and votes survive a crash, so a restart resets only volatile state.
 
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, LogPosition};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -179,7 +180,7 @@ pub(crate) struct CommittedEntry {
     /// The first node to learn of the commit.
     pub reported_by: HostId,
     /// The time at which that node learned of the commit.
-    pub at_ns: u64,
+    pub at: ScenarioTime,
 }
 
 /// The state of all nodes, and the entries that any node knows to be committed.
@@ -319,7 +320,7 @@ impl ClusterState {
             payload,
             committed_under,
             reported_by: event.host,
-            at_ns: event.t_ns,
+            at: event.time,
         };
 
         let known = self.committed.entry(at.index).or_insert(new);

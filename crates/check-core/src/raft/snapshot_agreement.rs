@@ -104,7 +104,7 @@ impl Property for SnapshotAgreement {
         let finding = StateMismatch {
             location: state.location,
             node: state.node,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             first_location: first.location,
             first_node: first.node,
             index: state.last.map_or(0, |last| last.index),

@@ -50,7 +50,7 @@ impl StateMachineSafety {
             let finding = ApplyViolation::SkippedEntries {
                 node: event.host,
                 index: at.index,
-                time: Seconds(event.t_ns),
+                time: Seconds(event.time),
             };
             return Some(violation(
                 CheckName::StateMachineSafety,
@@ -74,7 +74,7 @@ impl StateMachineSafety {
             node: event.host,
             leader,
             index: at.index,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             first_node,
             first_leader: first.leader,
         };
@@ -97,7 +97,7 @@ impl StateMachineSafety {
 
         let finding = ApplyViolation::RestoredAhead {
             node: event.host,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             index: upto.index,
             max_applied: machine.max_applied,
         };

@@ -21,7 +21,7 @@ impl Property for StorageContract {
             return None;
         };
         let node = event.host;
-        let time = Seconds(event.t_ns);
+        let time = Seconds(event.time);
 
         let finding = match (item, found) {
             (StorageItem::Vote, found) => Misread::Vote {

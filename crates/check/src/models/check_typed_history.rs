@@ -4,6 +4,7 @@ use super::fallback_search::{BUDGET_EXHAUSTED, is_linearizable};
 use crate::format_seconds;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict, ViolationEvidence};
+use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
 use std::fmt::Debug;
 
@@ -52,7 +53,7 @@ where
 fn group_by_key<M: Model>(model: &M, history: &[Call<M>]) -> Vec<Vec<usize>> {
     let keys: Vec<u64> = history.iter().map(|call| model.key(&call.op)).collect();
     let mut indices: Vec<usize> = (0..history.len()).collect();
-    indices.sort_by_key(|at| (keys[*at], history[*at].start_ns));
+    indices.sort_by_key(|at| (keys[*at], history[*at].start));
 
     indices
         .chunk_by(|left, right| keys[*left] == keys[*right])
@@ -91,7 +92,7 @@ where
 {
     let mut known = shortest_invalid_prefix(model, calls, budget);
     let mut newest_first: Vec<usize> = (0..known.len()).filter(|at| known[*at].ret.is_some()).collect();
-    newest_first.sort_by_key(|at| Reverse(known[*at].end_ns));
+    newest_first.sort_by_key(|at| Reverse(known[*at].end));
     let Some((&last, earlier)) = newest_first.split_first() else {
         return ViolationEvidence::new("no linearization explains the responses".to_owned(), &[]);
     };
@@ -128,22 +129,19 @@ where
     M: Model<Op: Clone, Ret: Clone>,
 {
     let completed = calls.iter().filter(|call| call.ret.is_some());
-    let mut ends: Vec<u64> = completed.map(|call| call.end_ns.max(call.start_ns)).collect();
+    let mut ends: Vec<ScenarioTime> = completed.map(|call| call.end.max(call.start)).collect();
     ends.sort_unstable();
 
-    let first = ends.partition_point(|at_ns| is_linearizable(model, &known_at(calls, *at_ns), budget) != Some(false));
-    ends.get(first).map_or(Vec::new(), |at_ns| known_at(calls, *at_ns))
+    let first =
+        ends.partition_point(|instant| is_linearizable(model, &known_at(calls, *instant), budget) != Some(false));
+    ends.get(first).map_or(Vec::new(), |instant| known_at(calls, *instant))
 }
 
-/// Returns the operations invoked by `at_ns`, with the responses received by then.
-fn known_at<Op: Clone, Ret: Clone>(calls: &[Invocation<Op, Ret>], at_ns: u64) -> Vec<Invocation<Op, Ret>> {
-    let mut known: Vec<_> = calls
-        .iter()
-        .take_while(|call| call.start_ns <= at_ns)
-        .cloned()
-        .collect();
+/// Returns the operations invoked by `instant`, with the responses received by then.
+fn known_at<Op: Clone, Ret: Clone>(calls: &[Invocation<Op, Ret>], instant: ScenarioTime) -> Vec<Invocation<Op, Ret>> {
+    let mut known: Vec<_> = calls.iter().take_while(|call| call.start <= instant).cloned().collect();
     for call in &mut known {
-        if call.end_ns > at_ns {
+        if call.end > instant {
             call.ret = None;
         }
     }
@@ -154,5 +152,5 @@ fn known_at<Op: Clone, Ret: Clone>(calls: &[Invocation<Op, Ret>], at_ns: u64) ->
 fn describe<Op: Debug, Ret: Debug>(call: &Invocation<Op, Ret>) -> String {
     let Invocation { client, op, ret, .. } = call;
     let response = ret.as_ref().map_or(String::new(), |ret| format!(" returned {ret:?}"));
-    format!("client {client}'s {op:?}{response} at {}", format_seconds(call.end_ns))
+    format!("client {client}'s {op:?}{response} at {}", format_seconds(call.end))
 }

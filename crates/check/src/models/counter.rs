@@ -476,8 +476,8 @@ impl<'a> CounterHistory<'a> {
             client: span.client,
             op: amount_of(&self.adds, at).map_or(PnCounterOp::Read, PnCounterOp::Add),
             ret: span.is_ok.then(|| amount_of(&self.reads, at)),
-            start_ns: span.start_ns,
-            end_ns: span.end_ns,
+            start: span.start,
+            end: span.end,
         };
         let history: Vec<_> = events.spans.iter().enumerate().map(to_invocation).collect();
 

@@ -2,11 +2,11 @@
 //! that breaks linearizability.
 
 use super::operation_intervals::OperationTimeline;
-use crate::history::columnar::NEVER_NS;
 use crate::linearizability::SearchBudget;
 use crate::linearizability::sequential_model::{
     Invocation, Model, ModelVerdict, SearchVerdict, ViolationEvidence, search_linearizations,
 };
+use schism_trace::time::ScenarioTime;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -37,13 +37,13 @@ pub(super) fn is_linearizable<M: Model>(
     }
 }
 
-/// Returns whether the history as known at `instant_ns` is linearizable, or `None` if the budget ran out. Later
+/// Returns whether the history as known at `instant` is linearizable, or `None` if the budget ran out. Later
 /// invocations and responses are ignored.
 pub(super) fn is_linearizable_until<M>(
     model: &M,
     timeline: &OperationTimeline,
     calls: &[IndexedCall<M::Op, M::Ret>],
-    instant_ns: u64,
+    instant: ScenarioTime,
     budget: SearchBudget,
 ) -> Option<bool>
 where
@@ -51,19 +51,17 @@ where
 {
     let to_invocation = |call: &IndexedCall<M::Op, M::Ret>| {
         let operation = &timeline.spans[call.at];
-        let has_completed = operation.end_ns <= instant_ns;
+        let has_completed = operation.end <= instant;
         Invocation {
             client: operation.client,
             op: call.op.clone(),
             ret: if has_completed { call.ret.clone() } else { None },
-            start_ns: operation.start_ns,
-            end_ns: operation.end_ns,
+            start: operation.start,
+            end: operation.end,
         }
     };
 
-    let invoked = calls
-        .iter()
-        .filter(|call| timeline.spans[call.at].start_ns <= instant_ns);
+    let invoked = calls.iter().filter(|call| timeline.spans[call.at].start <= instant);
     is_linearizable(model, &invoked.map(to_invocation).collect::<Vec<_>>(), budget)
 }
 
@@ -77,14 +75,14 @@ pub(super) fn check_calls<M>(
 where
     M: Model<Op: Clone, Ret: Clone>,
 {
-    match is_linearizable_until(model, timeline, calls, u64::MAX, budget) {
+    match is_linearizable_until(model, timeline, calls, ScenarioTime::NEVER, budget) {
         Some(true) => return ModelVerdict::Valid,
         Some(false) => {}
         None => return ModelVerdict::Inconclusive(BUDGET_EXHAUSTED.to_owned()),
     }
 
     let involved = calls.iter().map(|call| call.at).collect();
-    let is_prefix_valid = |instant_ns| is_linearizable_until(model, timeline, calls, instant_ns, budget) != Some(false);
+    let is_prefix_valid = |instant| is_linearizable_until(model, timeline, calls, instant, budget) != Some(false);
     let (breaking, operations) = find_breaking_response(timeline, involved, is_prefix_valid);
 
     let message = format!(
@@ -102,33 +100,33 @@ where
 pub(super) fn find_breaking_response(
     timeline: &OperationTimeline,
     mut involved: Vec<usize>,
-    is_prefix_valid: impl Fn(u64) -> bool,
+    is_prefix_valid: impl Fn(ScenarioTime) -> bool,
 ) -> (usize, Vec<usize>) {
     involved.sort_unstable();
     involved.dedup();
 
-    let end_ns = |at: usize| timeline.spans[at].end_ns;
+    let end_of = |at: usize| timeline.spans[at].end;
     let is_acknowledged = |at: &usize| timeline.is_ok(*at);
     let mut responses: Vec<usize> = involved.iter().copied().filter(is_acknowledged).collect();
-    responses.sort_by_key(|at| end_ns(*at));
+    responses.sort_by_key(|at| end_of(*at));
     let breaking = responses
-        .partition_point(|at| is_prefix_valid(end_ns(*at)))
+        .partition_point(|at| is_prefix_valid(end_of(*at)))
         .min(responses.len() - 1);
     let breaking = responses[breaking];
 
     let mut near: Vec<usize> = involved
         .into_iter()
-        .filter(|at| timeline.spans[*at].start_ns <= end_ns(breaking))
+        .filter(|at| timeline.spans[*at].start <= end_of(breaking))
         .collect();
     // Indeterminate operations never complete, so rank them by invocation time.
-    let last_ns = |at: usize| {
-        if end_ns(at) == NEVER_NS {
-            timeline.spans[at].start_ns
+    let last_event_time = |at: usize| {
+        if end_of(at) == ScenarioTime::NEVER {
+            timeline.spans[at].start
         } else {
-            end_ns(at)
+            end_of(at)
         }
     };
-    near.sort_by_key(|at| Reverse((*at == breaking, last_ns(*at))));
+    near.sort_by_key(|at| Reverse((*at == breaking, last_event_time(*at))));
     let operations: BTreeSet<usize> = near.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
     (breaking, operations.into_iter().collect())
 }

@@ -1,6 +1,7 @@
 //! A lock model with fencing tokens and an optional lease. It is checked by search.
 
 use crate::linearizability::sequential_model::{Model, OperationTimes};
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -52,11 +53,10 @@ pub struct LockState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Holder {
     Free,
-    /// The holder's token, unless the response was lost, and the earliest time at which the lease may expire, in
-    /// nanoseconds.
+    /// The holder's token, unless the response was lost, and the earliest time at which the lease may expire.
     Held {
         token: Option<u64>,
-        until_ns: u64,
+        until: ScenarioTime,
     },
 }
 
@@ -74,8 +74,8 @@ impl Model for Lock {
 
     fn step(&self, state: &LockState, op: &LockOp, ret: Option<&LockResponse>) -> Option<LockState> {
         let times = OperationTimes {
-            called_ns: 0,
-            returned_ns: Some(0),
+            called: ScenarioTime::ZERO,
+            returned: Some(ScenarioTime::ZERO),
         };
         self.steps(state, op, ret, times).pop()
     }
@@ -92,14 +92,11 @@ impl Model for Lock {
             |presented: u64| matches!(state.holder, Holder::Held { token, .. } if token == Some(presented));
         let may_be_free = match state.holder {
             Holder::Free => true,
-            Holder::Held { until_ns, .. } => {
-                self.lease.is_some() && times.returned_ns.is_none_or(|at_ns| at_ns >= until_ns)
-            }
+            Holder::Held { until, .. } => self.lease.is_some() && times.returned.is_none_or(|at| at >= until),
         };
 
-        let lease_ns = self.lease.map_or(u64::MAX, |lease| lease.as_nanos() as u64);
-        let until_ns = times.called_ns.saturating_add(lease_ns);
-        let held_with = |token| Holder::Held { token, until_ns };
+        let until = self.lease.map_or(ScenarioTime::NEVER, |lease| times.called + lease);
+        let held_with = |token| Holder::Held { token, until };
 
         let mut after = *state;
         match (*op, ret.copied()) {

@@ -10,10 +10,11 @@ use super::ConsistencyModel;
 use super::check_by_model_name::{KeyEvents, NamedModel};
 use super::fallback_search::{self, IndexedCall as SearchCall};
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::linearizability::sequential_model::{Model, ModelVerdict, ViolationEvidence};
 use crate::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
+use schism_trace::time::ScenarioTime;
 
 pub(super) const MODEL: NamedModel = NamedModel {
     name: "mutex",
@@ -37,7 +38,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     }
 
     let fences = fencing_tokens(events)?;
-    Ok(match verdict_at(events, NEVER_NS, budget) {
+    Ok(match verdict_at(events, ScenarioTime::NEVER, budget) {
         LinearizabilityVerdict::Linearizable if fences.is_empty() => ModelVerdict::Valid,
         LinearizabilityVerdict::Linearizable => check_fences(events, &fences, budget),
         LinearizabilityVerdict::Unknown => {
@@ -53,14 +54,12 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
     })
 }
 
-/// Checks the history as it was known at `instant_ns`, treating later responses as missing.
-fn verdict_at(events: &KeyEvents, instant_ns: u64, budget: SearchBudget) -> LinearizabilityVerdict {
+/// Checks the history as it was known at `instant`, treating later responses as missing.
+fn verdict_at(events: &KeyEvents, instant: ScenarioTime, budget: SearchBudget) -> LinearizabilityVerdict {
     let invoked = (0..)
         .zip(&events.operations)
-        .filter(|(_, operation)| operation.start_ns <= instant_ns);
-    let mut columns: ColumnarHistory = invoked
-        .map(|(id, operation)| to_row(id, operation, instant_ns))
-        .collect();
+        .filter(|(_, operation)| operation.start <= instant);
+    let mut columns: ColumnarHistory = invoked.map(|(id, operation)| to_row(id, operation, instant)).collect();
     columns.add_initial_values(&[(0, FREE)]);
 
     let options = CheckOptions {
@@ -71,8 +70,8 @@ fn verdict_at(events: &KeyEvents, instant_ns: u64, budget: SearchBudget) -> Line
     check_columns(&columns, options).verdict
 }
 
-/// Converts an acquire or release to a cas, which is indeterminate unless it had completed by `instant_ns`.
-fn to_row(id: u32, operation: &RawOperation, instant_ns: u64) -> OperationRow {
+/// Converts an acquire or release to a cas, which is indeterminate unless it had completed by `instant`.
+fn to_row(id: u32, operation: &RawOperation, instant: ScenarioTime) -> OperationRow {
     let call = match &*operation.f {
         "acquire" => RegisterCall::Cas {
             expected: Some(FREE),
@@ -83,11 +82,11 @@ fn to_row(id: u32, operation: &RawOperation, instant_ns: u64) -> OperationRow {
             new: FREE,
         },
     };
-    let is_known = operation.end_ns <= instant_ns;
-    let (completion, end_ns) = if is_known {
-        (operation.completion, operation.end_ns)
+    let is_known = operation.end <= instant;
+    let (completion, end) = if is_known {
+        (operation.completion, operation.end)
     } else {
-        (CompletionType::Info, NEVER_NS)
+        (CompletionType::Info, ScenarioTime::NEVER)
     };
 
     OperationRow {
@@ -95,8 +94,8 @@ fn to_row(id: u32, operation: &RawOperation, instant_ns: u64) -> OperationRow {
         client: operation.process,
         key: 0,
         call,
-        start_ns: operation.start_ns,
-        end_ns,
+        start: operation.start,
+        end,
         completion,
     }
 }
@@ -104,9 +103,9 @@ fn to_row(id: u32, operation: &RawOperation, instant_ns: u64) -> OperationRow {
 /// Describes the first response that cannot be linearized.
 fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> ViolationEvidence {
     let not_failed = events.not_failed().collect();
-    let is_linearizable = |instant_ns| {
+    let is_linearizable = |instant| {
         !matches!(
-            verdict_at(events, instant_ns, budget),
+            verdict_at(events, instant, budget),
             LinearizabilityVerdict::Violation { .. }
         )
     };

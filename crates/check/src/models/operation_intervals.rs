@@ -1,18 +1,19 @@
 //! Times, clients and values: the input shared by all specialized checkers, for both typed histories and files.
 
 use crate::format_seconds;
-use crate::history::columnar::{CompletionType, MAX_TIME_NS, NEVER_NS};
+use crate::history::columnar::{CompletionType, MAX_TIME};
 use crate::history::formats::{Edn, RawHistory, RawOperation};
 use crate::linearizability::sequential_model::Invocation;
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 
 /// The client and the times of one operation.
 pub(super) struct OperationSpan {
     pub client: u32,
     pub is_ok: bool,
-    pub start_ns: u64,
-    /// The completion time, or [`NEVER_NS`] if the outcome is indeterminate.
-    pub end_ns: u64,
+    pub start: ScenarioTime,
+    /// The completion time, or [`ScenarioTime::NEVER`] if the outcome is indeterminate.
+    pub end: ScenarioTime,
     /// The line in the file, starting at 1, or 0 if the history is not from a file.
     line: usize,
 }
@@ -28,17 +29,17 @@ impl<'a> OperationTimeline<'a> {
     pub(crate) fn new<Op, Ret>(history: &[Invocation<Op, Ret>]) -> OperationTimeline<'a> {
         let span = |call: &Invocation<Op, Ret>| {
             let is_ok = call.ret.is_some();
-            let start_ns = call.start_ns.min(MAX_TIME_NS);
-            let end_ns = if is_ok {
-                call.end_ns.clamp(start_ns, MAX_TIME_NS)
+            let start = call.start.min(MAX_TIME);
+            let end = if is_ok {
+                call.end.clamp(start, MAX_TIME)
             } else {
-                NEVER_NS
+                ScenarioTime::NEVER
             };
             OperationSpan {
                 client: call.client,
                 is_ok,
-                start_ns,
-                end_ns,
+                start,
+                end,
                 line: 0,
             }
         };
@@ -53,8 +54,8 @@ impl<'a> OperationTimeline<'a> {
         let span = |operation: &&RawOperation| OperationSpan {
             client: operation.process,
             is_ok: operation.completion == CompletionType::Ok,
-            start_ns: operation.start_ns,
-            end_ns: operation.end_ns,
+            start: operation.start,
+            end: operation.end,
             line: operation.line,
         };
         OperationTimeline {
@@ -76,7 +77,7 @@ impl<'a> OperationTimeline<'a> {
     pub(crate) fn location(&self, at: usize) -> String {
         match (self.source, &self.spans[at]) {
             (Some(source), OperationSpan { line: line @ 1.., .. }) => format!("{} {line}", source.location_unit()),
-            (_, span) => format!("at {}", format_seconds(span.start_ns)),
+            (_, span) => format!("at {}", format_seconds(span.start)),
         }
     }
 
@@ -85,7 +86,7 @@ impl<'a> OperationTimeline<'a> {
         format!(
             "client {} at {}",
             self.spans[at].client,
-            format_seconds(self.spans[at].end_ns)
+            format_seconds(self.spans[at].end)
         )
     }
 
@@ -98,14 +99,14 @@ impl<'a> OperationTimeline<'a> {
     /// An invocation at `t` nanoseconds maps to instant `2t`, and a completion to `2t + 1`. Two operations are
     /// therefore concurrent if one completes in the same nanosecond in which the other is invoked.
     pub(crate) fn start(&self, at: usize) -> u64 {
-        2 * self.spans[at].start_ns
+        2 * self.spans[at].start.as_nanos()
     }
 
     /// Returns the latest instant at which an operation may take effect, or [`u64::MAX`] if it is indeterminate.
     pub(crate) fn end(&self, at: usize) -> u64 {
         let span = &self.spans[at];
-        if span.is_ok && span.end_ns != NEVER_NS {
-            2 * span.end_ns + 1
+        if span.is_ok && span.end != ScenarioTime::NEVER {
+            2 * span.end.as_nanos() + 1
         } else {
             u64::MAX
         }

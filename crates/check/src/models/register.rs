@@ -1,9 +1,10 @@
 //! Register and key-value models. They use [`crate::linearizability`] as their specialized checker.
 
-use crate::history::columnar::{CompletionType, InternTable, MAX_TIME_NS, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternTable, MAX_TIME, OperationRow, RegisterCall};
 use crate::linearizability::sequential_model::{Invocation, Model, ModelVerdict};
 use crate::linearizability::{CheckOptions, LinearizabilityVerdict, SearchBudget, check_columns};
 use schism_trace::kv::{Op, Response, Value};
+use schism_trace::time::ScenarioTime;
 
 /// A model of a key-value store with get, put, delete and cas. Keys are initially absent.
 #[derive(Debug, Clone, Copy, Default)]
@@ -76,18 +77,18 @@ fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow>
         return None;
     }
 
-    let start_ns = invocation.start_ns.min(MAX_TIME_NS);
-    let (completion, end_ns) = match invocation.ret {
-        Some(_) => (CompletionType::Ok, invocation.end_ns.clamp(start_ns, MAX_TIME_NS)),
-        None => (CompletionType::Info, NEVER_NS),
+    let start = invocation.start.min(MAX_TIME);
+    let (completion, end) = match invocation.ret {
+        Some(_) => (CompletionType::Ok, invocation.end.clamp(start, MAX_TIME)),
+        None => (CompletionType::Info, ScenarioTime::NEVER),
     };
     Some(OperationRow {
         id,
         client: invocation.client,
         key: 0,
         call,
-        start_ns,
-        end_ns,
+        start,
+        end,
         completion,
     })
 }

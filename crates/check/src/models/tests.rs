@@ -8,11 +8,12 @@ mod typed_models;
 
 use super::check_by_model_name::KeyEvents;
 use super::*;
-use crate::history::columnar::{CompletionType, NEVER_NS};
+use crate::history::columnar::CompletionType;
 use crate::history::formats::{Edn, FormatError, RawOperation};
 use crate::{ModelVerdict, SearchBudget};
 use rand::RngExt;
 use schism_trace::rng::{self, RngStream, seed_range::SeedRange};
+use schism_trace::time::ScenarioTime;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -41,7 +42,7 @@ fn random_history(implementation: &mut dyn Implementation, seed: u64) -> RawHist
         copy_response(&mut history.operations, &mut random);
     }
 
-    history.operations.sort_by_key(|operation| operation.start_ns);
+    history.operations.sort_by_key(|operation| operation.start);
     history
 }
 
@@ -66,15 +67,15 @@ fn random_operation(implementation: &mut dyn Implementation, random: &mut RngStr
         }
     };
 
-    let instant_ns = 10 * at + 100;
+    let instant = 10 * at + 100;
     // Some operations take much longer than others.
     let longest = if random.random_range(0..4) == 0 { 100 } else { 8 };
-    let start_ns = instant_ns - random.random_range(0..longest);
-    let end_ns = instant_ns + random.random_range(0..longest);
-    let end_ns = if completion == CompletionType::Info {
-        NEVER_NS
+    let start = ScenarioTime::from_nanos(instant - random.random_range(0..longest));
+    let end = ScenarioTime::from_nanos(instant + random.random_range(0..longest));
+    let end = if completion == CompletionType::Info {
+        ScenarioTime::NEVER
     } else {
-        end_ns
+        end
     };
 
     RawOperation {
@@ -86,8 +87,8 @@ fn random_operation(implementation: &mut dyn Implementation, random: &mut RngStr
         argument,
         result,
         completion,
-        start_ns,
-        end_ns,
+        start,
+        end,
     }
 }
 
@@ -185,7 +186,7 @@ fn long_queue_history_needs_no_search() {
     for at in 0..100_000 {
         let (f, argument) = fifo.request(&mut random);
         let result = fifo.respond(f, &argument);
-        let end_ns = 10 * at + random.random_range(0..100);
+        let end = ScenarioTime::from_nanos(10 * at + random.random_range(0..100));
         history.operations.push(RawOperation {
             line: at as usize + 1,
             process: at as u32 % 10,
@@ -195,8 +196,8 @@ fn long_queue_history_needs_no_search() {
             argument,
             result,
             completion: CompletionType::Ok,
-            start_ns: 10 * at,
-            end_ns,
+            start: ScenarioTime::from_nanos(10 * at),
+            end,
         });
     }
 

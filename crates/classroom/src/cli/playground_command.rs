@@ -10,6 +10,7 @@ use schism_core::report::json_lines;
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
 use tokio::net::{TcpListener, UdpSocket};
 
 /// Arguments of `playground`.
@@ -121,7 +122,7 @@ impl PlaygroundArgs {
 
         let phone_listener = bind(host, phone_port).await?;
         let address = phone_listener.local_addr()?;
-        let session = game::create_session(address, self.sale * 1000, self.site_url.as_deref());
+        let session = game::create_session(address, Duration::from_secs(self.sale), self.site_url.as_deref());
         Ok((phone_listener, session))
     }
 }

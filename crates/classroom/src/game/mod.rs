@@ -29,6 +29,7 @@ use crate::playground::http_server::student_router;
 use axum::Router;
 use rand::random_range;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 /// The letters used in join codes, excluding those that are easily confused.
 const JOIN_CODE_ALPHABET: &[u8] = b"abcdefghjkmnpqrstuvwxyz";
@@ -55,12 +56,12 @@ fn random_join_code() -> String {
     code
 }
 
-/// Creates a game with a random join code. Each sale lasts `length_ms` milliseconds. Phones connect to `address`,
+/// Creates a game with a random join code. Each sale lasts for `length`. Phones connect to `address`,
 /// where they also find the playground unless it is hosted at `site_url`.
-pub(crate) fn create_session(address: SocketAddr, length_ms: u64, site_url: Option<&str>) -> GameSession {
+pub(crate) fn create_session(address: SocketAddr, length: Duration, site_url: Option<&str>) -> GameSession {
     let code = random_join_code();
     let join_url = format!("http://{address}/{code}");
-    let shared = shared_state::SharedGame::new(length_ms);
+    let shared = shared_state::SharedGame::new(length);
 
     let mut phones = phone_api::router(shared.clone(), &code);
     if site_url.is_none() {

@@ -8,6 +8,7 @@ use schism::history::Operation;
 use schism::kv::Key;
 use schism::run::{CompletedRun, RunError, RunHooks, RunOptions, execute, execute_with_hooks, generate};
 use schism::scenario::Scenario;
+use schism::trace::time::ScenarioTime;
 use schism_core::clients::InteractiveCustomers;
 use schism_core::fault::schedule::{FaultKind, Target};
 use schism_core::host::sim_state::SimState;
@@ -19,8 +20,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The interval between polls of the servers' status, in simulated milliseconds.
-const POLL_INTERVAL_MS: u64 = 20;
+/// The simulated interval between polls of the servers' status.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Starts a round under dual-primary.
 ///
@@ -43,7 +44,7 @@ fn open_sale(game: &mut GameState) -> Result<(Scenario, u64), StartError> {
     }
 
     let number = game.rounds_started + 1;
-    let round = Round::new(&game.players, number, game.length_ms)?;
+    let round = Round::new(&game.players, number, game.length)?;
     let scenario = round.scenario.clone();
 
     game.round = Some(round);
@@ -131,14 +132,16 @@ struct LiveInput {
 }
 
 impl InteractiveCustomers for LiveInput {
-    fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)> {
+    fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
         // Keep the simulation in step with real time while the sale is open.
         let is_closed = |game: &mut GameState| game.round.as_ref().is_none_or(|round| round.is_closed);
         if !self.shared.with(is_closed) {
-            std::thread::sleep((self.started + now).saturating_duration_since(Instant::now()));
+            let due = self.started + now.since_start();
+            std::thread::sleep(due.saturating_duration_since(Instant::now()));
         }
 
-        let now_ms = now.as_millis() as u64;
+        // Polls and the bots' orders are due at whole milliseconds.
+        let now = now.round_down(Duration::from_millis(1));
         let mut has_changed = false;
         let orders = self.shared.with(|game| {
             let Some(round) = &mut game.round else {
@@ -147,7 +150,7 @@ impl InteractiveCustomers for LiveInput {
 
             let displayed_state = |round: &Round| (round.seat_on_sale(), round.remaining_s());
             let before = displayed_state(round);
-            let orders = round.step(now_ms);
+            let orders = round.step(now);
             has_changed = before != displayed_state(round) || !orders.is_empty();
 
             if round.is_closed && game.phase == RoundPhase::Selling {
@@ -155,7 +158,8 @@ impl InteractiveCustomers for LiveInput {
             }
 
             self.sync_faults(round, sim_state);
-            if now_ms.is_multiple_of(POLL_INTERVAL_MS) && !round.is_closed {
+            let is_poll_due = now == now.round_down(POLL_INTERVAL);
+            if is_poll_due && !round.is_closed {
                 has_changed |= poll_servers(round, sim_state);
             }
             orders

@@ -6,8 +6,10 @@ use schism::history::Operation;
 use schism::kv::Key;
 use schism::rng;
 use schism::scenario::{Scenario, find_built_in};
+use schism::trace::time::{DurationExt, ScenarioTime};
 use serde::Serialize;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The minimum and maximum time for which a seat is on sale, in milliseconds.
 const MIN_SEAT_SALE_MS: u64 = 1000;
@@ -85,7 +87,7 @@ pub(crate) struct Round {
     /// Whether the sale has ended.
     pub is_closed: bool,
     /// The current simulated time.
-    now_ms: u64,
+    now: ScenarioTime,
     toggles: u32,
     /// The client of each purchase, in purchase order.
     buyers: Vec<u32>,
@@ -101,7 +103,7 @@ fn format_seat(seat: u64) -> String {
 }
 
 /// Returns the scenario of a sale without faults. `customers` must be ordered by side.
-fn sale_scenario(customers: &[Player], number: u64, length_ms: u64) -> Result<Scenario, StartError> {
+fn sale_scenario(customers: &[Player], number: u64, length: Duration) -> Result<Scenario, StartError> {
     let mut scenario = find_built_in("seat-14c")
         .expect("the scenario is embedded")
         .prefer_fast();
@@ -117,6 +119,7 @@ fn sale_scenario(customers: &[Player], number: u64, length_ms: u64) -> Result<Sc
     scenario.settings.names.clients = customers.iter().map(|player| player.name.clone()).collect();
 
     let start_ms = scenario.workload.start_ms;
+    let length_ms = length.whole_millis();
     let seat_ms = (length_ms / TARGET_SEATS).clamp(MIN_SEAT_SALE_MS, MAX_SEAT_SALE_MS);
     let seats = ((length_ms - start_ms) / seat_ms).max(1);
     scenario.settings.timing.duration_ms = start_ms + seats * seat_ms;
@@ -136,14 +139,14 @@ fn sale_scenario(customers: &[Player], number: u64, length_ms: u64) -> Result<Sc
 }
 
 impl Round {
-    /// Creates a sale of `length_ms` for `players`.
+    /// Creates a sale of `length` for `players`.
     ///
     /// # Errors
     /// Returns an error if a site has no players.
-    pub(crate) fn new(players: &Players, number: u64, length_ms: u64) -> Result<Round, StartError> {
+    pub(crate) fn new(players: &Players, number: u64, length: Duration) -> Result<Round, StartError> {
         let mut customers: Vec<Player> = players.iter().cloned().collect();
         customers.sort_by_key(|player| player.side);
-        let scenario = sale_scenario(&customers, number, length_ms)?;
+        let scenario = sale_scenario(&customers, number, length)?;
 
         let topology = scenario.settings.topology();
         let server = |node| ServerStatus {
@@ -163,7 +166,7 @@ impl Round {
             outcomes: PurchaseOutcomes::new(),
             ledgers: Vec::new(),
             is_closed: false,
-            now_ms: 0,
+            now: ScenarioTime::ZERO,
             toggles: 0,
             buyers: Vec::new(),
             pending_orders: Vec::new(),
@@ -172,11 +175,13 @@ impl Round {
 
     /// Returns the index of the seat that is on sale, if any.
     pub(crate) fn seat_on_sale(&self) -> Option<u32> {
-        if self.is_closed {
+        let start = self.scenario.workload.start();
+        if self.is_closed || self.now < start {
             return None;
         }
-        let elapsed_ms = self.now_ms.checked_sub(self.scenario.workload.start_ms)?;
-        Some((elapsed_ms / self.seat_ms()) as u32)
+
+        let elapsed = self.now - start;
+        Some((elapsed.as_millis() / self.time_per_seat().as_millis()) as u32)
     }
 
     /// Returns the remaining time of the sale, in seconds.
@@ -184,7 +189,8 @@ impl Round {
         if self.is_closed {
             0
         } else {
-            (self.scenario.settings.timing.duration_ms - self.now_ms).div_ceil(1000)
+            let remaining = self.scenario.settings.timing.end() - self.now;
+            remaining.whole_millis().div_ceil(1000)
         }
     }
 
@@ -294,10 +300,10 @@ impl Round {
         self.broken.clear();
     }
 
-    /// Advances the round to `now_ms` and returns the client and seat of each new purchase.
-    pub(crate) fn step(&mut self, now_ms: u64) -> Vec<(u32, Key)> {
-        self.now_ms = now_ms;
-        if now_ms >= self.scenario.settings.timing.duration_ms {
+    /// Advances the round to `now` and returns the client and seat of each new purchase.
+    pub(crate) fn step(&mut self, now: ScenarioTime) -> Vec<(u32, Key)> {
+        self.now = now;
+        if now >= self.scenario.settings.timing.end() {
             self.close();
         }
         if self.is_closed {
@@ -326,16 +332,16 @@ impl Round {
         }
     }
 
-    fn seat_ms(&self) -> u64 {
-        (self.scenario.settings.timing.duration_ms - self.scenario.workload.start_ms)
-            / u64::from(self.scenario.workload.keys)
+    fn time_per_seat(&self) -> Duration {
+        let sale_length = self.scenario.settings.timing.end() - self.scenario.workload.start();
+        sale_length / self.scenario.workload.keys
     }
 
     /// Places the bots' orders. Each bot requests a seat with probability 2/3, after a random delay.
     fn place_bot_orders(&mut self) {
         let Some(seat) = self.seat_on_sale() else { return };
-        let seat_ms = self.seat_ms();
-        let on_sale_for_ms = (self.now_ms - self.scenario.workload.start_ms) % seat_ms;
+        let on_sale_since = self.scenario.workload.start() + self.time_per_seat() * seat;
+        let seat_ms = self.time_per_seat().whole_millis();
 
         for client in 0..self.customers.len() {
             let player = &self.customers[client];
@@ -345,9 +351,9 @@ impl Round {
 
             // The delay is between 10 % and 70 % of the time for which the seat is on sale.
             let sample = rng::hash(self.number, &[u64::from(seat), client as u64]);
-            let delay_ms = seat_ms / 10 + rng::scale_below(sample, seat_ms * 6 / 10);
+            let delay = Duration::from_millis(seat_ms / 10 + rng::scale_below(sample, seat_ms * 6 / 10));
             let wants_seat = !sample.is_multiple_of(3);
-            if wants_seat && on_sale_for_ms == delay_ms {
+            if wants_seat && self.now == on_sale_since + delay {
                 self.buy_current_seat(player.id);
             }
         }

@@ -44,7 +44,7 @@ pub(crate) struct GameState {
     /// The number of rounds started.
     pub rounds_started: u64,
     /// The duration of a round.
-    pub length_ms: u64,
+    pub length: Duration,
 }
 
 /// The game state behind a lock, with change notifications.
@@ -55,7 +55,7 @@ pub(crate) struct SharedGame {
 
 impl SharedGame {
     /// Creates a game with no players.
-    pub(crate) fn new(length_ms: u64) -> Arc<SharedGame> {
+    pub(crate) fn new(length: Duration) -> Arc<SharedGame> {
         let players = Players::default();
         let game = GameState {
             players,
@@ -63,7 +63,7 @@ impl SharedGame {
             round: None,
             runs: Arc::default(),
             rounds_started: 0,
-            length_ms,
+            length,
         };
         Arc::new(SharedGame {
             game: Mutex::new(game),

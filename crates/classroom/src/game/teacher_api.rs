@@ -260,7 +260,7 @@ fn teacher_view(game: &GameState) -> TeacherView<'_> {
     let mut view = TeacherView {
         phase: game.phase,
         number: game.rounds_started,
-        length_s: game.length_ms / 1000,
+        length_s: game.length.as_secs(),
         left_s: 0,
         seat: None,
         holders: Vec::new(),

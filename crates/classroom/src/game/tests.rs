@@ -6,7 +6,9 @@ use super::{phone_api, teacher_api};
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, header};
+use schism::trace::time::ScenarioTime;
 use std::sync::Arc;
+use std::time::Duration;
 use tower::ServiceExt;
 
 const CODE: &str = "abcde";
@@ -57,7 +59,7 @@ fn send(router: &Router, request: Request<Body>) -> TestResponse {
 }
 
 fn new_class() -> (Arc<SharedGame>, Router) {
-    let shared = SharedGame::new(6000);
+    let shared = SharedGame::new(Duration::from_secs(6));
     (shared.clone(), phone_api::router(shared, CODE))
 }
 
@@ -105,8 +107,8 @@ fn phone_cannot_act_for_another_player() {
     assert_ne!(ana, ben);
 
     shared.with(|game| {
-        let mut round = Round::new(&game.players, 1, 6000).unwrap();
-        round.step(1500);
+        let mut round = Round::new(&game.players, 1, Duration::from_secs(6)).unwrap();
+        round.step(ScenarioTime::from_millis(1500));
         game.round = Some(round);
     });
     let buy = |cookie: &str, body: &str| post(&phones, "/abcde/buy", cookie, body).status;
@@ -144,7 +146,7 @@ fn round_tracks_highest_fault_severity() {
     let (shared, _) = new_class();
     shared.update(|game| game.players.toggle_bots());
     let severity = |components: &[&str]| {
-        let mut round = shared.with(|game| Round::new(&game.players, 1, 6000).unwrap());
+        let mut round = shared.with(|game| Round::new(&game.players, 1, Duration::from_secs(6)).unwrap());
         for component in components {
             match *component {
                 "cable" => round.toggle(BreakableComponent::Cable),

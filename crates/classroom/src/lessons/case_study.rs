@@ -197,11 +197,11 @@ impl MeasuredEvidence {
 impl CaseRun {
     /// Returns the slowest failed request and the median successful one.
     pub(crate) fn representative_requests(&self) -> Vec<&RequestTimeline> {
-        let ended = self.timelines.iter().filter(|request| request.ended_ns.is_some());
+        let ended = self.timelines.iter().filter(|request| request.ended.is_some());
         let (mut served, mut unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
             ended.partition(|request| request.served == Some(true));
-        served.sort_by_key(|request| (request.latency_ns(), request.at_ns));
-        unserved.sort_by_key(|request| (request.latency_ns(), request.at_ns));
+        served.sort_by_key(|request| (request.latency(), request.at));
+        unserved.sort_by_key(|request| (request.latency(), request.at));
 
         let slowest_unserved = unserved.last().copied();
         let median_served = served.get(served.len() / 2).copied();

@@ -9,21 +9,23 @@
 //! checks fail, it keeps sending the crashed server an equal fraction of the requests.
 
 use super::components::{self, BalancingPolicy, FifoQueue, HealthCheck, ServerPicker, balancer_name, server_name};
-use super::evidence_tables::{EvidenceTable, mean};
+use super::evidence_tables::{EvidenceTable, mean_ms};
 use super::http::{HttpResponse, get_ok, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::simulation_helpers::{
-    LoadPhase, Period, blackhole, count_in, paced_arrivals_with_surge, secs_to_ns, timed_fault,
+    LoadPhase, Period, blackhole, count_in, paced_arrivals_with_surge, span_from_secs, timed_fault,
 };
 use hyper::StatusCode;
 use schism::host::Host;
 use schism::rng;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism_core::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
+use std::time::Duration;
 
 const ONE_BALANCER: &str = "balancer";
 const TWO_BALANCERS: &str = "two-balancers";
@@ -222,12 +224,12 @@ type Sim = components::LessonSim<CentralOrPeer, RunLog, RequestDetail>;
 #[derive(Default)]
 struct RunLog {
     /// The time of each attempt that was sent to the first server, which is the one that crashes.
-    first_server_attempts_ns: Vec<u64>,
+    first_server_attempts: Vec<ScenarioTime>,
 }
 
 #[derive(Clone, Copy, Default)]
 struct RequestDetail {
-    queueing_and_service_ns: u64,
+    queueing_and_service: Duration,
 }
 
 impl LessonModel for CentralOrPeer {
@@ -315,20 +317,23 @@ impl Sim {
         }
     }
 
-    /// Makes one attempt. Returns its queueing and service time in nanoseconds, or `None` if it failed.
-    async fn attempt(&self, host: &Host, name: &str) -> Option<u64> {
+    /// Makes one attempt. Returns its queueing and service time, or `None` if it failed.
+    async fn attempt(&self, host: &Host, name: &str) -> Option<Duration> {
         if name == server_name(0) {
-            self.log().first_server_attempts_ns.push(host.now_ns());
+            self.log().first_server_attempts.push(host.scenario_time());
         }
-        let reply = get_ok(host, name, WORK_PATH, self.params.timeout_s).await?;
-        String::from_utf8_lossy(&reply.body).parse().ok()
+
+        let timeout = Duration::from_secs_f64(self.params.timeout_s);
+        let reply = get_ok(host, name, WORK_PATH, timeout).await?;
+        let nanos = String::from_utf8_lossy(&reply.body).parse().ok()?;
+        Some(Duration::from_nanos(nanos))
     }
 
     async fn server(self: Rc<Self>, host: Host) {
         let queue = FifoQueue::default();
-        let work_ns = secs_to_ns(1.0 / self.params.served_per_s);
+        let work = span_from_secs(1.0 / self.params.served_per_s);
         serve(host, async move |host, path| match path.as_str() {
-            WORK_PATH => timing_reply(queue.work(host, work_ns).await),
+            WORK_PATH => timing_reply(queue.work(host, work).await),
             _ => HttpResponse::ok(),
         })
         .await;
@@ -344,17 +349,17 @@ impl Sim {
         if self.targets().iter().any(|target| target == host.name()) {
             let check = HealthCheck {
                 path: "/health",
-                interval_s: self.params.check_interval_s,
+                interval: Duration::from_secs_f64(self.params.check_interval_s),
                 failures: self.params.failed_checks,
             };
             picker.start_checks(&host, check);
         }
 
         serve(host, async move |host, _| {
-            let own_ns = queue.work(host, secs_to_ns(1.0 / self.params.balanced_per_s)).await;
+            let spent_here = queue.work(host, span_from_secs(1.0 / self.params.balanced_per_s)).await;
             let server = picker.pick(0, &picker.available(host));
             match self.attempt(host, &server_name(server)).await {
-                Some(spent_ns) => timing_reply(own_ns + spent_ns),
+                Some(spent) => timing_reply(spent_here + spent),
                 None => HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT),
             }
         })
@@ -394,13 +399,13 @@ impl Sim {
 
             let result = self.attempt(host, &targets[target]).await;
             picker.finish_request(target);
-            if let Some(spent_ns) = result {
-                self.detail(number).queueing_and_service_ns = spent_ns;
+            if let Some(spent) = result {
+                self.detail(number).queueing_and_service = spent;
                 return true;
             }
 
             // This also sends the retry to another target, if there is one.
-            picker.exclude(target, host.now_ns() + secs_to_ns(self.params.exclude_s));
+            picker.exclude(target, host.scenario_time() + span_from_secs(self.params.exclude_s));
         }
         false
     }
@@ -410,19 +415,19 @@ impl Sim {
         let requests = self.requests();
 
         let baseline = requests.offered_in(BASELINE_WINDOW).served();
-        let network_ns = baseline
+        let network_times = baseline
             .iter()
-            .filter_map(|request| Some(request.latency_ns()? - request.detail.queueing_and_service_ns));
+            .filter_map(|request| Some(request.latency()? - request.detail.queueing_and_service));
 
         let server_outage = Period::starting_at(SERVER_CRASH_AT_S, params.down_s);
-        let failed_attempts = count_in(&self.log().first_server_attempts_ns, server_outage);
+        let failed_attempts = count_in(&self.log().first_server_attempts, server_outage);
 
         let server_down = requests.offered_in(params.outage_window(SERVER_CRASH_AT_S));
         let balancer_down = requests.offered_in(params.outage_window(params.balancer_crash_at_s()));
         let end_of_surge = requests.offered_in(Period::ending_at(params.surge_ends_s(), SURGE_WINDOW_S));
 
         vec![
-            Measurement::new(NETWORK_TIME, mean(network_ns) / 1e6),
+            Measurement::new(NETWORK_TIME, mean_ms(network_times)),
             Measurement::new(ATTEMPTS_AT_CRASHED_SERVER, failed_attempts as f64),
             Measurement::new(SERVED_SERVER_DOWN, server_down.percent_served()),
             Measurement::new(SERVED_BALANCER_DOWN, balancer_down.percent_served()),
@@ -447,7 +452,7 @@ impl Sim {
             let offered = self.requests().offered_in(period);
             let is_down = (SERVER_CRASH_AT_S..SERVER_CRASH_AT_S + self.params.down_s).contains(&second);
             let failed_attempts = if is_down {
-                count_in(&self.log().first_server_attempts_ns, period)
+                count_in(&self.log().first_server_attempts, period)
             } else {
                 0
             };
@@ -471,9 +476,9 @@ impl Sim {
 const WORK_PATH: &str = "/price";
 
 /// Returns a response that reports the time spent upstream, in nanoseconds.
-fn timing_reply(ns: u64) -> HttpResponse {
+fn timing_reply(spent: Duration) -> HttpResponse {
     HttpResponse {
         status: StatusCode::OK,
-        body: ns.to_string().into(),
+        body: spent.as_nanos().to_string().into(),
     }
 }

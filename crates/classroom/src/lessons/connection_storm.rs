@@ -10,18 +10,19 @@
 //!   (lambda - mu) seconds.
 
 use super::components;
-use super::evidence_tables::{EvidenceTable, mean, ns_to_secs_or_nan, percent};
+use super::evidence_tables::{EvidenceTable, decimal_millis, mean, percent, secs_or_nan};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard, CallKey};
 use super::simulation_helpers::{
-    Period, host_id, poisson_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng,
+    Period, host_id, poisson_arrivals, sleep_until, span_from_secs, time_from_secs, with_timeout, workload_rng,
 };
 use crate::tcp::events::DropCounters;
 use crate::tcp::{RTO, State, TcpError, TcpHandle, TcpSettings, TcpStream};
 use schism::host::Host;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -104,8 +105,8 @@ impl ConnectionStorm {
         2.0 * self.latency_ms as f64 / 1000.0
     }
 
-    fn round_trip_ns(&self) -> u64 {
-        2 * self.latency_ms * 1_000_000
+    fn round_trip(&self) -> Duration {
+        2 * Duration::from_millis(self.latency_ms)
     }
 
     /// Returns a, the mean number of half-open connections with an unbounded SYN queue.
@@ -333,7 +334,7 @@ struct RequestDetail {
 /// A sample of the server's TCP stack.
 #[derive(Debug, Clone, Copy, Default)]
 struct StackSample {
-    at_ns: u64,
+    at: ScenarioTime,
     half_open: usize,
     counts: DropCounters,
 }
@@ -341,7 +342,7 @@ struct StackSample {
 #[derive(Default)]
 struct RunLog {
     samples: Vec<StackSample>,
-    first_accepted_ns: Option<u64>,
+    first_accepted: Option<ScenarioTime>,
     /// The number of the client's connections in TIME-WAIT at the end.
     client_time_wait: usize,
     /// The number of the server's connections in TIME-WAIT at the end.
@@ -350,9 +351,9 @@ struct RunLog {
 
 impl RunLog {
     /// Returns the time from the first accepted connection until the accept queue first overflowed.
-    fn accept_queue_full_after_ns(&self) -> Option<u64> {
+    fn accept_queue_full_after(&self) -> Option<Duration> {
         let full = self.samples.iter().find(|sample| sample.counts.accept_queue_full > 0)?;
-        Some(full.at_ns - self.first_accepted_ns?)
+        Some(full.at - self.first_accepted?)
     }
 }
 
@@ -406,7 +407,7 @@ impl LessonModel for ConnectionStorm {
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut load = poisson_arrivals(&mut workload_rng(seed), self.requests_per_s, self.storm_s, 0);
         for arrival in &mut load {
-            arrival.at_us += (STORM_START_S * 1e6) as u64;
+            arrival.at += span_from_secs(STORM_START_S);
         }
         load
     }
@@ -429,7 +430,7 @@ impl Sim {
         let task_tcp = tcp.clone();
         let sim = self.clone();
         host.spawn(async move {
-            sleep_until(&task_host, secs_to_ns(sim.params.duration_s() - 0.01)).await;
+            sleep_until(&task_host, time_from_secs(sim.params.duration_s() - 0.01)).await;
             let count = task_tcp.with_stack(|stack, _| stack.count_in_state(State::TimeWait));
             if task_host.name() == CLIENT {
                 sim.log().client_time_wait = count;
@@ -446,23 +447,23 @@ impl Sim {
         host.spawn(self.clone().sample_queues(host.clone(), tcp.clone()));
 
         let listener = tcp.listen(PORT);
-        let mut free_ns = 0;
+        let mut free_at = ScenarioTime::ZERO;
         loop {
-            let accept_started_ns = host.now_ns();
+            let accept_started = host.scenario_time();
             let stream = listener.accept().await;
-            let now_ns = host.now_ns();
-            self.log().first_accepted_ns.get_or_insert(now_ns);
+            let now = host.scenario_time();
+            self.log().first_accepted.get_or_insert(now);
             host.spawn(self.clone().serve(host.clone(), stream));
 
             if self.variant == SLOW_ACCEPT {
                 // Track exactly when each accept finishes, so that rounding to timer ticks does not change the accept
                 // rate.
-                let was_idle = now_ns > accept_started_ns;
+                let was_idle = now > accept_started;
                 if was_idle {
-                    free_ns = now_ns.max(free_ns);
+                    free_at = now.max(free_at);
                 }
-                free_ns += secs_to_ns(1.0 / self.params.accepts_per_s);
-                sleep_until(&host, free_ns).await;
+                free_at += span_from_secs(1.0 / self.params.accepts_per_s);
+                sleep_until(&host, free_at).await;
             }
         }
     }
@@ -488,9 +489,13 @@ impl Sim {
     /// Samples the server's queues periodically.
     async fn sample_queues(self: Rc<Self>, host: Host, tcp: TcpHandle) {
         for number in 0.. {
-            sleep_until(&host, secs_to_ns(STORM_START_S + f64::from(number) * SAMPLE_INTERVAL_S)).await;
-            let sample = tcp.with_stack(|stack, at_ns| StackSample {
-                at_ns,
+            sleep_until(
+                &host,
+                time_from_secs(STORM_START_S + f64::from(number) * SAMPLE_INTERVAL_S),
+            )
+            .await;
+            let sample = tcp.with_stack(|stack, _| StackSample {
+                at: host.scenario_time(),
                 half_open: stack.syn_queue_length(PORT),
                 counts: stack.counters(),
             });
@@ -513,7 +518,7 @@ impl Sim {
             let task_host = host.clone();
             host.spawn(async move {
                 let open_at_s = WARM_UP_S * f64::from(number) / f64::from(pool_size);
-                sleep_until(&task_host, secs_to_ns(open_at_s)).await;
+                sleep_until(&task_host, time_from_secs(open_at_s)).await;
                 let stream = tcp
                     .connect(host_id(&task_host, API), PORT)
                     .await
@@ -530,25 +535,25 @@ impl Sim {
 
     /// Sends the request with index `number`, and returns whether it was served in time.
     async fn request(&self, host: &Host, tcp: &TcpHandle, pool: &ConnectionPool, number: usize) -> bool {
-        let at_ns = host.now_ns();
+        let started = host.scenario_time();
         let result = if self.params.pool_size_of(self.variant).is_some() {
             self.request_from_pool(host, pool).await
         } else {
             let attempt = self.request_on_new_connection(host, tcp);
-            with_timeout(self.params.timeout_s, attempt)
-                .await
-                .unwrap_or(Err(TcpError::TimedOut))
+            let timeout = Duration::from_secs_f64(self.params.timeout_s);
+            with_timeout(timeout, attempt).await.unwrap_or(Err(TcpError::TimedOut))
         };
 
         self.detail(number).had_no_port = result == Err(TcpError::NoPort);
-        result.is_ok() && host.now_ns() - at_ns <= secs_to_ns(self.params.timeout_s)
+        result.is_ok() && host.scenario_time() - started <= span_from_secs(self.params.timeout_s)
     }
 
     /// Sends a request on a pooled connection. Only the wait for the connection can time out: a request that has been
     /// sent is never abandoned, so that its connection can be reused.
     async fn request_from_pool(&self, host: &Host, pool: &ConnectionPool) -> Result<(), TcpError> {
         request_tracing::begin_span(host, SpanKind::Queueing, "waits for a pooled connection");
-        let Some(stream) = with_timeout(self.params.timeout_s, pool.take()).await else {
+        let timeout = Duration::from_secs_f64(self.params.timeout_s);
+        let Some(stream) = with_timeout(timeout, pool.take()).await else {
             return Err(TcpError::TimedOut);
         };
 
@@ -559,12 +564,7 @@ impl Sim {
 
     /// Connects, sends a request, and closes the connection in the variant's way.
     async fn request_on_new_connection(&self, host: &Host, tcp: &TcpHandle) -> Result<(), TcpError> {
-        let handshake = CallGuard::begin(
-            host,
-            None,
-            "SYN sent: connecting to the api",
-            self.params.round_trip_ns(),
-        );
+        let handshake = CallGuard::begin(host, None, "SYN sent: connecting to the api", self.params.round_trip());
         let stream = tcp.connect(host_id(host, API), PORT).await?;
         handshake.complete();
 
@@ -588,7 +588,7 @@ impl Sim {
             host,
             call_key,
             "established: request to the api",
-            self.params.round_trip_ns() / 2,
+            self.params.round_trip() / 2,
         );
 
         stream.write(b"question").await?;
@@ -607,23 +607,23 @@ impl Sim {
         let log = self.log();
         let requests = self.requests();
 
-        let total_latency_ms: f64 = requests.latencies_ns().map(|ns| ns as f64 / 1e6).sum();
+        let total_latency_ms: f64 = requests.latencies().map(decimal_millis).sum();
         let mean_latency_ms = total_latency_ms / requests.served().count() as f64;
 
         let no_port = requests.filter(|request| request.detail.had_no_port);
-        let ports_exhausted_ns = no_port.iter().map(|request| request.at_ns).min();
-        let ports_exhausted_after_s = ports_exhausted_ns.map_or(f64::NAN, |at_ns| at_ns as f64 / 1e9 - STORM_START_S);
+        let ports_exhausted_at = no_port.iter().map(|request| request.at).min();
+        let ports_exhausted_after_s = ports_exhausted_at.map_or(f64::NAN, |at| at.as_secs_f64() - STORM_START_S);
 
         let syns_sent = requests.count() - no_port.count();
         let syns_dropped = log.samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
 
         // The steady state lasts from the second round trip until the ports run out.
-        let steady_from_ns = secs_to_ns(STORM_START_S + 2.0 * params.round_trip_s());
-        let steady = steady_from_ns..ports_exhausted_ns.unwrap_or(secs_to_ns(params.storm_end_s()));
+        let steady_from = time_from_secs(STORM_START_S + 2.0 * params.round_trip_s());
+        let steady = steady_from..ports_exhausted_at.unwrap_or(time_from_secs(params.storm_end_s()));
         let half_open = log
             .samples
             .iter()
-            .filter(|sample| steady.contains(&sample.at_ns))
+            .filter(|sample| steady.contains(&sample.at))
             .map(|sample| sample.half_open as u64);
 
         let final_window = Period::new(params.storm_end_s() - FINAL_WINDOW_S, params.duration_s());
@@ -631,7 +631,7 @@ impl Sim {
             Measurement::new(LATENCY, mean_latency_ms),
             Measurement::new(SYNS_DROPPED, percent(syns_dropped as usize, syns_sent)),
             Measurement::new(HALF_OPEN, mean(half_open)),
-            Measurement::new(QUEUE_FULL_AFTER, ns_to_secs_or_nan(log.accept_queue_full_after_ns())),
+            Measurement::new(QUEUE_FULL_AFTER, secs_or_nan(log.accept_queue_full_after())),
             Measurement::new(PORTS_EXHAUSTED_AFTER, ports_exhausted_after_s),
             Measurement::new(SERVED_AT_END, requests.offered_in(final_window).percent_served()),
             Measurement::new(CLIENT_TIME_WAIT, log.client_time_wait as f64),
@@ -660,11 +660,7 @@ impl Sim {
                 STORM_START_S + f64::from(row + 1) * ROW_S,
             );
 
-            let samples: Vec<&StackSample> = log
-                .samples
-                .iter()
-                .filter(|sample| period.contains_ns(sample.at_ns))
-                .collect();
+            let samples: Vec<&StackSample> = log.samples.iter().filter(|sample| period.contains(sample.at)).collect();
             let dropped_at_start = samples.first().map_or(0, |sample| sample.counts.syn_queue_full);
             let dropped_at_end = samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
             let dropped = dropped_at_end - dropped_at_start;

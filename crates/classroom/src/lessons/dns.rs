@@ -90,7 +90,7 @@ pub(crate) async fn query(host: &Host, server: HostId, name: &str, timeout: Dura
     let label = format!("DNS query to {}", host.sim_state().host_name(server));
     let one_way = host.sim_state().network().one_way_latency(host.id(), server);
     let call_key = CallKey::Port(host.id(), socket.port());
-    let call = CallGuard::begin(host, Some(call_key), &label, one_way.as_nanos() as u64);
+    let call = CallGuard::begin(host, Some(call_key), &label, one_way);
 
     socket.send(&encode_query(id, name), (server, PORT));
     let response = async {

@@ -7,7 +7,7 @@
 
 use super::components::{self, RequestLog};
 use super::dns::{self, DnsResponse, IterativeResolver, host_address, host_at_address};
-use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
+use super::evidence_tables::{EvidenceTable, percentile, secs_or_nan};
 use super::http::{HttpConnection, HttpResponse, get, get_ok, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{self, Absolute, Relative};
@@ -23,6 +23,7 @@ use schism::host::Host;
 use schism::rng;
 use schism::run::RunError;
 use schism::trace::HostId;
+use schism::trace::time::ScenarioTime;
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
@@ -303,9 +304,9 @@ struct CacheSample {
 #[derive(Default)]
 struct RunLog {
     /// The times of queries to the authoritative server.
-    queries_s: Vec<f64>,
+    queries: Vec<ScenarioTime>,
     /// The times at which the load balancer forwarded a request to the old address.
-    forwarded_to_old_s: Vec<f64>,
+    forwarded_to_old: Vec<ScenarioTime>,
     /// The entries of the sampled caches.
     cache_samples: Vec<Option<CacheSample>>,
 }
@@ -371,7 +372,7 @@ async fn delegate(host: Host, to: &'static str) {
 }
 
 fn now_s(host: &Host) -> f64 {
-    host.now_ns() as f64 / 1e9
+    host.scenario_time().as_secs_f64()
 }
 
 /// The DNS cache of a client or resolver, for a single name.
@@ -444,7 +445,7 @@ impl Sim {
 
     async fn authority(self: Rc<Self>, host: Host) {
         dns::serve(host, async move |host, _| {
-            self.log().queries_s.push(now_s(host));
+            self.log().queries.push(host.scenario_time());
             DnsResponse::Address(self.published(host), self.params.ttl_s(self.variant, now_s(host)))
         })
         .await;
@@ -473,11 +474,12 @@ impl Sim {
         serve(host, async move |host, _| {
             let backend = if checks.is_finished() { "new" } else { "old" };
             if backend == "old" {
-                self.log().forwarded_to_old_s.push(now_s(host));
+                self.log().forwarded_to_old.push(host.scenario_time());
             }
 
             // Error responses are passed through. Only a timeout causes a retry on the other backend.
-            let reply = match with_timeout(self.params.balancer_timeout_min, get(host, backend, "/")).await {
+            let timeout = Duration::from_secs_f64(self.params.balancer_timeout_min);
+            let reply = match with_timeout(timeout, get(host, backend, "/")).await {
                 Some(reply) => reply,
                 None => get(host, "new", "/").await,
             };
@@ -489,16 +491,17 @@ impl Sim {
     /// Health-checks the old backend, and returns after the configured number of consecutive failures.
     async fn check_until_failed(self: Rc<Self>, host: Host) {
         let interval = Duration::from_secs_f64(self.params.check_interval_min);
+        let timeout = Duration::from_secs_f64(self.params.check_timeout_min);
         let phase = host.with_rng(|rng| rng.random_range(0.0..1.0));
         host.sleep(interval.mul_f64(phase)).await;
 
         let mut failed = 0;
-        let mut next_ns = host.now_ns();
+        let mut next = host.scenario_time();
         while failed < self.params.failed_checks {
-            sleep_until(&host, next_ns).await;
-            next_ns += interval.as_nanos() as u64;
+            sleep_until(&host, next).await;
+            next += interval;
 
-            let reply = get_ok(&host, "old", "/", self.params.check_timeout_min).await;
+            let reply = get_ok(&host, "old", "/", timeout).await;
             failed = if reply.is_some() { 0 } else { failed + 1 };
         }
     }
@@ -526,7 +529,8 @@ impl Sim {
         self.offer(host, async move |sim, host, number| {
             let client = &clients[sim.load[number].kind as usize];
             let target = Cell::new(None);
-            let reply = with_timeout(sim.params.timeout_min, sim.send_request(host, client, &target))
+            let timeout = Duration::from_secs_f64(sim.params.timeout_min);
+            let reply = with_timeout(timeout, sim.send_request(host, client, &target))
                 .await
                 .flatten();
 
@@ -608,20 +612,20 @@ impl Sim {
 
     fn measure(&self) -> Vec<Measurement> {
         let params = &self.params;
-        let ended = self.requests().filter(|request| request.ended_ns.is_some());
+        let ended = self.requests().filter(|request| request.ended.is_some());
 
         let measured_at_s = params.move_at_min + params.old_ttl_s() / 2.0;
-        let in_window = ended.filter(|request| (request.at_ns as f64 / 1e9 - measured_at_s).abs() <= HALF_WINDOW_S);
+        let in_window = ended.filter(|request| (request.at.as_secs_f64() - measured_at_s).abs() <= HALF_WINDOW_S);
         let stale_percent = in_window.percent(|request| request.detail.went_to_old_address);
 
         let after_move = ended.offered_in(Period::new(params.move_at_min, params.duration_s()));
         let stale = after_move.filter(|request| request.detail.went_to_old_address);
-        let stale_times_s: Vec<f64> = match self.variant {
+        let last_stale = match self.variant {
             // A crashed server does not respond, so use the load balancer's log.
-            CRASHED_BEHIND_BALANCER => self.log().forwarded_to_old_s.clone(),
-            _ => stale.iter().map(|request| request.at_ns as f64 / 1e9).collect(),
+            CRASHED_BEHIND_BALANCER => self.log().forwarded_to_old.iter().copied().max(),
+            _ => stale.iter().map(|request| request.at).max(),
         };
-        let last_stale_s = stale_times_s.into_iter().fold(params.move_at_min, f64::max);
+        let last_stale_s = last_stale.unwrap_or_default().as_secs_f64().max(params.move_at_min);
 
         vec![
             Measurement::new(STALE_REQUESTS, stale_percent),
@@ -636,7 +640,11 @@ impl Sim {
     fn query_rate(&self) -> f64 {
         let window_s = self.params.move_at_min / 10.0..self.params.move_at_min;
         let log = self.log();
-        let queries = log.queries_s.iter().filter(|at_s| window_s.contains(*at_s)).count();
+        let queries = log
+            .queries
+            .iter()
+            .filter(|at| window_s.contains(&at.as_secs_f64()))
+            .count();
         queries as f64 / (window_s.end - window_s.start)
     }
 
@@ -677,9 +685,9 @@ impl Sim {
 
 /// Returns the median time until the requests ended, or NaN if there are none.
 fn median_duration_s(requests: &RequestLog<RequestDetail>) -> f64 {
-    let durations_us = requests.iter().map(|request| {
-        let duration_s = ns_to_secs_or_nan(request.ended_ns) - request.at_ns as f64 / 1e9;
-        (duration_s * 1e6) as u64
+    let durations = requests.iter().filter_map(|request| {
+        let duration_s = request.ended?.as_secs_f64() - request.at.as_secs_f64();
+        Some(Duration::from_micros((duration_s * 1e6) as u64))
     });
-    percentile(durations_us, 0.5).map_or(f64::NAN, |us| us as f64 / 1e6)
+    secs_or_nan(percentile(durations, 0.5))
 }

@@ -7,7 +7,7 @@
 
 use super::components;
 use super::dns::{self, DnsResponse, host_address, query};
-use super::evidence_tables::{EvidenceTable, mean};
+use super::evidence_tables::{EvidenceTable, decimal_millis, mean};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
@@ -19,6 +19,7 @@ use rand::RngExt;
 use schism::fault::kinds::{Latency, Partition};
 use schism::host::Host;
 use schism::run::RunError;
+use schism::trace::time::{DurationExt, ScenarioTime};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
@@ -50,12 +51,12 @@ const SERVED: [&str; 4] = [
 const PARTITIONED: usize = 0;
 const SLOW: usize = 3;
 
-/// The failure recheck timer in milliseconds. RFC 8767, section 5, recommends 30 s; this lesson runs six times faster.
-const RECHECK_MS: u64 = 5000;
-/// The base of the exponential backoff with full jitter, in milliseconds.
-const BASE_BACKOFF_MS: u64 = 200;
-/// The maximum of that backoff, in milliseconds.
-const MAX_BACKOFF_MS: u64 = 1000;
+/// The failure recheck timer. RFC 8767, section 5, recommends 30 s; this lesson runs six times faster.
+const RECHECK: Duration = Duration::from_secs(5);
+/// The base of the exponential backoff with full jitter.
+const BASE_BACKOFF: Duration = Duration::from_millis(200);
+/// The maximum of that backoff.
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A setting of each layer that retries: the application, its stub resolver and the recursive resolver.
 struct PerLayer<T> {
@@ -104,7 +105,7 @@ impl DnsOutage {
         let hops_ms = app * (stub + 1.0) * (8.0 * self.latency_ms as f64 + 4.0 * self.tick_ms as f64);
         let timeout_ms = self.attempt_timeout_ms as f64;
         let naive_ms = app * stub * resolver * timeout_ms + hops_ms;
-        let one_layer_ms = app * (timeout_ms + MAX_BACKOFF_MS as f64) + hops_ms;
+        let one_layer_ms = app * (timeout_ms + decimal_millis(MAX_BACKOFF)) + hops_ms;
         naive_ms.max(one_layer_ms) / 1000.0
     }
 
@@ -133,15 +134,12 @@ impl DnsOutage {
     /// use up all of its attempts.
     fn timeouts(&self, variant: &str) -> PerLayer<Duration> {
         let attempts = self.attempts(variant);
-        let slack_ms = 8 * self.latency_ms + 4 * self.tick_ms;
-        let stub_ms = self.attempt_timeout_ms * u64::from(attempts.resolver) + slack_ms;
-        let app_ms = (stub_ms + slack_ms) * u64::from(attempts.stub) + slack_ms;
+        let slack = Duration::from_millis(8 * self.latency_ms + 4 * self.tick_ms);
 
-        PerLayer {
-            app: Duration::from_millis(app_ms),
-            stub: Duration::from_millis(stub_ms),
-            resolver: Duration::from_millis(self.attempt_timeout_ms),
-        }
+        let resolver = Duration::from_millis(self.attempt_timeout_ms);
+        let stub = resolver * attempts.resolver + slack;
+        let app = (stub + slack) * attempts.stub + slack;
+        PerLayer { app, stub, resolver }
     }
 
     /// Predicts the queries and the served requests in each outage, for a variant whose resolver does not cache.
@@ -182,7 +180,7 @@ impl DnsOutage {
         }
 
         // Only the first request in each recheck interval queries a name.
-        let recheck_s = RECHECK_MS as f64 / 1000.0;
+        let recheck_s = RECHECK.as_secs_f64();
         let queries = f64::from(self.names * self.attempts(variant).resolver) / (recheck_s * self.requests_per_s);
         let rationale = "each name is queried once per failure recheck interval";
         claims.add(
@@ -201,7 +199,7 @@ type Sim = components::LessonSim<DnsOutage, RunLog, RequestDetail>;
 #[derive(Default)]
 struct RunLog {
     /// The time of each query to the authoritative server.
-    queries_ns: Vec<u64>,
+    queries: Vec<ScenarioTime>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -285,7 +283,7 @@ impl LessonModel for DnsOutage {
 struct CacheEntry {
     address: Ipv4Addr,
     /// The time of the next refresh: when the TTL or the failure recheck timer expires.
-    until_ns: u64,
+    until: ScenarioTime,
 }
 
 impl Sim {
@@ -319,23 +317,21 @@ impl Sim {
             _ => None,
         };
         if let Some(cached) = cached {
-            if cached.until_ns > host.now_ns() {
+            if cached.until > host.scenario_time() {
                 request_tracing::annotate(host, SpanKind::Processing, "resolver cache hit");
                 return DnsResponse::Address(cached.address, self.params.ttl_s);
             }
 
             // Serve other requests from the cache while this one refreshes the entry.
-            let until_ns = host.now_ns() + RECHECK_MS * 1_000_000;
-            cache
-                .borrow_mut()
-                .insert(name.into(), CacheEntry { until_ns, ..cached });
+            let until = host.scenario_time() + RECHECK;
+            cache.borrow_mut().insert(name.into(), CacheEntry { until, ..cached });
         }
 
         let resolved = self.recurse(host, query_name, request).await;
         match (resolved, cached) {
             (Some(address), _) => {
-                let until_ns = host.now_ns() + u64::from(self.params.ttl_s) * 1_000_000_000;
-                cache.borrow_mut().insert(name.into(), CacheEntry { address, until_ns });
+                let until = host.scenario_time() + Duration::from_secs(self.params.ttl_s.into());
+                cache.borrow_mut().insert(name.into(), CacheEntry { address, until });
                 DnsResponse::Address(address, self.params.ttl_s)
             }
             (None, Some(stale)) => {
@@ -353,7 +349,7 @@ impl Sim {
 
         for _ in 0..attempts {
             self.detail(request).queries += 1;
-            self.log().queries_ns.push(host.now_ns());
+            self.log().queries.push(host.scenario_time());
 
             let response = query(host, host_id(host, "authority"), name, timeout).await;
             if let Some(DnsResponse::Address(address, _)) = response {
@@ -391,8 +387,8 @@ impl Sim {
 
             if [ONE_LAYER, BOTH].contains(&self.variant) {
                 request_tracing::begin_span(host, SpanKind::Idle, "application backs off before retrying");
-                let max_pause_ms = (BASE_BACKOFF_MS << attempt).min(MAX_BACKOFF_MS);
-                let pause_ms = host.with_rng(|rng| rng.random_range(0..=max_pause_ms));
+                let max_pause = (BASE_BACKOFF * 2_u32.saturating_pow(attempt)).min(MAX_BACKOFF);
+                let pause_ms = host.with_rng(|rng| rng.random_range(0..=max_pause.whole_millis()));
                 host.sleep(Duration::from_millis(pause_ms)).await;
             }
         }
@@ -436,7 +432,7 @@ impl Sim {
                 &ended.served().count(),
                 &ended.unserved().count(),
                 &ended.latency_ms(0.5),
-                &count_in(&self.log().queries_ns, period),
+                &count_in(&self.log().queries, period),
             ]);
         }
         vec![table]

@@ -1,8 +1,10 @@
 //! Evidence tables, which hold what an on-call engineer would see (latencies, error counts, sockets, resolver timings),
 //! and the statistics used to fill them.
 
+use schism::trace::time::DurationExt;
 use serde::Serialize;
 use std::fmt::Display;
+use std::time::Duration;
 
 /// A table of text cells that is shown to students as evidence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -37,16 +39,16 @@ impl EvidenceTable {
 }
 
 /// Returns the nearest-rank quantile `p` (0 to 1), or `None` if there are no values.
-pub(super) fn percentile(values: impl IntoIterator<Item = u64>, p: f64) -> Option<u64> {
-    let mut values: Vec<u64> = values.into_iter().collect();
+pub(super) fn percentile<T: Ord + Copy>(values: impl IntoIterator<Item = T>, p: f64) -> Option<T> {
+    let mut values: Vec<T> = values.into_iter().collect();
     values.sort_unstable();
     let rank = ((p * values.len() as f64).ceil() as usize).max(1);
     values.get(rank - 1).copied()
 }
 
 /// Formats a quantile of durations as a table cell, in whole milliseconds.
-pub(super) fn percentile_ms(durations_ns: impl IntoIterator<Item = u64>, p: f64) -> String {
-    percentile(durations_ns, p).map_or("-".into(), |ns| (ns / 1_000_000).to_string())
+pub(super) fn percentile_ms(durations: impl IntoIterator<Item = Duration>, p: f64) -> String {
+    percentile(durations, p).map_or("-".into(), |duration| duration.as_millis().to_string())
 }
 
 /// Returns the mean, or NaN if there are no values.
@@ -60,9 +62,19 @@ pub(super) fn mean(values: impl IntoIterator<Item = u64>) -> f64 {
     sum as f64 / count as f64
 }
 
+/// Returns the mean of durations in milliseconds, or NaN if there are none.
+pub(super) fn mean_ms(durations: impl IntoIterator<Item = Duration>) -> f64 {
+    mean(durations.into_iter().map(Duration::whole_nanos)) / 1e6
+}
+
+/// Converts a duration to milliseconds, with their fraction.
+pub(crate) fn decimal_millis(duration: Duration) -> f64 {
+    duration.div_duration_f64(Duration::from_millis(1))
+}
+
 /// Converts a duration to seconds, or returns NaN if it was not observed.
-pub(super) fn ns_to_secs_or_nan(duration_ns: Option<u64>) -> f64 {
-    duration_ns.map_or(f64::NAN, |ns| ns as f64 / 1e9)
+pub(super) fn secs_or_nan(duration: Option<Duration>) -> f64 {
+    duration.map_or(f64::NAN, Duration::decimal_secs)
 }
 
 /// Returns `part / total` as a percentage. Returns NaN if both are 0, so that any claim about the value fails.
@@ -80,7 +92,7 @@ mod tests {
         assert_eq!(percentile(values, 0.0), Some(1));
         assert_eq!(percentile(values, 0.5), Some(3));
         assert_eq!(percentile(values, 0.99), Some(5));
-        assert_eq!(percentile([], 0.5), None);
+        assert_eq!(percentile::<u64>([], 0.5), None);
         assert!(percent(0, 0).is_nan());
     }
 }

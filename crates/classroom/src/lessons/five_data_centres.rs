@@ -5,7 +5,7 @@
 //! A linearizable read takes just as long, because the leader confirms its leadership with a majority (Raft
 //! dissertation, section 6.4).
 
-use super::evidence_tables::percentile;
+use super::evidence_tables::{decimal_millis, percentile};
 use super::model_trait::{DerivedValue, HasModelDescription, LessonModel, VariantResults, VariantSetup};
 use super::network_diagram::NetworkDiagram;
 use super::predictions::Tolerance::{Absolute, Relative};
@@ -124,9 +124,9 @@ impl FiveDataCentres {
     /// a message sent during a tick as if it had been sent at the start of that tick. Without the alignment, a message
     /// could appear to arrive up to one tick sooner than the distance allows.
     fn align_to_ticks(spec: &mut RunSpec) {
-        let step_us = spec.settings.timing.tick_ms * 1000;
+        let tick = spec.settings.timing.tick();
         for scripted in &mut spec.script {
-            scripted.at_us -= scripted.at_us % step_us;
+            scripted.at_us = scripted.at().round_down(tick).as_micros();
         }
     }
 
@@ -276,8 +276,8 @@ fn undisturbed_ms(run: &CompletedRun, city: &str, kind: OperationKind) -> f64 {
         .operations
         .iter()
         .filter(|operation| is_in_city(operation.client) && kind.matches(&operation.op))
-        .filter(|operation| FAULT_FREE_PERIOD.contains_ns(operation.start_ns))
+        .filter(|operation| FAULT_FREE_PERIOD.contains(operation.start))
         .filter(|operation| matches!(operation.status, OperationStatus::Ok { .. }))
-        .map(|operation| operation.end_ns - operation.start_ns);
-    percentile(latencies, UNDISTURBED_QUANTILE).map_or(f64::NAN, |ns| ns as f64 / 1e6)
+        .map(|operation| operation.end - operation.start);
+    percentile(latencies, UNDISTURBED_QUANTILE).map_or(f64::NAN, decimal_millis)
 }

@@ -10,7 +10,7 @@
 //! for its own packets, so it is blocked with probability 1 - (1 - p)^k.
 
 use super::components::{self, FifoQueue};
-use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent, percentile_ms};
+use super::evidence_tables::{EvidenceTable, percent, percentile_ms, secs_or_nan};
 use super::model_description::LessonVariant;
 use super::model_trait::{
     DerivedValue, HasModelDescription, LessonModel, ParameterBound, VariantResults, VariantSetup,
@@ -18,9 +18,10 @@ use super::model_trait::{
 use super::page_load::{Browser, HttpVersion, PACKET_OVERHEAD_BYTES, PageConfig, ResourceTiming, serve};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
-use super::simulation_helpers::{packet_loss, secs_to_ns, sleep_until};
+use super::simulation_helpers::{packet_loss, sleep_until, span_from_millis, time_from_secs};
 use schism::host::Host;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism_core::fault::schedule::Fault;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -152,7 +153,7 @@ type Sim = components::LessonSim<HeadOfLine, RunLog>;
 #[derive(Default)]
 struct RunLog {
     /// The start time of the first page.
-    started_ns: u64,
+    started: ScenarioTime,
     /// The timings of the first page, whose resources are dynamic.
     page: Vec<ResourceTiming>,
     /// The number of response packets sent so far. Any packet that is more than half full is assumed to be a response
@@ -161,7 +162,7 @@ struct RunLog {
     /// The number of response packets of one page.
     packets: Option<u32>,
     /// The delay of each response relative to the baseline, on the pages with loss.
-    delays_ns: Vec<u64>,
+    delays: Vec<Duration>,
 }
 
 impl LessonModel for HeadOfLine {
@@ -264,8 +265,8 @@ impl Sim {
 
     /// Generates dynamic resources and sends them over the shared link one at a time.
     async fn server(self: Rc<Self>, host: Host) {
-        let work_ns = (self.params.work_ms * 1e6) as u64;
-        let transmission_ns = (self.params.line_ms * 1e6) as u64;
+        let work = span_from_millis(self.params.work_ms);
+        let transmission = span_from_millis(self.params.line_ms);
         let task_host = host.clone();
         let link = Rc::new(FifoQueue::for_link());
 
@@ -274,8 +275,8 @@ impl Sim {
             let link = link.clone();
             async move {
                 if path.starts_with(DYNAMIC_PATH) {
-                    host.sleep(Duration::from_nanos(work_ns)).await;
-                    link.work(&host, transmission_ns).await;
+                    host.sleep(work).await;
+                    link.work(&host, transmission).await;
                 }
             }
         })
@@ -296,7 +297,7 @@ impl Sim {
                 .collect::<Rc<[String]>>()
         };
 
-        self.log().started_ns = host.now_ns();
+        self.log().started = host.scenario_time();
         let mut browser = Browser::open(host, "server", self.page_config()).await?;
         let page = browser.load(paths(DYNAMIC_PATH)).await?;
         self.log().page = page;
@@ -309,40 +310,38 @@ impl Sim {
             log.packets = Some(log.sent.load(Ordering::Relaxed));
         }
 
-        sleep_until(host, secs_to_ns(self.params.loss_from_s()) + 1).await;
+        let loss_start = time_from_secs(self.params.loss_from_s());
+        sleep_until(host, loss_start + Duration::from_nanos(1)).await;
         for _ in 0..self.params.pages {
             let page = browser.load(paths(STATIC_PATH)).await?;
             for (resource, without_loss) in page.iter().zip(&baseline) {
-                let delay_ns = resource.latency_ns().saturating_sub(without_loss.latency_ns());
-                self.log().delays_ns.push(delay_ns);
+                let delay = resource.latency().saturating_sub(without_loss.latency());
+                self.log().delays.push(delay);
             }
         }
         Ok(())
     }
 
     /// Returns the delays of the blocked responses.
-    fn blocked_delays_ns(&self) -> Vec<u64> {
+    fn blocked_delays(&self) -> Vec<Duration> {
+        let one_way = Duration::from_millis(self.params.latency_ms);
         self.log()
-            .delays_ns
+            .delays
             .iter()
             .copied()
-            .filter(|delay_ns| *delay_ns >= self.params.latency_ms * 1_000_000)
+            .filter(|delay| *delay >= one_way)
             .collect()
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let blocked = self.blocked_delays_ns().len();
+        let blocked = self.blocked_delays().len();
         let log = self.log();
-        let load_time_ns = log
-            .page
-            .iter()
-            .map(|resource| resource.received_ns - log.started_ns)
-            .max();
+        let load_time = log.page.iter().map(|resource| resource.received - log.started).max();
 
         vec![
-            Measurement::new(PAGE_LOAD_TIME, ns_to_secs_or_nan(load_time_ns)),
+            Measurement::new(PAGE_LOAD_TIME, secs_or_nan(load_time)),
             Measurement::new(PACKETS, log.packets.map_or(f64::NAN, f64::from)),
-            Measurement::new(BLOCKED, percent(blocked, log.delays_ns.len())),
+            Measurement::new(BLOCKED, percent(blocked, log.delays.len())),
         ]
     }
 
@@ -352,17 +351,16 @@ impl Sim {
         let mut table = EvidenceTable::new("browser waterfall of the first page (selected files), in ms", &header);
 
         let log = self.log();
-        let to_ms = |ns: u64| ns / 1_000_000;
         for (number, resource) in (1..).zip(&log.page) {
             let is_selected = number % 6 == 1 || number == log.page.len();
             if !is_selected {
                 continue;
             }
 
-            let requested = to_ms(resource.requested_ns - log.started_ns);
-            let received = to_ms(resource.received_ns - log.started_ns);
-            let duration = to_ms(resource.latency_ns());
-            table.push_cells(&[&number, &requested, &received, &duration]);
+            let requested_ms = (resource.requested - log.started).as_millis();
+            let received_ms = (resource.received - log.started).as_millis();
+            let duration_ms = resource.latency().as_millis();
+            table.push_cells(&[&number, &requested_ms, &received_ms, &duration_ms]);
         }
         table
     }
@@ -373,10 +371,10 @@ impl Sim {
             "pages with packet loss: files delayed relative to the baseline",
             &["", "total"],
         );
-        table.push_cells(&[&"files", &self.log().delays_ns.len()]);
-        table.push_cells(&[&"delayed files", &self.blocked_delays_ns().len()]);
-        table.push_cells(&[&"median delay, ms", &percentile_ms(self.blocked_delays_ns(), 0.5)]);
-        table.push_cells(&[&"maximum delay, ms", &percentile_ms(self.blocked_delays_ns(), 1.0)]);
+        table.push_cells(&[&"files", &self.log().delays.len()]);
+        table.push_cells(&[&"delayed files", &self.blocked_delays().len()]);
+        table.push_cells(&[&"median delay, ms", &percentile_ms(self.blocked_delays(), 0.5)]);
+        table.push_cells(&[&"maximum delay, ms", &percentile_ms(self.blocked_delays(), 1.0)]);
         table
     }
 }

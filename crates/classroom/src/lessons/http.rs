@@ -15,6 +15,7 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// The port of every server.
 const PORT: u16 = 80;
@@ -103,9 +104,9 @@ pub(crate) async fn get(host: &Host, server: &str, path: &str) -> io::Result<Htt
     HttpConnection::open(host, server).await?.get(path).await
 }
 
-/// Sends a request like [`get`], but returns `None` unless a `200 OK` arrives within `timeout_s`.
-pub(crate) async fn get_ok(host: &Host, server: &str, path: &str, timeout_s: f64) -> Option<HttpResponse> {
-    with_timeout(timeout_s, get(host, server, path))
+/// Sends a request like [`get`], but returns `None` unless a `200 OK` arrives within `timeout`.
+pub(crate) async fn get_ok(host: &Host, server: &str, path: &str, timeout: Duration) -> Option<HttpResponse> {
+    with_timeout(timeout, get(host, server, path))
         .await?
         .ok()
         .filter(|reply| reply.status == StatusCode::OK)
@@ -126,10 +127,11 @@ impl HttpConnection {
     /// Returns an error if [`Host::connect`] or the HTTP handshake fails.
     pub(crate) async fn open(host: &Host, server: &str) -> io::Result<HttpConnection> {
         let sim_state = host.sim_state();
-        let round_trip_ns = sim_state.host_by_name(server).map_or(0, |to| {
-            sim_state.network().round_trip_latency(host.id(), to).as_nanos() as u64
-        });
-        let call = CallGuard::begin(host, None, &format!("connecting to {server}"), round_trip_ns);
+        let round_trip = match sim_state.host_by_name(server) {
+            Some(to) => sim_state.network().round_trip_latency(host.id(), to),
+            None => Duration::ZERO,
+        };
+        let call = CallGuard::begin(host, None, &format!("connecting to {server}"), round_trip);
         let stream = host.connect(server, PORT).await?;
         call.complete();
 
@@ -171,7 +173,7 @@ impl HttpConnection {
         let one_way = sim_state.network().one_way_latency(self.host.id(), self.server);
         let label = format!("request to {}", sim_state.host_name(self.server));
         let call_key = CallKey::Stream(self.connection_id);
-        let call = CallGuard::begin(&self.host, Some(call_key), &label, one_way.as_nanos() as u64);
+        let call = CallGuard::begin(&self.host, Some(call_key), &label, one_way);
 
         let response = self.requests.send_request(request).await.map_err(io::Error::other)?;
         let status = response.status();

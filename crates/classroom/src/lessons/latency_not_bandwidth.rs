@@ -4,7 +4,7 @@
 //! connect. If the round-trip time (RTT) dominates, ten times the bandwidth makes almost no difference.
 
 use super::components::{self, FifoQueue};
-use super::evidence_tables::{EvidenceTable, mean, percentile_ms};
+use super::evidence_tables::{EvidenceTable, mean_ms, percentile_ms};
 use super::http::{HttpConnection, HttpResponse, parse_numbers, serve};
 use super::model_trait::{
     HasModelDescription, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup,
@@ -12,12 +12,13 @@ use super::model_trait::{
 use super::predictions::Tolerance::Relative;
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
-use super::simulation_helpers::{poisson_arrivals, sleep_until, workload_rng};
+use super::simulation_helpers::{poisson_arrivals, sleep_until, span_from_millis, workload_rng};
 use schism::host::Host;
 use schism::run::RunError;
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
+use std::time::Duration;
 
 const FAR: &str = "far-away";
 const BANDWIDTH: &str = "ten-times-bandwidth";
@@ -105,10 +106,10 @@ type Sim = components::LessonSim<LatencyNotBandwidth, Vec<PageTimings>>;
 /// The measured timings of one page load.
 #[derive(Debug, Clone, Copy, Default)]
 struct PageTimings {
-    total_ns: u64,
-    queueing_ns: u64,
-    processing_ns: u64,
-    transfer_ns: u64,
+    total: Duration,
+    queueing: Duration,
+    processing: Duration,
+    transfer: Duration,
 }
 
 impl LessonModel for LatencyNotBandwidth {
@@ -178,38 +179,39 @@ impl Sim {
     /// Runs the server, which also handles background load. A request for `/n` returns n resources in one response.
     /// Each response is delayed by its transmission time.
     async fn server(self: Rc<Self>, host: Host) {
-        let work_ns = (self.params.work_ms * 1e6) as u64;
-        let transfer_ns = (self.params.transfer_ms(self.variant) * 1e6) as u64;
+        let work = span_from_millis(self.params.work_ms);
+        let transfer = span_from_millis(self.params.transfer_ms(self.variant));
         let queue = Rc::new(FifoQueue::default());
 
         let task_host = host.clone();
         let background_queue = queue.clone();
         host.spawn(async move {
             for arrival in &self.load {
-                sleep_until(&task_host, arrival.at_us * 1000).await;
-                background_queue.enqueue(&task_host, work_ns);
+                sleep_until(&task_host, arrival.at).await;
+                background_queue.enqueue(&task_host, work);
             }
         });
 
         serve(host, async move |host, path| {
-            let now_ns = host.now_ns();
+            let now = host.scenario_time();
             let [resources] = parse_numbers(&path);
-            let processing_ns = resources * work_ns;
-            let transmission_ns = resources * transfer_ns;
+            let processing = work * resources as u32;
+            let transmission = transfer * resources as u32;
 
-            let finished_ns = queue.enqueue(host, processing_ns);
-            let started_ns = finished_ns - processing_ns;
-            let queueing_ns = started_ns - now_ns;
+            let finished = queue.enqueue(host, processing);
+            let started = finished - processing;
+            let queueing = started - now;
 
             if let Some(context) = request_tracing::current_context() {
-                context.begin_span(now_ns, SpanKind::Queueing, "waits in the server's queue");
-                context.begin_span(started_ns, SpanKind::Processing, "server processing");
-                context.begin_span(finished_ns, SpanKind::Transfer, "response transmission");
+                context.begin_span(now, SpanKind::Queueing, "waits in the server's queue");
+                context.begin_span(started, SpanKind::Processing, "server processing");
+                context.begin_span(finished, SpanKind::Transfer, "response transmission");
             }
 
-            sleep_until(host, finished_ns + transmission_ns).await;
+            sleep_until(host, finished + transmission).await;
+            let timings = [queueing, processing, transmission].map(|span| span.as_nanos().to_string());
             HttpResponse {
-                body: format!("{queueing_ns} {processing_ns} {transmission_ns}").into(),
+                body: timings.join(" ").into(),
                 ..HttpResponse::ok()
             }
         })
@@ -228,35 +230,36 @@ impl Sim {
 
     /// Loads a page over a new connection.
     async fn load_page(&self, host: &Host) -> std::io::Result<PageTimings> {
-        let started_ns = host.now_ns();
+        let started = host.scenario_time();
         let (requests, per_request) = self.params.requests(self.variant);
         let mut connection = HttpConnection::open(host, "server").await?;
 
         let mut page = PageTimings::default();
         for _ in 0..requests {
             let reply = connection.get(&format!("/{per_request}")).await?;
-            let [queueing_ns, processing_ns, transmission_ns] = parse_numbers(&String::from_utf8_lossy(&reply.body));
-            page.queueing_ns += queueing_ns;
-            page.processing_ns += processing_ns;
-            page.transfer_ns += transmission_ns;
+            let timings = String::from_utf8_lossy(&reply.body);
+            let [queueing, processing, transmission] = parse_numbers(&timings).map(Duration::from_nanos);
+            page.queueing += queueing;
+            page.processing += processing;
+            page.transfer += transmission;
         }
 
         Ok(PageTimings {
-            total_ns: host.now_ns() - started_ns,
+            total: host.scenario_time() - started,
             ..page
         })
     }
 
     fn measure(&self) -> Vec<Measurement> {
-        let mean_ms = |field: fn(&PageTimings) -> u64| mean(self.log().iter().map(field)) / 1e6;
-        let total_ms = mean_ms(|page| page.total_ns);
+        let pages = self.log();
+        let total_ms = mean_ms(pages.iter().map(|page| page.total));
+        let at_server_ms = mean_ms(pages.iter().map(|page| page.queueing + page.processing + page.transfer));
+        let queueing_ms = mean_ms(pages.iter().map(|page| page.queueing));
+
         vec![
             Measurement::new(PAGE_LOAD_TIME, total_ms),
-            Measurement::new(
-                PROPAGATION,
-                total_ms - mean_ms(|page| page.queueing_ns + page.processing_ns + page.transfer_ns),
-            ),
-            Measurement::new(QUEUEING, mean_ms(|page| page.queueing_ns)),
+            Measurement::new(PROPAGATION, total_ms - at_server_ms),
+            Measurement::new(QUEUEING, queueing_ms),
         ]
     }
 
@@ -265,14 +268,14 @@ impl Sim {
         let title = "page loads: browser timings and server log, in ms";
         let mut table = EvidenceTable::new(title, &["", "median", "p90"]);
 
-        let mut row = |name: &str, field: fn(&PageTimings) -> u64| {
+        let mut row = |name: &str, field: fn(&PageTimings) -> Duration| {
             let median = percentile_ms(self.log().iter().map(field), 0.5);
             let p90 = percentile_ms(self.log().iter().map(field), 0.9);
             table.push_cells(&[&name, &median, &p90]);
         };
-        row("page load time", |page| page.total_ns);
-        row("time in the server's queue", |page| page.queueing_ns);
-        row("server processing time", |page| page.processing_ns);
+        row("page load time", |page| page.total);
+        row("time in the server's queue", |page| page.queueing);
+        row("server processing time", |page| page.processing);
         vec![table]
     }
 }

@@ -10,7 +10,7 @@
 //! are then extrapolated to all phones.
 
 use super::components::{self, BalancingPolicy, ServerPicker};
-use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
+use super::evidence_tables::{EvidenceTable, percent};
 use super::model_description::LessonVariant;
 use super::model_trait::{
     DerivedValue, HasModelDescription, LessonModel, ParameterBound, VariantResults, VariantSetup,
@@ -18,10 +18,11 @@ use super::model_trait::{
 use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard, CallKey, TraceContext};
-use super::simulation_helpers::{Period, count_in, host_id, secs_to_ns, sleep_until};
+use super::simulation_helpers::{Period, count_in, host_id, random_delay, sleep_until, span_from_secs, time_from_secs};
 use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
@@ -49,10 +50,10 @@ const EPHEMERAL_PORTS: f64 = 28_232.0;
 const PORT: u16 = 5222;
 /// The time at which the gateway restarts and all phones reconnect, in seconds.
 const RESTART_S: f64 = 1.0;
-/// The maximum of a phone's uniformly random retry delay, in seconds.
-const MAX_RETRY_DELAY_S: f64 = 10.0;
-/// A phone's connection timeout, in seconds.
-const CONNECT_TIMEOUT_S: f64 = 60.0;
+/// The maximum of a phone's uniformly random retry delay.
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
+/// A phone's connection timeout.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of shared backend connections.
 const SHARED_CONNECTIONS: usize = 8;
 /// The one-byte message that phones, the gateway and the backend exchange.
@@ -124,7 +125,7 @@ impl MillionConnections {
 
     /// Returns the period in which keep-alives are counted, in seconds. Each connected phone sends exactly one in it.
     fn keep_alive_window(&self) -> Period {
-        let from_s = RESTART_S + 1.3 * self.reconnect_s() + 2.0 * MAX_RETRY_DELAY_S;
+        let from_s = RESTART_S + 1.3 * self.reconnect_s() + 2.0 * MAX_RETRY_DELAY.as_secs_f64();
         Period::starting_at(from_s, self.keep_alive_s)
     }
 
@@ -195,7 +196,7 @@ type Sim = components::LessonSim<MillionConnections, RunLog>;
 #[derive(Default)]
 struct RunLog {
     /// The time at which each phone connected.
-    connected_ns: BTreeMap<u32, u64>,
+    connected_at: BTreeMap<u32, ScenarioTime>,
     sockets: Rc<Gauge>,
     sessions: Rc<Gauge>,
     /// The ports used for backend connections.
@@ -203,7 +204,7 @@ struct RunLog {
     /// The number of connections that the gateway closed for lack of a port or a file descriptor.
     rejected: u32,
     /// The arrival times of keep-alives.
-    keep_alives_ns: Vec<u64>,
+    keep_alives: Vec<ScenarioTime>,
 }
 
 /// The current and peak usage of one of the gateway's resources.
@@ -250,7 +251,7 @@ impl LessonModel for MillionConnections {
     fn derived_values(&self) -> Vec<DerivedValue> {
         vec![
             ("run_phones", self.simulated_phones().into()),
-            ("again_s", MAX_RETRY_DELAY_S),
+            ("again_s", MAX_RETRY_DELAY.as_secs_f64()),
         ]
     }
 
@@ -332,13 +333,12 @@ struct DedicatedConnection {
 
 /// Connects a phone to the gateway and exchanges the first message.
 async fn connect_to_gateway(host: &Host) -> io::Result<Stream> {
-    let one_way_ns = host
+    let one_way = host
         .sim_state()
         .network()
-        .one_way_latency(host.id(), host_id(host, "gateway"))
-        .as_nanos() as u64;
+        .one_way_latency(host.id(), host_id(host, "gateway"));
 
-    let connect_call = CallGuard::begin(host, None, "connecting to the gateway", 2 * one_way_ns);
+    let connect_call = CallGuard::begin(host, None, "connecting to the gateway", 2 * one_way);
     let connected = host.connect("gateway", PORT).await;
     // A refusal also counts as a response.
     connect_call.complete();
@@ -348,11 +348,11 @@ async fn connect_to_gateway(host: &Host) -> io::Result<Stream> {
         host,
         Some(CallKey::Stream(stream.connection_id())),
         "request to the gateway",
-        one_way_ns,
+        one_way,
     );
     if let Some(context) = request_tracing::current_context() {
         context.begin_span(
-            host.now_ns() + one_way_ns,
+            host.scenario_time() + one_way,
             SpanKind::Queueing,
             "waits in the gateway's accept queue",
         );
@@ -391,22 +391,22 @@ impl Sim {
     /// Runs the gateway, which accepts phones at a limited rate after its restart.
     async fn gateway(self: Rc<Self>, host: Host) {
         let connections = Rc::new(self.start_shared_connections(&host));
-        sleep_until(&host, secs_to_ns(RESTART_S)).await;
+        sleep_until(&host, time_from_secs(RESTART_S)).await;
         let listener = host.listen(PORT).expect("the gateway's port is free");
 
-        let accept_ns = secs_to_ns(f64::from(self.params.one_in) / self.params.accepted_per_s);
-        let mut free_ns = 0;
+        let accept_time = span_from_secs(f64::from(self.params.one_in) / self.params.accepted_per_s);
+        let mut free_at = ScenarioTime::ZERO;
         loop {
-            let accept_started_ns = host.now_ns();
+            let accept_started = host.scenario_time();
             let stream = listener.accept().await;
 
             // Schedule from the exact end of the previous accept, even though its timer was rounded up to a tick.
-            let was_idle = host.now_ns() > accept_started_ns;
+            let was_idle = host.scenario_time() > accept_started;
             if was_idle {
-                free_ns = host.now_ns();
+                free_at = host.scenario_time();
             }
-            free_ns += accept_ns;
-            sleep_until(&host, free_ns).await;
+            free_at += accept_time;
+            sleep_until(&host, free_at).await;
 
             // The task ends when the phone disconnects.
             host.spawn(self.clone().serve(host.clone(), stream, connections.clone()));
@@ -424,7 +424,7 @@ impl Sim {
 
         while let Some(BackendCall { context, done }) = calls.recv().await {
             if let Some(context) = context {
-                context.begin_span(host.now_ns(), SpanKind::Distance, BACKEND_CALL_LABEL);
+                context.begin_span(host.scenario_time(), SpanKind::Distance, BACKEND_CALL_LABEL);
             }
             if exchange(&mut stream).await.is_err() {
                 return;
@@ -491,7 +491,7 @@ impl Sim {
         loop {
             stream.write_all(&[PING]).await?;
             stream.read_u8().await?;
-            self.log().keep_alives_ns.push(host.now_ns());
+            self.log().keep_alives.push(host.scenario_time());
         }
     }
 
@@ -504,26 +504,25 @@ impl Sim {
 
     /// Runs a phone, which retries until it is connected and then sends keep-alives.
     async fn phone(self: Rc<Self>, host: Host, number: u32) {
-        sleep_until(&host, secs_to_ns(RESTART_S)).await;
+        sleep_until(&host, time_from_secs(RESTART_S)).await;
         loop {
             // Reconnect after any error.
             let _ = self.run_session(&host, number).await;
-            let delay_ns = host.random_below(secs_to_ns(MAX_RETRY_DELAY_S));
-            host.sleep(Duration::from_nanos(delay_ns)).await;
+            let delay = random_delay(&host, MAX_RETRY_DELAY);
+            host.sleep(delay).await;
         }
     }
 
     async fn run_session(&self, host: &Host, number: u32) -> io::Result<()> {
-        let timeout = Duration::from_secs_f64(CONNECT_TIMEOUT_S);
-        let attempt = async { tokio::time::timeout(timeout, connect_to_gateway(host)).await? };
+        let attempt = async { tokio::time::timeout(CONNECT_TIMEOUT, connect_to_gateway(host)).await? };
         let mut stream = request_tracing::trace_request(host.clone(), attempt).await?;
-        self.log().connected_ns.insert(number, host.now_ns());
+        self.log().connected_at.insert(number, host.scenario_time());
 
-        let interval_ns = secs_to_ns(self.params.keep_alive_s);
-        let mut next_ns = host.now_ns() + host.random_below(interval_ns);
+        let interval = span_from_secs(self.params.keep_alive_s);
+        let mut next = host.scenario_time() + random_delay(host, interval);
         loop {
-            sleep_until(host, next_ns).await;
-            next_ns += interval_ns;
+            sleep_until(host, next).await;
+            next += interval;
             exchange(&mut stream).await?;
         }
     }
@@ -532,16 +531,17 @@ impl Sim {
         let params = &self.params;
         let log = self.log();
 
-        let connected = percent(log.connected_ns.len(), params.simulated_phones() as usize);
-        let last_connected_ns = log.connected_ns.values().max().copied();
+        let connected = percent(log.connected_at.len(), params.simulated_phones() as usize);
+        let last_connected = log.connected_at.values().max().copied();
+        let reconnect_s = last_connected.map_or(f64::NAN, |at| at.as_secs_f64() - RESTART_S);
         let addresses = log.ports.peak.get().div_ceil(params.ports_per_address());
         let sockets = f64::from(log.sockets.peak.get());
         let memory_kb = sockets * params.socket_kb + f64::from(log.sessions.peak.get()) * params.session_kb;
-        let keep_alives_per_s = count_in(&log.keep_alives_ns, params.keep_alive_window()) as f64 / params.keep_alive_s;
+        let keep_alives_per_s = count_in(&log.keep_alives, params.keep_alive_window()) as f64 / params.keep_alive_s;
 
         vec![
             Measurement::new(CONNECTED, connected),
-            Measurement::new(RECONNECT_TIME, ns_to_secs_or_nan(last_connected_ns) - RESTART_S),
+            Measurement::new(RECONNECT_TIME, reconnect_s),
             Measurement::new(ADDRESSES, f64::from(addresses)),
             Measurement::new(DESCRIPTORS, params.extrapolate(sockets)),
             Measurement::new(MEMORY, params.extrapolate(memory_kb) / 1e6),
@@ -559,8 +559,8 @@ impl Sim {
         let step_s = (params.reconnect_s() / 5.0).ceil();
         for step in 1..=7 {
             let after_s = f64::from(step) * step_s;
-            let until_ns = secs_to_ns(RESTART_S + after_s);
-            let connected = log.connected_ns.values().filter(|at_ns| **at_ns <= until_ns).count();
+            let until = time_from_secs(RESTART_S + after_s);
+            let connected = log.connected_at.values().filter(|at| **at <= until).count();
             progress.push_cells(&[&after_s, &connected]);
         }
 

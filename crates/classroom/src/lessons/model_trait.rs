@@ -8,6 +8,7 @@ use super::raft_script::RaftScript;
 use schism::run::RunError;
 use schism::scenario::{ScenarioError, TomlDocument};
 use schism::trace::digest::Digest;
+use schism::trace::time::ScenarioTime;
 use schism_core::fault::schedule::Fault;
 use schism_core::metrics::request_spans::RequestTimeline;
 use serde::Serialize;
@@ -37,10 +38,10 @@ impl ValidationError {
 }
 
 /// A request of the workload. Arrivals are generated before the run and are the same for every variant.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestArrival {
-    /// The arrival time, in simulated microseconds since the start.
-    pub at_us: u64,
+    /// The arrival time.
+    pub at: ScenarioTime,
     /// The kind of request, if the lesson distinguishes kinds.
     pub kind: u32,
 }

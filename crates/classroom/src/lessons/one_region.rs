@@ -7,7 +7,7 @@
 
 use super::components::{self, RequestLog};
 use super::dns::{self, DnsResponse, host_address, host_at_address};
-use super::evidence_tables::{EvidenceTable, percentile};
+use super::evidence_tables::{EvidenceTable, decimal_millis, percentile};
 use super::http::{HttpConnection, HttpResponse, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
@@ -244,7 +244,7 @@ type Sim = components::LessonSim<OneRegion, (), RequestProgress>;
 struct RequestProgress {
     is_resolved: bool,
     /// The time taken to connect, excluding the DNS lookup.
-    connected_ns: Option<u64>,
+    connect_time: Option<Duration>,
 }
 
 impl LessonModel for OneRegion {
@@ -379,7 +379,8 @@ impl Sim {
     }
 
     async fn request(&self, host: &Host, number: usize) -> bool {
-        with_timeout(self.params.timeout_s, self.fetch(host, number))
+        let timeout = Duration::from_secs_f64(self.params.timeout_s);
+        with_timeout(timeout, self.fetch(host, number))
             .await
             .flatten()
             .is_some()
@@ -401,9 +402,9 @@ impl Sim {
         };
         self.detail(number).is_resolved = true;
 
-        let from_ns = host.now_ns();
+        let started = host.scenario_time();
         let mut connection = self.connect(host, &v4, v6.as_deref()).await.ok()?;
-        self.detail(number).connected_ns = Some(host.now_ns() - from_ns);
+        self.detail(number).connect_time = Some(host.scenario_time() - started);
         connection.get("/").await.ok()
     }
 
@@ -461,7 +462,7 @@ impl Sim {
     fn measure(&self) -> Vec<Measurement> {
         let failure_rate = |group: fn(User) -> bool| self.measured_requests(group).percent(|request| !request.ok);
         let affected = self.measured_requests(User::is_affected);
-        let median_ns = percentile(affected.iter().filter_map(|request| request.detail.connected_ns), 0.5);
+        let median = percentile(affected.iter().filter_map(|request| request.detail.connect_time), 0.5);
 
         vec![
             Measurement::new(ALL, failure_rate(|_| true)),
@@ -471,7 +472,7 @@ impl Sim {
             Measurement::new(BY_V6, failure_rate(|user| user.has_v6)),
             Measurement::new(BY_PUBLIC, failure_rate(|user| user.is_public)),
             Measurement::new(CONNECTED, 100.0 - failure_rate(User::is_affected)),
-            Measurement::new(CONNECT_TIME, median_ns.map_or(f64::NAN, |ns| ns as f64 / 1e6)),
+            Measurement::new(CONNECT_TIME, median.map_or(f64::NAN, decimal_millis)),
         ]
     }
 

@@ -10,12 +10,14 @@ use hyper::Request;
 use hyper::body::Bytes;
 use schism::host::Host;
 use schism::trace::HostId;
+use schism::trace::time::ScenarioTime;
 use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The port of every server.
 const PORT: u16 = 443;
@@ -89,14 +91,14 @@ where
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ResourceTiming {
     /// The time at which the resource was requested.
-    pub requested_ns: u64,
+    pub requested: ScenarioTime,
     /// The time at which its last byte arrived.
-    pub received_ns: u64,
+    pub received: ScenarioTime,
 }
 
 impl ResourceTiming {
-    pub(crate) fn latency_ns(&self) -> u64 {
-        self.received_ns - self.requested_ns
+    pub(crate) fn latency(&self) -> Duration {
+        self.received - self.requested
     }
 }
 
@@ -118,7 +120,7 @@ impl PageLoad {
             let number = self.next.get();
             self.next.set(number + 1);
 
-            let requested_ns = self.host.now_ns();
+            let requested = self.host.scenario_time();
             let request = self.fetch(&mut connection, &self.paths[number]);
             let length = request_tracing::trace_request(self.host.clone(), request).await?;
             if length != self.resource_bytes {
@@ -126,8 +128,8 @@ impl PageLoad {
             }
 
             self.timings.borrow_mut()[number] = ResourceTiming {
-                requested_ns,
-                received_ns: self.host.now_ns(),
+                requested,
+                received: self.host.scenario_time(),
             };
         }
         Ok(connection)
@@ -139,7 +141,7 @@ impl PageLoad {
         let one_way = host.sim_state().network().one_way_latency(host.id(), self.server);
         let key = CallKey::Path(self.server, path.to_owned());
 
-        let call = CallGuard::begin(host, Some(key), "request to the server", one_way.as_nanos() as u64);
+        let call = CallGuard::begin(host, Some(key), "request to the server", one_way);
         let length = connection.get(path).await?;
         call.complete();
         Ok(length)
@@ -265,7 +267,7 @@ impl PageConnection {
 
 #[cfg(test)]
 mod tests {
-    use super::super::simulation_helpers::{SharedValue, SimulationBuilder};
+    use super::super::simulation_helpers::{SharedValue, SimulationBuilder, Timing};
     use super::*;
     use std::collections::BTreeSet;
 
@@ -295,7 +297,12 @@ mod tests {
         };
 
         let server_config = config.clone();
-        let sim = SimulationBuilder::new(5, 1, 5.0, 10)
+        let timing = Timing {
+            tick: Duration::from_millis(1),
+            duration: Duration::from_secs(5),
+            latency: Duration::from_millis(10),
+        };
+        let sim = SimulationBuilder::new(5, timing)
             .with_host("server", move |host| {
                 serve(host, server_config.clone(), |_| std::future::ready(()))
             })
@@ -325,7 +332,7 @@ mod tests {
                 assert_eq!(timings.len(), 4, "{protocol:?}");
                 assert_eq!(large_packets, 4 * packets, "{protocol:?}");
 
-                let requested: BTreeSet<u64> = timings.iter().map(|timing| timing.requested_ns).collect();
+                let requested: BTreeSet<ScenarioTime> = timings.iter().map(|timing| timing.requested).collect();
                 let rounds = if protocol == HttpVersion::Http1(2) { 2 } else { 1 };
                 assert_eq!(requested.len(), rounds, "{protocol:?}: {timings:?}");
             }

@@ -7,17 +7,18 @@
 //! FIFO order, to slow and fast calls alike.
 
 use super::components;
-use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percentile};
+use super::evidence_tables::{EvidenceTable, percentile, secs_or_nan};
 use super::http::{HttpConnection, HttpResponse, serve};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{self, Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing;
-use super::simulation_helpers::{Period, paced_arrivals, secs_to_ns, with_timeout, workload_rng};
+use super::simulation_helpers::{Period, paced_arrivals, time_from_secs, with_timeout, workload_rng};
 use deadpool::Runtime;
 use deadpool::managed::{self, Metrics, Object, Pool, RecycleError, RecycleResult};
 use schism::host::Host;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -214,7 +215,7 @@ type Sim = components::LessonSim<PoolExhaustion, Vec<PoolSample>, CallDetail>;
 
 #[derive(Clone, Copy, Default)]
 struct PoolSample {
-    at_ns: u64,
+    at: ScenarioTime,
     /// The number of connections in use.
     in_use: usize,
     /// The number of waiting callers.
@@ -224,7 +225,7 @@ struct PoolSample {
 #[derive(Clone, Copy, Default)]
 struct CallDetail {
     /// The time at which the call acquired a connection.
-    acquired_ns: Option<u64>,
+    acquired: Option<ScenarioTime>,
 }
 
 impl LessonModel for PoolExhaustion {
@@ -264,7 +265,7 @@ impl LessonModel for PoolExhaustion {
         let slow = paced_arrivals(&mut stream, self.rate_per_kind(), self.duration_s, SLOW_KIND);
 
         let mut load = [fast, slow].concat();
-        load.sort_by_key(|arrival| (arrival.at_us, arrival.kind));
+        load.sort_by_key(|arrival| (arrival.at, arrival.kind));
         load
     }
 
@@ -302,7 +303,7 @@ impl Sim {
     async fn database(self: Rc<Self>, host: Host) {
         let slots = Semaphore::new(self.params.slow_concurrency as usize);
         serve(host, async move |host, path| {
-            let is_slow = path == "/slow" && host.now_ns() >= secs_to_ns(self.params.slow_at_s);
+            let is_slow = path == "/slow" && host.scenario_time() >= time_from_secs(self.params.slow_at_s);
             if is_slow {
                 request_tracing::begin_span(
                     host,
@@ -360,7 +361,7 @@ impl Sim {
         loop {
             let status = pool.status();
             self.log().push(PoolSample {
-                at_ns: host.now_ns(),
+                at: host.scenario_time(),
                 in_use: status.size - status.available,
                 waiting: status.waiting,
             });
@@ -376,16 +377,16 @@ impl Sim {
             return false;
         };
         request_tracing::begin_span(host, SpanKind::Idle, "connection acquired");
-        self.detail(number).acquired_ns = Some(host.now_ns());
+        self.detail(number).acquired = Some(host.scenario_time());
 
-        let timeout_s = if self.variant == TIMEOUT {
-            self.params.timeout_s
+        let timeout = if self.variant == TIMEOUT {
+            Duration::from_secs_f64(self.params.timeout_s)
         } else {
             // Longer than any run.
-            f64::from(u16::MAX)
+            Duration::from_secs(u16::MAX.into())
         };
         let path = if kind == SLOW_KIND { "/slow" } else { "/fast" };
-        let response = with_timeout(timeout_s, connection.get(path)).await;
+        let response = with_timeout(timeout, connection.get(path)).await;
 
         let ok = matches!(response, Some(Ok(_)));
         if !ok {
@@ -401,26 +402,24 @@ impl Sim {
         let fast = measured.filter(|call| call.kind == FAST_KIND);
         let slow = measured.filter(|call| call.kind == SLOW_KIND);
 
-        let waits = fast
-            .iter()
-            .filter_map(|call| Some(call.detail.acquired_ns? - call.at_ns));
+        let waits = fast.iter().filter_map(|call| Some(call.detail.acquired? - call.at));
         let holds = slow
             .iter()
             .filter(|call| call.ok)
-            .filter_map(|call| Some(call.ended_ns? - call.detail.acquired_ns?));
+            .filter_map(|call| Some(call.ended? - call.detail.acquired?));
 
-        let slow_at_ns = secs_to_ns(self.params.slow_at_s);
+        let slow_at = time_from_secs(self.params.slow_at_s);
         let exhausted = log
             .iter()
-            .find(|sample| sample.at_ns >= slow_at_ns && sample.in_use >= self.params.connections as usize);
-        let exhausted_after_ns = exhausted.map(|sample| sample.at_ns - slow_at_ns);
+            .find(|sample| sample.at >= slow_at && sample.in_use >= self.params.connections as usize);
+        let exhausted_after = exhausted.map(|sample| sample.at - slow_at);
 
         vec![
             Measurement::new(FAST, fast.percent_served()),
             Measurement::new(SLOW, slow.percent_served()),
-            Measurement::new(WAIT, ns_to_secs_or_nan(percentile(waits, 0.5))),
-            Measurement::new(HOLD_TIME, ns_to_secs_or_nan(percentile(holds, 0.5))),
-            Measurement::new(EXHAUSTED_AFTER, ns_to_secs_or_nan(exhausted_after_ns)),
+            Measurement::new(WAIT, secs_or_nan(percentile(waits, 0.5))),
+            Measurement::new(HOLD_TIME, secs_or_nan(percentile(holds, 0.5))),
+            Measurement::new(EXHAUSTED_AFTER, secs_or_nan(exhausted_after)),
         ]
     }
 
@@ -444,7 +443,7 @@ impl Sim {
         for step in first_step..end_step {
             let period = Period::starting_at(f64::from(step) / 2.0, 0.5);
             let ended = calls.ended_in(period);
-            let last_sample = log.iter().rfind(|sample| sample.at_ns < secs_to_ns(period.until_s));
+            let last_sample = log.iter().rfind(|sample| sample.at < time_from_secs(period.until_s));
             let pool = last_sample.copied().unwrap_or_default();
 
             table.push_cells(&[

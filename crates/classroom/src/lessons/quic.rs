@@ -167,7 +167,7 @@ fn error_code(number: u64) -> VarInt {
 
 #[cfg(test)]
 mod tests {
-    use super::super::simulation_helpers::{SharedValue, SimulationBuilder, host_id};
+    use super::super::simulation_helpers::{SharedValue, SimulationBuilder, Timing, host_id};
     use super::*;
     use bytes::{Buf, Bytes};
     use hyper::{Request, Response};
@@ -238,7 +238,12 @@ mod tests {
         let client_log = log.clone();
         let sent: Vec<u8> = (0..length).map(|at| at as u8).collect();
 
-        let sim = SimulationBuilder::new(seed, 1, 20.0, 5)
+        let timing = Timing {
+            tick: Duration::from_millis(1),
+            duration: Duration::from_secs(20),
+            latency: Duration::from_millis(5),
+        };
+        let sim = SimulationBuilder::new(seed, timing)
             .with_faults(faults)
             .with_host("server", echo_server)
             .with_host("client", move |host| {

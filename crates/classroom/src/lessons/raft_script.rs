@@ -8,6 +8,7 @@ use schism::fault::kinds::{Crash, ElectionTimeout, FaultKind, Partition};
 use schism::kv::{Key, Op};
 use schism::run::{CompletedRun, RunError, RunOptions, System, execute, generate};
 use schism::scenario::{FaultRule, LatencyConfig, RunSettings, RunSpec, ScriptedOp, TimingConfig, find_built_in};
+use schism::trace::time::ScenarioTime;
 use schism_core::fault::schedule::{Fault, Target};
 use schism_engines::systems::{RAFT_PAPER, RAFT_PAPER_FIGURE_8};
 
@@ -42,7 +43,7 @@ pub(crate) fn classroom_system_names() -> Vec<&'static str> {
     classroom_systems().into_iter().map(System::name).collect()
 }
 
-/// A scripted run. Times are in milliseconds, and nodes are numbered from 1.
+/// A scripted run. Times are in whole milliseconds, as in the faults that it generates. Nodes are numbered from 1.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RaftScript {
     /// The system to run.
@@ -85,6 +86,16 @@ impl RaftScript {
             faults: Vec::new(),
             requests: Vec::new(),
         }
+    }
+
+    /// Returns the moment at which the student predicts what happens next.
+    pub(crate) fn question_time(&self) -> ScenarioTime {
+        ScenarioTime::from_millis(self.question_ms)
+    }
+
+    /// Returns the end of the part of the run that the lesson is about.
+    pub(crate) fn end(&self) -> ScenarioTime {
+        ScenarioTime::from_millis(self.end_ms)
     }
 
     fn inject(&mut self, at_ms: u64, for_ms: Option<u64>, kind: impl Into<FaultKind>) {

@@ -4,13 +4,14 @@
 use super::evidence_tables::{EvidenceTable, percent};
 use super::model_trait::{DerivedValue, VariantResults};
 use super::predictions::Measurement;
-use super::simulation_helpers::{Period, secs_to_ns, timed_fault};
+use super::simulation_helpers::{Period, time_from_secs, timed_fault};
 use schism::fault::kinds::Partition;
 use schism::history::{Operation, OperationStatus};
 use schism::kv::Op;
 use schism::run::{CompletedRun, RunError, RunOptions, RunOutcome};
 use schism::run::{System, execute};
 use schism::scenario::{RunSettings, RunSpec, Scenario, SiteConfig, find_built_in};
+use schism::trace::time::ScenarioTime;
 use schism::trace::{EventKind, HostId};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::metrics::operation_spans;
@@ -116,7 +117,7 @@ pub(super) fn request_spans(run: &CompletedRun) -> Vec<RequestTimeline> {
         .iter()
         .filter(|operation| scripted.contains(&operation.id))
         .collect();
-    operations.sort_by_key(|operation| (operation.planned_ns, operation.id));
+    operations.sort_by_key(|operation| (operation.planned, operation.id));
     operation_spans::operation_timelines(run, operations)
 }
 
@@ -160,7 +161,7 @@ impl OperationFilter<'_> {
                 continue;
             };
             let is_at_site = self.sites.contains(&settings.sites[site].name.as_str());
-            let is_in_period = self.period.contains_ns(scripted.at_us * 1000);
+            let is_in_period = self.period.contains(scripted.at());
             if is_at_site && is_in_period && self.kind.matches(&scripted.op) {
                 selected.insert(scripted.id);
             }
@@ -175,10 +176,10 @@ impl OperationFilter<'_> {
 pub(crate) fn percent_served(run: &CompletedRun, filter: OperationFilter<'_>) -> f64 {
     let selected = filter.select(run);
 
-    let timeout_ns = secs_to_ns(timeout_s(&run.spec.settings));
+    let timeout = run.spec.settings.timing.operation_timeout();
     let is_in_time = |operation: &&Operation| {
         let is_acknowledged = matches!(operation.status, OperationStatus::Ok { .. });
-        selected.contains(&operation.id) && is_acknowledged && operation.end_ns <= operation.planned_ns + timeout_ns
+        selected.contains(&operation.id) && is_acknowledged && operation.end <= operation.planned + timeout
     };
     percent(run.history.operations.iter().filter(is_in_time).count(), selected.len())
 }
@@ -234,22 +235,22 @@ fn availability_cell(run: &CompletedRun, site: &str, period: Period) -> String {
     }
 }
 
-/// Returns the time of the last delivery from `sender` to `receiver`, up to and including `until_ns`.
-fn last_delivery_ns(run: &CompletedRun, sender: HostId, receiver: HostId, until_ns: u64) -> Option<u64> {
+/// Returns the time of the last delivery from `sender` to `receiver`, up to and including `until`.
+fn last_delivery(run: &CompletedRun, sender: HostId, receiver: HostId, until: ScenarioTime) -> Option<ScenarioTime> {
     run.trace
         .events
         .iter()
-        .take_while(|event| event.t_ns <= until_ns)
+        .take_while(|event| event.time <= until)
         .filter(|event| event.host == receiver)
         .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if from == sender))
         .last()
-        .map(|event| event.t_ns)
+        .map(|event| event.time)
 }
 
 /// Builds a table that shows, at time `at_s`, how long ago each node last received a message from each peer. A node has
 /// no other information about its peers.
 pub(crate) fn last_contact_table(run: &CompletedRun, at_s: f64) -> EvidenceTable {
-    let at_ns = (at_s * 1e9) as u64;
+    let at = time_from_secs(at_s);
     let nodes: Vec<HostId> = run.trace.node_ids().collect();
 
     let mut header = vec!["receiver".to_string()];
@@ -270,8 +271,8 @@ pub(crate) fn last_contact_table(run: &CompletedRun, at_s: f64) -> EvidenceTable
 
         let mut row = vec![name];
         for sender in &nodes {
-            match last_delivery_ns(run, *sender, *receiver, at_ns) {
-                Some(delivered_ns) => row.push(((at_ns - delivered_ns) / 1_000_000).to_string()),
+            match last_delivery(run, *sender, *receiver, at) {
+                Some(delivered) => row.push((at - delivered).as_millis().to_string()),
                 None => row.push("-".into()),
             }
         }

@@ -9,6 +9,7 @@
 
 use schism::host::Host;
 use schism::trace::HostId;
+use schism::trace::time::ScenarioTime;
 use schism_core::metrics::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use schism_core::network::link_model::ConnectionId;
 use std::cell::RefCell;
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Identifies the request, and the call within it, that a task is working on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,11 +66,11 @@ impl<T, E> RequestOutcome for Result<T, E> {
 /// The start of a span.
 #[derive(Debug, Clone)]
 struct SpanStart {
-    t_ns: u64,
+    time: ScenarioTime,
     kind: SpanKind,
     label: Arc<str>,
     /// The propagation delay, or 0 if unknown. If the span lasts longer, the excess is attributed to packet loss.
-    min_ns: u64,
+    min_delay: Duration,
     /// Whether the span is shown even if it has zero length.
     is_annotation: bool,
 }
@@ -82,8 +84,8 @@ struct CallState {
 
 #[derive(Default)]
 struct RequestTrace {
-    at_ns: u64,
-    ended_ns: Option<u64>,
+    at: ScenarioTime,
+    ended: Option<ScenarioTime>,
     served: Option<bool>,
     span_starts: Vec<SpanStart>,
 }
@@ -100,7 +102,7 @@ struct Tracer {
 struct CallInFlight {
     context: TraceContext,
     /// The one-way propagation delay.
-    one_way_ns: u64,
+    one_way: Duration,
 }
 
 thread_local! {
@@ -133,13 +135,13 @@ fn intern(label: &str) -> Arc<str> {
 }
 
 /// Returns the request timelines of the simulation that ran on this thread. Message delays are rounded to simulation
-/// ticks, and `slack_ns` is the most that this rounding can add.
-pub(super) fn finish_tracing(slack_ns: u64) -> Vec<RequestTimeline> {
+/// ticks, and `slack` is the most that this rounding can add.
+pub(super) fn finish_tracing(slack: Duration) -> Vec<RequestTimeline> {
     TRACER
         .with(|tracer| tracer.take())
         .requests
         .into_iter()
-        .map(|trace| trace.into_timeline(slack_ns))
+        .map(|trace| trace.into_timeline(slack))
         .collect()
 }
 
@@ -150,14 +152,14 @@ pub(super) fn current_context() -> Option<TraceContext> {
 
 /// Traces a request until its future completes.
 pub(super) async fn trace_request<F: Future<Output: RequestOutcome>>(host: Host, request: F) -> F::Output {
-    let at_ns = host.now_ns();
-    let context = TRACER.with_borrow_mut(|tracer| tracer.open_request(at_ns));
-    context.begin_span(at_ns, SpanKind::Idle, &location_label(&host));
+    let at = host.scenario_time();
+    let context = TRACER.with_borrow_mut(|tracer| tracer.open_request(at));
+    context.begin_span(at, SpanKind::Idle, &location_label(&host));
 
     let output = CONTEXT.scope(context, request).await;
 
-    let ended_ns = host.now_ns();
-    TRACER.with_borrow_mut(|tracer| tracer.close_request(context, ended_ns, &output));
+    let ended = host.scenario_time();
+    TRACER.with_borrow_mut(|tracer| tracer.close_request(context, ended, &output));
     output
 }
 
@@ -168,46 +170,46 @@ fn location_label(host: &Host) -> String {
 /// Starts a new span in the current task's request.
 pub(super) fn begin_span(host: &Host, kind: SpanKind, label: &str) {
     if let Some(context) = current_context() {
-        context.begin_span(host.now_ns(), kind, label);
+        context.begin_span(host.scenario_time(), kind, label);
     }
 }
 
 /// Adds a zero-length span, such as a cache hit, to the current task's request.
 pub(super) fn annotate(host: &Host, kind: SpanKind, label: &str) {
     if let Some(context) = current_context() {
-        context.annotate(host.now_ns(), kind, label);
+        context.annotate(host.scenario_time(), kind, label);
     }
 }
 
 impl TraceContext {
-    /// Starts a span at `t_ns`, which may be in the future if work is scheduled ahead.
-    pub(crate) fn begin_span(self, t_ns: u64, kind: SpanKind, label: &str) {
+    /// Starts a span at `time`, which may be in the future if work is scheduled ahead.
+    pub(crate) fn begin_span(self, time: ScenarioTime, kind: SpanKind, label: &str) {
         self.record(SpanStart {
-            t_ns,
+            time,
             kind,
             label: intern(label),
-            min_ns: 0,
+            min_delay: Duration::ZERO,
             is_annotation: false,
         });
     }
 
-    /// Starts the span of a message whose propagation delay is `min_ns`.
-    fn begin_message(self, t_ns: u64, label: &str, min_ns: u64) {
+    /// Starts the span of a message whose propagation delay is `min_delay`.
+    fn begin_message(self, time: ScenarioTime, label: &str, min_delay: Duration) {
         self.record(SpanStart {
-            t_ns,
+            time,
             kind: SpanKind::Distance,
             label: intern(label),
-            min_ns,
+            min_delay,
             is_annotation: false,
         });
     }
 
-    fn annotate(self, t_ns: u64, kind: SpanKind, label: &str) {
+    fn annotate(self, time: ScenarioTime, kind: SpanKind, label: &str) {
         self.record(SpanStart {
-            t_ns,
+            time,
             kind,
             label: intern(label),
-            min_ns: 0,
+            min_delay: Duration::ZERO,
             is_annotation: true,
         });
     }
@@ -223,7 +225,7 @@ impl TraceContext {
             };
 
             // Spans that were scheduled for later no longer happen.
-            while span_starts.last().is_some_and(|last| last.t_ns > span_start.t_ns) {
+            while span_starts.last().is_some_and(|last| last.time > span_start.time) {
                 span_starts.pop();
             }
             span_starts.push(span_start);
@@ -232,18 +234,18 @@ impl TraceContext {
 }
 
 impl Tracer {
-    fn open_request(&mut self, at_ns: u64) -> TraceContext {
+    fn open_request(&mut self, at: ScenarioTime) -> TraceContext {
         let request = self.requests.len();
         self.requests.push(RequestTrace {
-            at_ns,
+            at,
             ..RequestTrace::default()
         });
         self.open_call(request, None)
     }
 
-    fn close_request(&mut self, context: TraceContext, ended_ns: u64, outcome: &impl RequestOutcome) {
+    fn close_request(&mut self, context: TraceContext, ended: ScenarioTime, outcome: &impl RequestOutcome) {
         if let Some(trace) = self.requests.get_mut(context.request) {
-            trace.ended_ns = Some(ended_ns);
+            trace.ended = Some(ended);
             trace.served = Some(outcome.is_served());
         }
         self.close_call(context.call);
@@ -261,8 +263,8 @@ impl Tracer {
         }
     }
 
-    /// Marks the request or the response of a call as lost, if it is in flight when the call is abandoned at `t_ns`.
-    fn mark_message_lost(&mut self, context: TraceContext, t_ns: u64) {
+    /// Marks the request or the response of a call as lost, if it is in flight when the call is abandoned at `time`.
+    fn mark_message_lost(&mut self, context: TraceContext, time: ScenarioTime) {
         if !self.is_open(context.call) {
             return;
         }
@@ -273,7 +275,7 @@ impl Tracer {
             return;
         };
 
-        if last.kind == SpanKind::Distance && last.t_ns < t_ns {
+        if last.kind == SpanKind::Distance && last.time < time {
             last.kind = SpanKind::Lost;
             last.label = intern(&format!("{}: no response, abandoned", last.label));
         }
@@ -302,9 +304,9 @@ pub(super) struct CallGuard {
 }
 
 impl CallGuard {
-    /// Starts tracing a call whose request is sent now. `min_ns` is the delivery time of the request if it is neither
+    /// Starts tracing a call whose request is sent now. `min_delay` is the delivery time of the request if it is neither
     /// lost nor delayed. The handler that serves the call finds the trace context under `key`.
-    pub(crate) fn begin(host: &Host, key: Option<CallKey>, label: &str, min_ns: u64) -> CallGuard {
+    pub(crate) fn begin(host: &Host, key: Option<CallKey>, label: &str, min_delay: Duration) -> CallGuard {
         let mut guard = CallGuard {
             host: host.clone(),
             context: None,
@@ -319,12 +321,12 @@ impl CallGuard {
         if let Some(key) = &guard.key {
             let call = CallInFlight {
                 context,
-                one_way_ns: min_ns,
+                one_way: min_delay,
             };
             TRACER.with_borrow_mut(|tracer| tracer.in_flight.insert(key.clone(), call));
         }
 
-        context.begin_message(host.now_ns(), label, min_ns);
+        context.begin_message(host.scenario_time(), label, min_delay);
         guard
     }
 
@@ -338,11 +340,11 @@ impl Drop for CallGuard {
     fn drop(&mut self) {
         let Some(context) = self.context else { return };
 
-        let t_ns = self.host.now_ns();
+        let time = self.host.scenario_time();
         if !self.is_complete {
-            TRACER.with_borrow_mut(|tracer| tracer.mark_message_lost(context, t_ns));
+            TRACER.with_borrow_mut(|tracer| tracer.mark_message_lost(context, time));
         }
-        context.begin_span(t_ns, SpanKind::Idle, &location_label(&self.host));
+        context.begin_span(time, SpanKind::Idle, &location_label(&self.host));
 
         TRACER.with_borrow_mut(|tracer| {
             tracer.close_call(context.call);
@@ -364,48 +366,48 @@ where
     F: Future + 'static,
 {
     let in_flight = TRACER.with_borrow(|tracer| tracer.in_flight.get(key).copied());
-    let Some(CallInFlight { context, one_way_ns }) = in_flight else {
+    let Some(CallInFlight { context, one_way }) = in_flight else {
         return Box::pin(handler());
     };
 
     let label = format!("processing on {}", host.name());
-    context.begin_span(host.now_ns(), SpanKind::Processing, &label);
+    context.begin_span(host.scenario_time(), SpanKind::Processing, &label);
     let handler_future = CONTEXT.sync_scope(context, handler);
 
     let host = host.clone();
     Box::pin(async move {
         let response = CONTEXT.scope(context, handler_future).await;
         let label = format!("response from {}", host.name());
-        context.begin_message(host.now_ns(), &label, one_way_ns);
+        context.begin_message(host.scenario_time(), &label, one_way);
         response
     })
 }
 
 impl SpanStart {
-    /// Ends the span at `until_ns` and appends it to `spans`, unless it is empty and not an annotation. If a message
-    /// took longer than its propagation delay plus `slack_ns`, the excess comes first, as a separate span of lost time.
-    fn finish(self, until_ns: u64, slack_ns: u64, spans: &mut Vec<RequestSpan>) {
-        let mut from_ns = self.t_ns;
+    /// Ends the span at `until` and appends it to `spans`, unless it is empty and not an annotation. If a message
+    /// took longer than its propagation delay plus `slack`, the excess comes first, as a separate span of lost time.
+    fn finish(self, until: ScenarioTime, slack: Duration, spans: &mut Vec<RequestSpan>) {
+        let mut from = self.time;
 
-        let has_known_delay = self.kind == SpanKind::Distance && self.min_ns > 0;
-        let longest_ns = self.min_ns + slack_ns;
-        if has_known_delay && until_ns.saturating_sub(from_ns) > longest_ns {
-            let resent_ns = until_ns - longest_ns;
+        let has_known_delay = self.kind == SpanKind::Distance && !self.min_delay.is_zero();
+        let longest = self.min_delay + slack;
+        if has_known_delay && until - from > longest {
+            let resent = until - longest;
             spans.push(RequestSpan {
                 kind: SpanKind::Lost,
                 label: intern(&format!("{}: retransmitted or delayed", self.label)),
-                from_ns,
-                until_ns: resent_ns,
+                from,
+                until: resent,
             });
-            from_ns = resent_ns;
+            from = resent;
         }
 
-        if from_ns < until_ns || (self.is_annotation && from_ns == until_ns) {
+        if from < until || (self.is_annotation && from == until) {
             spans.push(RequestSpan {
                 kind: self.kind,
                 label: self.label,
-                from_ns,
-                until_ns,
+                from,
+                until,
             });
         }
     }
@@ -413,23 +415,23 @@ impl SpanStart {
 
 impl RequestTrace {
     /// Converts the starts to spans. Each lasts until the next one starts, but at most until the request ends.
-    fn into_timeline(self, slack_ns: u64) -> RequestTimeline {
-        let last_start_ns = self.span_starts.last().map_or(self.at_ns, |start| start.t_ns);
-        let end_ns = self.ended_ns.unwrap_or(last_start_ns);
+    fn into_timeline(self, slack: Duration) -> RequestTimeline {
+        let last_start = self.span_starts.last().map_or(self.at, |start| start.time);
+        let end = self.ended.unwrap_or(last_start);
 
         let mut spans = Vec::new();
         let mut starts = self.span_starts.into_iter().peekable();
         while let Some(start) = starts.next() {
-            let until_ns = match starts.peek() {
-                Some(next) => next.t_ns.min(end_ns),
-                None => end_ns,
+            let until = match starts.peek() {
+                Some(next) => next.time.min(end),
+                None => end,
             };
-            start.finish(until_ns, slack_ns, &mut spans);
+            start.finish(until, slack, &mut spans);
         }
 
         RequestTimeline {
-            at_ns: self.at_ns,
-            ended_ns: self.ended_ns,
+            at: self.at,
+            ended: self.ended,
             served: self.served,
             spans,
         }
@@ -440,88 +442,104 @@ impl RequestTrace {
 mod tests {
     use super::*;
 
-    fn start(t_ns: u64, kind: SpanKind) -> SpanStart {
+    fn at(millis: u64) -> ScenarioTime {
+        ScenarioTime::from_millis(millis)
+    }
+
+    fn start(time: ScenarioTime, kind: SpanKind) -> SpanStart {
         SpanStart {
-            t_ns,
+            time,
             kind,
             label: format!("{kind:?}").into(),
-            min_ns: 0,
+            min_delay: Duration::ZERO,
             is_annotation: false,
         }
     }
 
-    fn message(t_ns: u64, min_ns: u64) -> SpanStart {
+    fn message(time: ScenarioTime, min_delay: Duration) -> SpanStart {
         SpanStart {
-            min_ns,
-            ..start(t_ns, SpanKind::Distance)
+            min_delay,
+            ..start(time, SpanKind::Distance)
         }
     }
 
-    fn timeline(ended_ns: Option<u64>, span_starts: &[SpanStart]) -> RequestTimeline {
+    fn timeline(ended: Option<ScenarioTime>, span_starts: &[SpanStart]) -> RequestTimeline {
         let trace = RequestTrace {
-            at_ns: 10,
-            ended_ns,
+            at: at(10),
+            ended,
             served: None,
             span_starts: span_starts.to_vec(),
         };
-        let slack_ns = 2;
-        trace.into_timeline(slack_ns)
+        let slack = Duration::from_millis(2);
+        trace.into_timeline(slack)
     }
 
-    fn spans(timeline: &RequestTimeline) -> Vec<(SpanKind, u64, u64)> {
+    fn spans(timeline: &RequestTimeline) -> Vec<(SpanKind, ScenarioTime, ScenarioTime)> {
         timeline
             .spans
             .iter()
-            .map(|span| (span.kind, span.from_ns, span.until_ns))
+            .map(|span| (span.kind, span.from, span.until))
             .collect()
     }
 
     #[test]
     fn spans_are_contiguous() {
         let finished = timeline(
-            Some(50),
+            Some(at(50)),
             &[
-                start(10, SpanKind::Idle),
-                message(10, 19),
-                start(30, SpanKind::Queueing),
+                start(at(10), SpanKind::Idle),
+                message(at(10), Duration::from_millis(19)),
+                start(at(30), SpanKind::Queueing),
             ],
         );
         assert_eq!(
             spans(&finished),
-            [(SpanKind::Distance, 10, 30), (SpanKind::Queueing, 30, 50)]
+            [
+                (SpanKind::Distance, at(10), at(30)),
+                (SpanKind::Queueing, at(30), at(50))
+            ]
         );
 
-        let unfinished = timeline(None, &[message(10, 5), start(16, SpanKind::Queueing)]);
-        assert_eq!(spans(&unfinished), vec![(SpanKind::Distance, 10, 16)]);
-        assert_eq!(unfinished.ended_ns, None);
+        let unfinished = timeline(
+            None,
+            &[
+                message(at(10), Duration::from_millis(5)),
+                start(at(16), SpanKind::Queueing),
+            ],
+        );
+        assert_eq!(spans(&unfinished), vec![(SpanKind::Distance, at(10), at(16))]);
+        assert_eq!(unfinished.ended, None);
     }
 
     #[test]
     fn time_beyond_propagation_delay_counts_as_lost() {
-        let delayed = timeline(Some(230), &[message(10, 18)]);
+        let delayed = timeline(Some(at(230)), &[message(at(10), Duration::from_millis(18))]);
         assert_eq!(
             spans(&delayed),
-            [(SpanKind::Lost, 10, 210), (SpanKind::Distance, 210, 230)]
+            [
+                (SpanKind::Lost, at(10), at(210)),
+                (SpanKind::Distance, at(210), at(230))
+            ]
         );
     }
 
     #[test]
     fn abandoned_call_drops_scheduled_spans() {
         start_tracing();
-        let client = TRACER.with_borrow_mut(|tracer| tracer.open_request(0));
+        let client = TRACER.with_borrow_mut(|tracer| tracer.open_request(at(0)));
         let server = TRACER.with_borrow_mut(|tracer| tracer.open_call(client.request, Some(client.call)));
 
-        server.begin_span(0, SpanKind::Queueing, "queue");
-        server.begin_span(90, SpanKind::Processing, "work");
-        client.begin_span(30, SpanKind::Idle, "gives up");
+        server.begin_span(at(0), SpanKind::Queueing, "queue");
+        server.begin_span(at(90), SpanKind::Processing, "work");
+        client.begin_span(at(30), SpanKind::Idle, "gives up");
         TRACER.with_borrow_mut(|tracer| tracer.close_call(server.call));
-        server.begin_span(35, SpanKind::Processing, "too late");
-        TRACER.with_borrow_mut(|tracer| tracer.requests[client.request].ended_ns = Some(40));
+        server.begin_span(at(35), SpanKind::Processing, "too late");
+        TRACER.with_borrow_mut(|tracer| tracer.requests[client.request].ended = Some(at(40)));
 
-        let timelines = finish_tracing(0);
+        let timelines = finish_tracing(Duration::ZERO);
         assert_eq!(
             spans(&timelines[0]),
-            [(SpanKind::Queueing, 0, 30), (SpanKind::Idle, 30, 40)]
+            [(SpanKind::Queueing, at(0), at(30)), (SpanKind::Idle, at(30), at(40))]
         );
     }
 }

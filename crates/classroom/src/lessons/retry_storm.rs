@@ -16,11 +16,12 @@ use super::model_trait::{
 use super::predictions::Tolerance::Absolute;
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, TraceContext};
-use super::simulation_helpers::{Period, paced_arrivals, secs_to_ns, sleep_until, workload_rng};
+use super::simulation_helpers::{Period, paced_arrivals, sleep_until, span_from_secs, time_from_secs, workload_rng};
 use hyper::StatusCode;
 use schism::host::Host;
 use schism::rng;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::pin::Pin;
@@ -42,11 +43,11 @@ const BEFORE: &str = "served in time before the stall";
 const BACKLOG: &str = "backlog when the stall ends";
 const AFTER: &str = "served in time long after the stall";
 
-/// The lifetime of a deposit in the retry budget, in seconds.
-const BUDGET_WINDOW_S: u64 = 10;
-/// The minimum and maximum backoff, in seconds, before jitter is applied.
-const MIN_BACKOFF_S: f64 = 0.2;
-const MAX_BACKOFF_S: f64 = 2.0;
+/// The lifetime of a deposit in the retry budget.
+const BUDGET_WINDOW: Duration = Duration::from_secs(10);
+/// The minimum and maximum backoff, before jitter is applied.
+const MIN_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
 /// The length of the measurement window after the stall, in seconds.
 const WINDOW_S: f64 = 6.0;
@@ -92,7 +93,7 @@ impl RetryStorm {
 
     /// Returns the maximum duration of a request, including all attempts and backoff.
     fn max_request_s(&self) -> f64 {
-        self.timeout_s * (1.0 + f64::from(self.retries)) + MAX_BACKOFF_S * f64::from(self.retries)
+        self.timeout_s * (1.0 + f64::from(self.retries)) + MAX_BACKOFF.as_secs_f64() * f64::from(self.retries)
     }
 
     /// Returns the measurement window after the stall.
@@ -165,7 +166,7 @@ impl RetryStorm {
 type Sim = components::LessonSim<RetryStorm, Vec<QueueSample>>;
 
 struct QueueSample {
-    at_ns: u64,
+    at: ScenarioTime,
     length: usize,
 }
 
@@ -212,7 +213,7 @@ impl LessonModel for RetryStorm {
 /// An attempt in the server's queue.
 struct QueuedAttempt {
     /// The time at which the client times out.
-    deadline_ns: u64,
+    deadline: ScenarioTime,
     /// The trace context of the request.
     context: Option<TraceContext>,
     done: oneshot::Sender<()>,
@@ -285,7 +286,7 @@ impl Sim {
         host.spawn(self.clone().work(host.clone(), jobs));
 
         serve(host, async move |host, path| {
-            let [number, attempt, deadline_ns] = parse_numbers(&path);
+            let [number, attempt, deadline_nanos] = parse_numbers(&path);
             let failure_ppm = (self.params.failing_share * 1e6) as u32;
             let fails = rng::bernoulli(rng::hash(self.seed, &[number, attempt]), failure_ppm);
             if fails {
@@ -297,7 +298,7 @@ impl Sim {
             request_tracing::begin_span(host, SpanKind::Queueing, "waits in the server's queue");
             // The receiver lives as long as the process.
             let _ = queue.send(QueuedAttempt {
-                deadline_ns,
+                deadline: ScenarioTime::from_nanos(deadline_nanos),
                 context: request_tracing::current_context(),
                 done,
             });
@@ -313,7 +314,7 @@ impl Sim {
     fn record_queue_change(&self, host: &Host, change: isize) {
         let length = self.log().last().map_or(0, |sample| sample.length);
         self.log().push(QueueSample {
-            at_ns: host.now_ns(),
+            at: host.scenario_time(),
             length: length.saturating_add_signed(change),
         });
     }
@@ -321,31 +322,31 @@ impl Sim {
     /// Serves queued attempts one at a time.
     async fn work(self: Rc<Self>, host: Host, mut jobs: mpsc::UnboundedReceiver<QueuedAttempt>) {
         let params = &self.params;
-        let service_ns = secs_to_ns(1.0 / params.served_per_s);
-        let stall_ns = secs_to_ns(params.stall_at_s)..secs_to_ns(params.stall_at_s + params.stall_s);
+        let service_time = span_from_secs(1.0 / params.served_per_s);
+        let stall = time_from_secs(params.stall_at_s)..time_from_secs(params.stall_at_s + params.stall_s);
         // The one-way delay, plus one tick at each end.
-        let return_delay_ns = (params.latency_ms + 2 * params.tick_ms) * 1_000_000;
+        let return_delay = Duration::from_millis(params.latency_ms + 2 * params.tick_ms);
 
         // Schedule work at exact times, so that timer rounding does not change the rate.
-        let mut free_ns = 0;
+        let mut free_at = ScenarioTime::ZERO;
         while let Some(job) = jobs.recv().await {
-            if stall_ns.contains(&host.now_ns().max(free_ns)) {
-                sleep_until(&host, stall_ns.end).await;
+            if stall.contains(&host.scenario_time().max(free_at)) {
+                sleep_until(&host, stall.end).await;
             }
 
             // Dropping only expired attempts is not enough: a FIFO queue would then serve attempts that are about to
             // expire, and their responses would arrive just after the deadline.
-            if self.variant == DEADLINE && job.deadline_ns < host.now_ns() + service_ns + return_delay_ns {
+            if self.variant == DEADLINE && job.deadline < host.scenario_time() + service_time + return_delay {
                 self.record_queue_change(&host, -1);
                 continue;
             }
 
-            let start_ns = host.now_ns().max(free_ns);
-            free_ns = start_ns + service_ns;
+            let start = host.scenario_time().max(free_at);
+            free_at = start + service_time;
             if let Some(context) = job.context {
-                context.begin_span(start_ns, SpanKind::Processing, "server processing");
+                context.begin_span(start, SpanKind::Processing, "server processing");
             }
-            sleep_until(&host, free_ns).await;
+            sleep_until(&host, free_at).await;
 
             self.record_queue_change(&host, -1);
             // The client may have timed out, in which case the work was wasted.
@@ -355,11 +356,7 @@ impl Sim {
 
     async fn clients(self: Rc<Self>, host: Host) {
         // Create the budget here, so that its windows start on the simulated clock.
-        let budget = Rc::new(TpsBudget::new(
-            Duration::from_secs(BUDGET_WINDOW_S),
-            0,
-            self.params.budget_share as f32,
-        ));
+        let budget = Rc::new(TpsBudget::new(BUDGET_WINDOW, 0, self.params.budget_share as f32));
 
         self.offer(host, async move |sim, host, number| {
             let attempts = service_fn(|attempt| sim.attempt(host, number, attempt));
@@ -377,9 +374,7 @@ impl Sim {
             number: number as u64,
             counter: 0,
         };
-        let min = Duration::from_secs_f64(MIN_BACKOFF_S);
-        let max = Duration::from_secs_f64(MAX_BACKOFF_S);
-        let mut maker = ExponentialBackoffMaker::new(min, max, 1.0, jitter)
+        let mut maker = ExponentialBackoffMaker::new(MIN_BACKOFF, MAX_BACKOFF, 1.0, jitter)
             .expect("the minimum backoff does not exceed the maximum");
 
         RetryPolicy {
@@ -391,9 +386,10 @@ impl Sim {
 
     /// Makes one attempt on a new connection.
     async fn attempt(&self, host: &Host, number: usize, attempt: u32) -> Result<(), AttemptFailed> {
-        let deadline_ns = host.now_ns() + Duration::from_secs_f64(self.params.timeout_s).as_nanos() as u64;
-        let path = format!("/{number}/{attempt}/{deadline_ns}");
-        get_ok(host, "server", &path, self.params.timeout_s)
+        let timeout = Duration::from_secs_f64(self.params.timeout_s);
+        let deadline = host.scenario_time() + timeout;
+        let path = format!("/{number}/{attempt}/{}", deadline.as_nanos());
+        get_ok(host, "server", &path, timeout)
             .await
             .map(drop)
             .ok_or(AttemptFailed)
@@ -403,7 +399,7 @@ impl Sim {
     fn queue_at(&self, t_s: f64) -> usize {
         self.log()
             .iter()
-            .rfind(|sample| sample.at_ns < secs_to_ns(t_s))
+            .rfind(|sample| sample.at < time_from_secs(t_s))
             .map_or(0, |sample| sample.length)
     }
 

@@ -1,4 +1,6 @@
 //! Builds and runs a lesson's simulation from named hosts, and provides helpers for time, faults and workloads.
+//!
+//! These simulations have no warm-up, so their hosts both schedule and measure in [`ScenarioTime`].
 
 use super::model_trait::{RequestArrival, VariantResults};
 use super::request_tracing;
@@ -9,6 +11,7 @@ use schism::rng::{self, RngStream};
 use schism::run::RunError;
 use schism::trace::HostId;
 use schism::trace::digest;
+use schism::trace::time::{DurationExt, ScenarioTime};
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::fault::active_faults::{SiteHosts, Topology};
 use schism_core::fault::schedule::{Fault, FaultKind, FaultSchedule, MessageChaos, Target};
@@ -24,12 +27,19 @@ struct NamedHost {
     start: ProcessFactory,
 }
 
+/// The time scale of a simulation.
+#[derive(Clone, Copy)]
+pub(crate) struct Timing {
+    pub tick: Duration,
+    pub duration: Duration,
+    /// The one-way delay between any two hosts.
+    pub latency: Duration,
+}
+
 /// A builder for a simulation of named hosts.
 pub(crate) struct SimulationBuilder {
     seed: u64,
-    tick_ms: u64,
-    duration_ms: u64,
-    latency_ms: u64,
+    timing: Timing,
     faults: Vec<Fault>,
     hosts: Vec<NamedHost>,
 }
@@ -42,14 +52,11 @@ pub(crate) fn host_id(host: &Host, name: &str) -> HostId {
 }
 
 impl SimulationBuilder {
-    /// Creates a simulation without hosts, with a one-way delay of `latency_ms` between any two hosts.
-    pub(crate) fn new(seed: u64, tick_ms: u64, duration_s: f64, latency_ms: u64) -> SimulationBuilder {
-        let duration_ms = (duration_s * 1000.0).round() as u64;
+    /// Creates a simulation without hosts.
+    pub(crate) fn new(seed: u64, timing: Timing) -> SimulationBuilder {
         SimulationBuilder {
             seed,
-            tick_ms,
-            duration_ms,
-            latency_ms,
+            timing,
             faults: Vec::new(),
             hosts: Vec::new(),
         }
@@ -99,14 +106,18 @@ impl SimulationBuilder {
     /// # Errors
     /// Returns an error if [`simulate`] fails.
     pub(crate) fn run(self) -> Result<VariantResults, RunError> {
-        let tick_ms = self.tick_ms;
+        let Timing {
+            tick,
+            duration,
+            latency,
+        } = self.timing;
         let topology = self.topology();
         let config = sim::SimulationSpec {
             simulator: sim::SimulatorKind::Fast,
             seed: self.seed,
-            tick_ms,
-            duration_ms: self.duration_ms,
-            latency_ns: sim::SimulationSpec::latency_matrix(&topology, |_, _| self.latency_ms * 1_000_000),
+            tick,
+            duration,
+            latency: sim::SimulationSpec::latency_matrix(&topology, |_, _| latency),
             baseline: MessageChaos::default(),
             crash_model: Default::default(),
             schedule: FaultSchedule { faults: self.faults },
@@ -126,19 +137,34 @@ impl SimulationBuilder {
             measured: Vec::new(),
             evidence: Vec::new(),
             trace_digest: digest::compute(&output.trace.events),
-            simulated_s: output.ended_ns as f64 / 1e9,
+            simulated_s: output.ended.as_secs_f64(),
             // The sender and the receiver each round to a tick.
-            timelines: request_tracing::finish_tracing(2 * tick_ms * 1_000_000),
+            timelines: request_tracing::finish_tracing(2 * tick),
         })
     }
 }
 
-/// Converts seconds to nanoseconds.
-pub(crate) fn secs_to_ns(s: f64) -> u64 {
-    (s * 1e9) as u64
+/// Returns the span for a lesson's parameter in seconds. Unlike [`Duration::from_secs_f64`], it rounds down.
+pub(crate) fn span_from_secs(secs: f64) -> Duration {
+    Duration::from_nanos((secs * 1e9) as u64)
 }
 
-/// A half-open period of simulated time.
+/// Returns the span for a lesson's parameter in milliseconds, rounded down.
+pub(crate) fn span_from_millis(millis: f64) -> Duration {
+    Duration::from_nanos((millis * 1e6) as u64)
+}
+
+/// Returns the instant for a lesson's parameter in seconds, rounded down.
+pub(crate) fn time_from_secs(secs: f64) -> ScenarioTime {
+    ScenarioTime::ZERO + span_from_secs(secs)
+}
+
+/// Like [`time_from_secs`], but in whole microseconds, which is the resolution of a workload.
+pub(crate) fn arrival_from_secs(secs: f64) -> ScenarioTime {
+    ScenarioTime::from_micros((secs * 1e6) as u64)
+}
+
+/// A half-open period of simulated time, in the seconds that predictions and tables compute with.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Period {
     pub from_s: f64,
@@ -162,21 +188,24 @@ impl Period {
         self.until_s - self.from_s
     }
 
-    pub(crate) fn contains_ns(self, at_ns: u64) -> bool {
-        (secs_to_ns(self.from_s)..secs_to_ns(self.until_s)).contains(&at_ns)
+    pub(crate) fn contains(self, at: ScenarioTime) -> bool {
+        (time_from_secs(self.from_s)..time_from_secs(self.until_s)).contains(&at)
     }
 }
 
 /// Counts the timestamps that fall within a period.
-pub(crate) fn count_in(instants_ns: &[u64], period: Period) -> usize {
-    instants_ns.iter().filter(|at_ns| period.contains_ns(**at_ns)).count()
+pub(crate) fn count_in(instants: &[ScenarioTime], period: Period) -> usize {
+    instants.iter().filter(|at| period.contains(**at)).count()
 }
 
-/// Returns the future's output, or `None` if it takes longer than `timeout_s`.
-pub(crate) async fn with_timeout<F: Future>(timeout_s: f64, future: F) -> Option<F::Output> {
-    tokio::time::timeout(Duration::from_secs_f64(timeout_s), future)
-        .await
-        .ok()
+/// Returns the future's output, or `None` if it takes longer than `timeout`.
+pub(crate) async fn with_timeout<F: Future>(timeout: Duration, future: F) -> Option<F::Output> {
+    tokio::time::timeout(timeout, future).await.ok()
+}
+
+/// Draws a uniformly random delay below `limit` from the host's random stream.
+pub(crate) fn random_delay(host: &Host, limit: Duration) -> Duration {
+    Duration::from_nanos(host.random_below(limit.whole_nanos()))
 }
 
 /// Returns a fault that drops each message from one host to another independently, at `loss_ppm` parts per million.
@@ -211,10 +240,10 @@ pub(crate) fn blackhole(host: impl Into<String>) -> FaultKind {
 }
 
 /// Sleeps until the given simulated time.
-pub(crate) async fn sleep_until(host: &Host, t_ns: u64) {
-    let now_ns = host.now_ns();
-    if t_ns > now_ns {
-        host.sleep(Duration::from_nanos(t_ns - now_ns)).await;
+pub(crate) async fn sleep_until(host: &Host, time: ScenarioTime) {
+    let now = host.scenario_time();
+    if time > now {
+        host.sleep(time - now).await;
     }
 }
 
@@ -227,8 +256,8 @@ pub(crate) fn paced_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64, k
     let mut arrivals = Vec::with_capacity(count as usize);
     for number in 0..count {
         let offset: f64 = stream.random_range(0.0..1.0);
-        let at_us = ((number as f64 + offset) * interval_us) as u64;
-        arrivals.push(RequestArrival { at_us, kind });
+        let at = ScenarioTime::from_micros(((number as f64 + offset) * interval_us) as u64);
+        arrivals.push(RequestArrival { at, kind });
     }
     arrivals
 }
@@ -250,9 +279,9 @@ pub(crate) fn paced_arrivals_with_surge(
     let stream = &mut workload_rng(seed);
     let mut load = paced_arrivals(stream, normal.per_s, normal.duration_s, 0);
 
-    let surge_at_us = (normal.duration_s * 1e6) as u64;
+    let surge_start = arrival_from_secs(normal.duration_s);
     for mut arrival in paced_arrivals(stream, surge.per_s, surge.duration_s, 0) {
-        arrival.at_us += surge_at_us;
+        arrival.at += surge_start.since_start();
         load.push(arrival);
     }
 
@@ -273,7 +302,7 @@ pub(crate) fn poisson_arrivals(stream: &mut RngStream, per_s: f64, until_s: f64,
         }
 
         arrivals.push(RequestArrival {
-            at_us: (at_s * 1e6) as u64,
+            at: arrival_from_secs(at_s),
             kind,
         });
     }

@@ -3,6 +3,7 @@
 use super::evidence_tables::EvidenceTable;
 use crate::tcp::events::{SocketId, TcpEvent, TcpLogEntry};
 use crate::tcp::segment::Segment;
+use schism::trace::time::TrueTime;
 use std::collections::BTreeMap;
 
 /// The TCP logs, by host name.
@@ -47,7 +48,7 @@ fn find_peer<'l>(logs: &'l TcpLogs, opener: &ConnectionEnd<'_>) -> Option<Connec
 /// The position of a row in a timeline.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct RowKey {
-    at_ns: u64,
+    at: TrueTime,
     /// The index of the end. The opener comes first.
     end: usize,
 }
@@ -82,7 +83,7 @@ pub(crate) fn connection_timeline(title: &str, logs: &TcpLogs, opener: Connectio
     for (index, end) in ends.iter().enumerate() {
         for entry in end.entries(logs) {
             let key = RowKey {
-                at_ns: entry.at_ns,
+                at: entry.at,
                 end: index,
             };
             rows.entry(key).or_default().add(entry.event);
@@ -90,11 +91,11 @@ pub(crate) fn connection_timeline(title: &str, logs: &TcpLogs, opener: Connectio
     }
 
     let mut table = EvidenceTable::new(title, &["ms", "host", "receives", "sends", "new state"]);
-    let first_ns = rows.keys().next().map_or(0, |key| key.at_ns);
+    let start = rows.keys().next().map_or(TrueTime::ZERO, |key| key.at);
     for (key, row) in rows {
-        let elapsed_ms = (key.at_ns - first_ns) / 1_000_000;
+        let elapsed = key.at - start;
         table.push_row([
-            elapsed_ms.to_string(),
+            elapsed.as_millis().to_string(),
             ends[key.end].host.to_string(),
             row.received.join(", "),
             row.sent.join(", "),

@@ -8,19 +8,23 @@
 //! With datagrams, each lost packet costs exactly one frame, and no frame is late.
 
 use super::components;
-use super::evidence_tables::{EvidenceTable, mean, percent, percentile_ms};
+use super::evidence_tables::{EvidenceTable, mean_ms, percent, percentile_ms};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
-use super::simulation_helpers::{host_id, packet_loss, sleep_until, workload_rng};
+use super::simulation_helpers::{
+    host_id, packet_loss, sleep_until, span_from_millis, span_from_secs, time_from_secs, workload_rng,
+};
 use crate::tcp::{ACK_DELAY, DUPLICATE_ACKS, RTO, TcpHandle, TcpSettings, TcpStream};
 use rand::RngExt;
 use schism::host::Host;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism_core::fault::schedule::Fault;
 use schism_core::metrics::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
+use std::time::Duration;
 
 const TCP: &str = "tcp";
 const TCP_BUFFERED: &str = "tcp-waiting";
@@ -67,43 +71,44 @@ impl TcpOrUdp {
     /// in the playout buffer.
     fn timeline(&self, frame: &Frame) -> RequestTimeline {
         let mut spans = Vec::new();
-        let mut at_ns = frame.captured_ns;
-        let mut push_span = |until_ns: u64, kind, label: &str| {
-            if until_ns > at_ns {
+        let mut at = frame.captured;
+        let mut push_span = |until: ScenarioTime, kind, label: &str| {
+            if until > at {
                 spans.push(RequestSpan {
                     kind,
                     label: label.into(),
-                    from_ns: at_ns,
-                    until_ns,
+                    from: at,
+                    until,
                 });
-                at_ns = until_ns;
+                at = until;
             }
         };
 
-        let one_way_ns = self.latency_ms * 1_000_000;
-        match frame.received_ns {
-            Some(arrived_ns) => {
+        let one_way = Duration::from_millis(self.latency_ms);
+        let tick = Duration::from_millis(self.tick_ms);
+        match frame.received {
+            Some(arrived) => {
                 // Sending and receiving are each rounded to a simulator tick.
-                let latest_without_loss_ns = frame.captured_ns + one_way_ns + 2 * self.tick_ms * 1_000_000;
-                if arrived_ns > latest_without_loss_ns {
+                let latest_without_loss = frame.captured + one_way + 2 * tick;
+                if arrived > latest_without_loss {
                     let label = "blocked until this packet or an earlier one was retransmitted";
-                    push_span(arrived_ns - one_way_ns, SpanKind::Lost, label);
+                    push_span(arrived - one_way, SpanKind::Lost, label);
                 }
-                push_span(arrived_ns, SpanKind::Distance, "to the viewer");
+                push_span(arrived, SpanKind::Distance, "to the viewer");
             }
-            None => push_span(frame.captured_ns + one_way_ns, SpanKind::Lost, "lost in transit"),
+            None => push_span(frame.captured + one_way, SpanKind::Lost, "lost in transit"),
         }
-        if let Some(shown_ns) = frame.shown_ns {
-            push_span(shown_ns, SpanKind::Idle, "waits in the playout buffer");
+        if let Some(shown) = frame.shown {
+            push_span(shown, SpanKind::Idle, "waits in the playout buffer");
         }
 
-        let ended_ns = frame.shown_ns.or(frame.received_ns);
-        RequestTimeline::new(frame.captured_ns, ended_ns, frame.shown_ns.is_some(), spans)
+        let ended = frame.shown.or(frame.received);
+        RequestTimeline::new(frame.captured, ended, frame.shown.is_some(), spans)
     }
 
     fn timelines(&self, log: &RunLog) -> Vec<RequestTimeline> {
         let mut timelines: Vec<_> = log.captured_frames().map(|frame| self.timeline(frame)).collect();
-        timelines.sort_by_key(|timeline| timeline.at_ns);
+        timelines.sort_by_key(|timeline| timeline.at);
         timelines
     }
 
@@ -215,9 +220,9 @@ type Sim = components::LessonSim<TcpOrUdp, RunLog>;
 /// The times at which a frame was captured, received and shown.
 #[derive(Debug, Clone, Copy, Default)]
 struct Frame {
-    captured_ns: u64,
-    received_ns: Option<u64>,
-    shown_ns: Option<u64>,
+    captured: ScenarioTime,
+    received: Option<ScenarioTime>,
+    shown: Option<ScenarioTime>,
 }
 
 #[derive(Default)]
@@ -229,7 +234,10 @@ struct RunLog {
 
 impl RunLog {
     fn captured_frames(&self) -> impl Iterator<Item = &Frame> {
-        self.frames.iter().flatten().filter(|frame| frame.captured_ns > 0)
+        self.frames
+            .iter()
+            .flatten()
+            .filter(|frame| frame.captured > ScenarioTime::ZERO)
     }
 }
 
@@ -285,11 +293,11 @@ impl LessonModel for TcpOrUdp {
         let mut load = Vec::new();
         for kind in 0..self.streams {
             let at_ms = 1000.0 * START_S + stream.random_range(0.0..self.interval_ms);
-            let at_us = (1000.0 * at_ms) as u64;
-            load.push(RequestArrival { at_us, kind });
+            let at = ScenarioTime::from_micros((1000.0 * at_ms) as u64);
+            load.push(RequestArrival { at, kind });
         }
 
-        load.sort_by_key(|arrival| arrival.at_us);
+        load.sort_by_key(|arrival| arrival.at);
         load
     }
 
@@ -331,27 +339,27 @@ impl Sim {
 
     fn record_arrival(&self, host: &Host, stream: u32, number: usize) {
         if let Some(frame) = self.log().frames[stream as usize].get_mut(number) {
-            frame.received_ns.get_or_insert(host.now_ns());
+            frame.received.get_or_insert(host.scenario_time());
         }
     }
 
     /// Returns the time at which a frame is captured. The frame is sent immediately, unless earlier frames are still
     /// waiting to be sent.
-    fn capture_time_ns(&self, stream: RequestArrival, number: u32) -> u64 {
-        stream.at_us * 1000 + (f64::from(number) * self.params.interval_ms * 1e6) as u64
+    fn capture_time(&self, stream: RequestArrival, number: u32) -> ScenarioTime {
+        stream.at + span_from_millis(f64::from(number) * self.params.interval_ms)
     }
 
     /// Shows each frame of a stream when it is due, if it has arrived.
     async fn show(self: Rc<Self>, host: Host, stream: RequestArrival) {
-        let due_ns = (self.params.playout_delay_ms(self.variant) * 1e6) as u64;
+        let playout_delay = span_from_millis(self.params.playout_delay_ms(self.variant));
         for number in 0..self.params.frames() {
-            let captured_ns = self.capture_time_ns(stream, number);
-            sleep_until(&host, captured_ns + due_ns).await;
+            let captured = self.capture_time(stream, number);
+            sleep_until(&host, captured + playout_delay).await;
 
             let frame = &mut self.log().frames[stream.kind as usize][number as usize];
-            frame.captured_ns = captured_ns;
-            if frame.received_ns.is_some() {
-                frame.shown_ns = Some(host.now_ns());
+            frame.captured = captured;
+            if frame.received.is_some() {
+                frame.shown = Some(host.scenario_time());
             }
         }
     }
@@ -431,7 +439,7 @@ impl Sim {
     async fn send(self: Rc<Self>, host: Host, stream: RequestArrival, connection: Option<Rc<TcpStream>>) {
         let socket = host.bind_datagram_socket(None).expect("an ephemeral port is free");
         for number in 0..self.params.frames() {
-            sleep_until(&host, self.capture_time_ns(stream, number)).await;
+            sleep_until(&host, self.capture_time(stream, number)).await;
             let bytes = self.frame(number);
             match &connection {
                 Some(connection) => connection.write(&bytes).await.expect("the connection stays open"),
@@ -461,18 +469,18 @@ impl Sim {
     fn measure(&self) -> Vec<Measurement> {
         let log = self.log();
         let frames: Vec<&Frame> = log.captured_frames().collect();
-        let shown: Vec<u64> = frames
+        let shown: Vec<Duration> = frames
             .iter()
-            .filter_map(|frame| Some(frame.shown_ns? - frame.captured_ns))
+            .filter_map(|frame| Some(frame.shown? - frame.captured))
             .collect();
-        let lost = frames.iter().filter(|frame| frame.received_ns.is_none()).count();
+        let lost = frames.iter().filter(|frame| frame.received.is_none()).count();
         let missing = frames.len() - shown.len();
 
         vec![
             Measurement::new(MISSING, percent(missing, frames.len())),
             Measurement::new(LATE, percent(missing - lost, frames.len())),
             Measurement::new(LOST, percent(lost, frames.len())),
-            Measurement::new(PLAYOUT_DELAY, mean(shown) / 1e6),
+            Measurement::new(PLAYOUT_DELAY, mean_ms(shown)),
             Measurement::new(BYTES, log.bytes as f64 / (frames.len() * FRAME_BYTES) as f64),
         ]
     }
@@ -484,24 +492,24 @@ impl Sim {
         let header = ["second", "frames sent", "shown", "late", "lost", "median ms", "p99 ms"];
         let mut table = EvidenceTable::new("player statistics and frame delays", &header);
 
-        let length_ns = (params.stream_s * 1e9) as u64 / u64::from(EVIDENCE_TABLE_ROWS);
-        for period in 0..u64::from(EVIDENCE_TABLE_ROWS) {
-            let from_ns = (START_S * 1e9) as u64 + period * length_ns;
-            let is_in_period = |frame: &&Frame| (from_ns..from_ns + length_ns).contains(&frame.captured_ns);
+        let length = span_from_secs(params.stream_s) / EVIDENCE_TABLE_ROWS;
+        for period in 0..EVIDENCE_TABLE_ROWS {
+            let from = time_from_secs(START_S) + period * length;
+            let is_in_period = |frame: &&Frame| (from..from + length).contains(&frame.captured);
             let frames: Vec<&Frame> = log.frames.iter().flatten().filter(is_in_period).collect();
 
-            let delays: Vec<u64> = frames
+            let delays: Vec<Duration> = frames
                 .iter()
-                .filter_map(|frame| Some(frame.received_ns? - frame.captured_ns))
+                .filter_map(|frame| Some(frame.received? - frame.captured))
                 .collect();
             let sent = frames.len();
             let received = delays.len();
-            let shown = frames.iter().filter(|frame| frame.shown_ns.is_some()).count();
+            let shown = frames.iter().filter(|frame| frame.shown.is_some()).count();
             let median = percentile_ms(delays.iter().copied(), 0.5);
             let p99 = percentile_ms(delays, 0.99);
 
             table.push_cells(&[
-                &(from_ns / 1_000_000_000),
+                &from.since_start().as_secs(),
                 &sent,
                 &shown,
                 &(received - shown),

@@ -7,12 +7,15 @@
 //! only through keep-alive probes.
 
 use super::components;
-use super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan};
+use super::evidence_tables::{EvidenceTable, secs_or_nan};
 use super::model_trait::{DerivedValue, LessonModel, ParameterBound, RequestArrival, VariantResults, VariantSetup};
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard};
-use super::simulation_helpers::{blackhole, host_id, sleep_until, timed_fault, with_timeout, workload_rng};
+use super::simulation_helpers::{
+    arrival_from_secs, blackhole, host_id, sleep_until, span_from_secs, time_from_secs, timed_fault, with_timeout,
+    workload_rng,
+};
 use super::tcp_log_tables::{ConnectionEnd, TcpLogs, connection_timeline};
 use crate::tcp::events::{TcpError, TcpEvent, TcpLogEntry};
 use crate::tcp::{KeepAlive, RTO, State, TcpHandle, TcpSettings, TcpStream};
@@ -20,6 +23,7 @@ use rand::RngExt;
 use schism::fault::kinds::PowerLoss;
 use schism::host::Host;
 use schism::run::RunError;
+use schism::trace::time::{DurationExt, ScenarioTime};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
@@ -205,8 +209,8 @@ impl TcpStates {
         2.0 * self.latency_ms as f64 / 1000.0
     }
 
-    fn round_trip_ns(&self) -> u64 {
-        2 * self.latency_ms * 1_000_000
+    fn round_trip(&self) -> Duration {
+        2 * Duration::from_millis(self.latency_ms)
     }
 
     fn long_partition_s(&self) -> f64 {
@@ -401,14 +405,14 @@ type Sim = components::LessonSim<TcpStates, RunLog>;
 /// The result of a connection, as the application sees it.
 #[derive(Debug, Clone, PartialEq)]
 struct ConnectionResult {
-    started_ns: u64,
-    ended_ns: u64,
+    started: ScenarioTime,
+    ended: ScenarioTime,
     outcome: Outcome,
 }
 
 impl ConnectionResult {
     fn duration_s(&self) -> f64 {
-        (self.ended_ns - self.started_ns) as f64 / 1e9
+        (self.ended - self.started).decimal_secs()
     }
 }
 
@@ -431,7 +435,9 @@ impl RunLog {
 
     /// Returns the time at which a case ended, or NaN if it did not.
     fn ended_s(&self, case: ConnectionCase) -> f64 {
-        ns_to_secs_or_nan(self.results.get(&case).map(|result| result.ended_ns))
+        self.results
+            .get(&case)
+            .map_or(f64::NAN, |result| result.ended.as_secs_f64())
     }
 
     /// Returns 100 if the connection of a case was still open at the end, and otherwise 0.
@@ -457,14 +463,14 @@ impl RunLog {
             .count()
     }
 
-    fn time_wait_ns(&self, case: ConnectionCase) -> Option<u64> {
+    fn time_wait(&self, case: ConnectionCase) -> Option<Duration> {
         let change_to = |state| {
             self.client_entries(case)
                 .find(|entry| entry.event == TcpEvent::StateChanged(state))
         };
         let entered = change_to(State::TimeWait)?;
         let left = change_to(State::Closed)?;
-        Some(left.at_ns - entered.at_ns)
+        Some(left.at - entered.at)
     }
 
     fn results_table(&self) -> EvidenceTable {
@@ -528,11 +534,11 @@ impl LessonModel for TcpStates {
         let mut load = Vec::new();
         for (kind, &case) in (0..).zip(ConnectionCase::VARIANTS) {
             let at_s = self.start_s(case) + stream.random_range(0.005..MAX_SEND_DELAY_S);
-            let at_us = (at_s * 1e6) as u64;
-            load.push(RequestArrival { at_us, kind });
+            let at = arrival_from_secs(at_s);
+            load.push(RequestArrival { at, kind });
         }
 
-        load.sort_by_key(|arrival| (arrival.at_us, arrival.kind));
+        load.sort_by_key(|arrival| (arrival.at, arrival.kind));
         load
     }
 
@@ -589,9 +595,9 @@ impl Sim {
         let task_host = host.clone();
         let sim = self.clone();
         let task_tcp = tcp.clone();
-        let end_ns = ((self.params.duration_s() - 0.5) * 1e9) as u64;
+        let end = time_from_secs(self.params.duration_s() - 0.5);
         host.spawn(async move {
-            sleep_until(&task_host, end_ns).await;
+            sleep_until(&task_host, end).await;
             let entries = task_tcp.with_stack(|stack, _| stack.log().to_vec());
             sim.log().stacks.insert(task_host.name().to_string(), entries);
         });
@@ -623,7 +629,7 @@ impl Sim {
             .expect("an ephemeral port is free");
         self.log().ids.insert(case, stream.id());
 
-        let mut started_ns = host.now_ns();
+        let mut started = host.scenario_time();
         let mut outcome = self.handshake(host, &stream, case.server()).await;
 
         // The case of the lost SYN measures only the handshake.
@@ -631,19 +637,19 @@ impl Sim {
             // These cases connect before their partition, and send once it has begun.
             if matches!(case, ConnectionCase::UnansweredRequest | ConnectionCase::ShortPartition) {
                 request_tracing::begin_span(host, SpanKind::Idle, "established: the application is idle");
-                sleep_until(host, started_ns + (OPEN_AHEAD_S * 1e9) as u64).await;
+                sleep_until(host, started + span_from_secs(OPEN_AHEAD_S)).await;
             }
 
             // If there is a request, measure from the time that it is sent.
-            started_ns = host.now_ns();
+            started = host.scenario_time();
             outcome = self.use_connection(host, &stream, case).await;
         }
 
         request_tracing::annotate(host, SpanKind::Processing, &format!("the application sees: {outcome}"));
         let served = outcome == Outcome::Connected || outcome.is_response();
         let result = ConnectionResult {
-            started_ns,
-            ended_ns: host.now_ns(),
+            started,
+            ended: host.scenario_time(),
             outcome,
         };
         self.log().results.insert(case, result);
@@ -652,7 +658,7 @@ impl Sim {
 
     async fn handshake(&self, host: &Host, stream: &TcpStream, server: &str) -> Outcome {
         let label = format!("SYN sent: connecting to {server}");
-        let call = CallGuard::begin(host, None, &label, self.params.round_trip_ns());
+        let call = CallGuard::begin(host, None, &label, self.params.round_trip());
         let outcome = match self.wait(stream.established()).await {
             Ok(()) => Outcome::Connected,
             Err(failure) => failure,
@@ -679,9 +685,10 @@ impl Sim {
     /// Awaits `operation`, subject to the variant's deadline.
     async fn wait<T>(&self, operation: impl Future<Output = Result<T, TcpError>>) -> Result<T, Outcome> {
         let limit = if self.variant == DEADLINE {
-            self.params.timeout_s
+            Duration::from_secs_f64(self.params.timeout_s)
         } else {
-            f64::from(u32::MAX)
+            // Longer than any run.
+            Duration::from_secs(u32::MAX.into())
         };
         match with_timeout(limit, operation).await {
             Some(result) => result.map_err(Outcome::Failed),
@@ -702,7 +709,7 @@ impl Sim {
             host,
             None,
             "established: request and response",
-            self.params.round_trip_ns(),
+            self.params.round_trip(),
         );
         if let Err(failure) = stream.write(request).await {
             return Outcome::Failed(failure);
@@ -748,7 +755,7 @@ impl Sim {
             ),
             Measurement::new(HEALTHY_IDLE_KEPT, log.percent_open(ConnectionCase::IdleHealthy)),
             Measurement::new(SEGMENTS, log.segments(ConnectionCase::Exchange) as f64),
-            Measurement::new(TIME_WAIT, ns_to_secs_or_nan(log.time_wait_ns(ConnectionCase::Exchange))),
+            Measurement::new(TIME_WAIT, secs_or_nan(log.time_wait(ConnectionCase::Exchange))),
         ]
     }
 

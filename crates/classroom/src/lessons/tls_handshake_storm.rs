@@ -20,7 +20,9 @@ use super::model_trait::{
 use super::predictions::Tolerance::{Absolute, Relative};
 use super::predictions::{Measurement, Predictions};
 use super::request_tracing::{self, CallGuard};
-use super::simulation_helpers::{Period, paced_arrivals, secs_to_ns, sleep_until, with_timeout, workload_rng};
+use super::simulation_helpers::{
+    Period, paced_arrivals, sleep_until, span_from_secs, time_from_secs, with_timeout, workload_rng,
+};
 use super::tls::{self, HandshakeTraffic, TappedStream, TicketKey};
 use rand::seq::SliceRandom;
 use rustls::{ClientConfig, HandshakeKind, ServerConfig};
@@ -28,6 +30,7 @@ use schism::host::Host;
 use schism::host::stream::Stream;
 use schism::rng;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism_core::metrics::request_spans::SpanKind;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -216,9 +219,9 @@ struct Attempt {
     phase: Phase,
     /// The zero-based attempt number within the phase.
     number: u32,
-    started_ns: u64,
+    started: ScenarioTime,
     /// The time at which the handshake completed.
-    done_ns: Option<u64>,
+    done_at: Option<ScenarioTime>,
     traffic: HandshakeTraffic,
 }
 
@@ -230,7 +233,7 @@ impl Attempt {
 
 /// A handshake whose CPU work has finished.
 struct ProcessedHandshake {
-    at_ns: u64,
+    at: ScenarioTime,
     kind: HandshakeKind,
 }
 
@@ -288,7 +291,7 @@ impl LessonModel for TlsHandshakeStorm {
         clients.shuffle(&mut stream);
         for (arrival, client) in load.iter_mut().zip(clients) {
             *arrival = RequestArrival {
-                at_us: arrival.at_us + (START_S * 1e6) as u64,
+                at: arrival.at + span_from_secs(START_S),
                 kind: client,
             };
         }
@@ -343,10 +346,10 @@ impl Sim {
         queue: Rc<FifoQueue>,
     ) {
         let work = async |kind| {
-            let work_ns = secs_to_ns(self.params.cost_s(kind) / self.params.cores);
-            queue.work(&host, work_ns).await;
-            let at_ns = host.now_ns();
-            self.log().processed.push(ProcessedHandshake { at_ns, kind });
+            let cost = span_from_secs(self.params.cost_s(kind) / self.params.cores);
+            queue.work(&host, cost).await;
+            let at = host.scenario_time();
+            self.log().processed.push(ProcessedHandshake { at, kind });
         };
 
         // A client disconnect is not a server error.
@@ -357,9 +360,9 @@ impl Sim {
             return;
         }
 
-        let lost_ns = secs_to_ns(self.params.lost_at_s());
-        if host.now_ns() < lost_ns {
-            sleep_until(&host, lost_ns).await;
+        let lost_at = time_from_secs(self.params.lost_at_s());
+        if host.scenario_time() < lost_at {
+            sleep_until(&host, lost_at).await;
         } else {
             std::future::pending::<()>().await;
         }
@@ -415,8 +418,8 @@ impl Sim {
     /// Performs the TCP and TLS handshakes with the next terminator.
     async fn handshake(&self, host: &Host, client: &Client) -> io::Result<TlsStream<TappedStream<Stream>>> {
         let target = terminator_name(client.picker.next());
-        let round_trip_ns = 2 * self.params.latency_ms * 1_000_000;
-        let handshake = CallGuard::begin(host, None, &format!("TCP handshake with {target}"), round_trip_ns);
+        let round_trip = 2 * Duration::from_millis(self.params.latency_ms);
+        let handshake = CallGuard::begin(host, None, &format!("TCP handshake with {target}"), round_trip);
         let stream = TappedStream::new(host.connect(&target, PORT).await?);
         handshake.complete();
 
@@ -434,12 +437,13 @@ impl Sim {
                 client: client.id,
                 phase,
                 number,
-                started_ns: host.now_ns(),
-                done_ns: None,
+                started: host.scenario_time(),
+                done_at: None,
                 traffic: HandshakeTraffic::default(),
             };
 
-            let result = with_timeout(self.params.timeout_s, self.handshake(host, client)).await;
+            let timeout = Duration::from_secs_f64(self.params.timeout_s);
+            let result = with_timeout(timeout, self.handshake(host, client)).await;
             let Some(Ok(stream)) = result else {
                 request_tracing::begin_span(host, SpanKind::Idle, "timed out, retrying");
                 self.log().attempts.push(attempt);
@@ -448,7 +452,7 @@ impl Sim {
 
             request_tracing::begin_span(host, SpanKind::Idle, "connected");
             let (tapped, _) = stream.get_ref();
-            attempt.done_ns = Some(host.now_ns());
+            attempt.done_at = Some(host.scenario_time());
             attempt.traffic = tapped.traffic.clone();
             self.log().attempts.push(attempt);
             return stream;
@@ -462,21 +466,21 @@ impl Sim {
         let reconnects = || log.attempts.iter().filter(|attempt| attempt.phase == Phase::Reconnect);
 
         let first: Vec<&Attempt> = reconnects().filter(|attempt| attempt.number == 0).collect();
-        let in_time = first.iter().filter(|attempt| attempt.done_ns.is_some()).count();
+        let in_time = first.iter().filter(|attempt| attempt.done_at.is_some()).count();
         let resumed = first.iter().filter(|attempt| attempt.is_resumed()).count();
         // A first attempt that is still in flight at the end is not counted.
         let attempted = if self.variant == SPREAD { first.len() } else { clients };
 
-        let done_ns: Vec<u64> = reconnects().filter_map(|attempt| attempt.done_ns).collect();
-        let all_connected_after_s = match done_ns.iter().max() {
-            Some(&last_ns) if done_ns.len() == clients => last_ns as f64 / 1e9 - self.params.lost_at_s(),
+        let done_at: Vec<ScenarioTime> = reconnects().filter_map(|attempt| attempt.done_at).collect();
+        let all_connected_after_s = match done_at.iter().max() {
+            Some(&last) if done_at.len() == clients => last.as_secs_f64() - self.params.lost_at_s(),
             _ => f64::NAN,
         };
 
         vec![
             Measurement::new(RESUMED, percent(resumed, in_time)),
             Measurement::new(IN_TIME, percent(in_time, attempted)),
-            Measurement::new(CONNECTED, percent(done_ns.len(), clients)),
+            Measurement::new(CONNECTED, percent(done_at.len(), clients)),
             Measurement::new(RECONNECT_TIME, all_connected_after_s),
         ]
     }
@@ -495,14 +499,14 @@ impl Sim {
 
         for second in -1_i32..1 {
             let period = Period::starting_at(params.lost_at_s() + f64::from(second), 1.0);
-            let attempts = log.count_attempts(|attempt| period.contains_ns(attempt.started_ns));
-            let done = log.count_attempts(|attempt| attempt.done_ns.is_some_and(|at_ns| period.contains_ns(at_ns)));
+            let attempts = log.count_attempts(|attempt| period.contains(attempt.started));
+            let done = log.count_attempts(|attempt| attempt.done_at.is_some_and(|at| period.contains(at)));
 
             let mut processed = 0;
             let mut resumed = 0;
             let mut spent_s = 0.0;
             for handshake in &log.processed {
-                if !period.contains_ns(handshake.at_ns) {
+                if !period.contains(handshake.at) {
                     continue;
                 }
                 processed += 1;
@@ -526,7 +530,7 @@ impl Sim {
 
         for client in 0..3 {
             for attempt in &self.log().attempts {
-                if attempt.client != client || attempt.done_ns.is_none() {
+                if attempt.client != client || attempt.done_at.is_none() {
                     continue;
                 }
 

@@ -1,6 +1,7 @@
 //! Finds the point at which a forked run diverges from the original.
 
 use schism::run::CompletedRun;
+use schism::trace::time::ScenarioTime;
 use schism_viewer::event_format;
 use serde::Serialize;
 
@@ -11,8 +12,9 @@ pub(crate) struct Divergence {
     pub system: String,
     /// The length of the common prefix of both traces, in events.
     pub shared_events: usize,
-    /// The simulated time of the first differing event, in nanoseconds, or `None` if the traces are identical.
-    pub at_ns: Option<u64>,
+    /// The time of the first differing event, or `None` if the traces are identical.
+    #[serde(rename = "at_ns")]
+    pub at: Option<ScenarioTime>,
 }
 
 /// Returns the divergence of each pair of runs.
@@ -30,17 +32,17 @@ fn find_divergence(base: &CompletedRun, fork: &CompletedRun) -> Divergence {
             let times = [base, fork]
                 .into_iter()
                 .filter_map(|run| run.trace.events.get(index))
-                .map(|event| event.t_ns);
+                .map(|event| event.time);
             Divergence {
                 system,
                 shared_events: index,
-                at_ns: times.min(),
+                at: times.min(),
             }
         }
         None => Divergence {
             system,
             shared_events: fork.trace.events.len(),
-            at_ns: None,
+            at: None,
         },
     }
 }

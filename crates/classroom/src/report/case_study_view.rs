@@ -3,15 +3,18 @@
 use super::terminal_text::{Grade, format_choice, format_choices, format_grade, split_paragraphs};
 use crate::lessons::case_study::{CaseRun, CaseStudy};
 use crate::lessons::choice_simulation::CriterionResult;
+use crate::lessons::evidence_tables::decimal_millis;
 use crate::lessons::model_trait::ValidationError;
 use crate::lessons::question::{choice_letter, parse_choice};
 use schism::run::RunError;
 use schism::trace::digest::Digest;
+use schism::trace::time::DurationExt;
 use schism_core::metrics::request_spans::{RequestSpan, RequestTimeline};
 use schism_core::report::json_lines::to_json_line;
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, pluralize, wrap_text, wrap_with_prefix};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use std::time::Duration;
 
 /// The choices that a student has made in a case study.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -361,16 +364,16 @@ fn format_waterfall(request: &RequestTimeline, indent: usize) -> String {
     };
     let head = format!(
         "{label}, started at {:.2} s: {}.",
-        request.at_ns as f64 / 1e9,
-        format_duration(request.latency_ns())
+        request.at.as_secs_f64(),
+        format_duration(request.latency())
     );
     let mut lines = vec![wrap_with_prefix(&" ".repeat(indent), &head, indent)];
 
-    let line = |kind: &str, ns: u64, description: &str| {
-        let prefix = format!("{:indent$}{:>9}  {kind:<10}  ", "", format_duration(ns));
+    let line = |kind: &str, duration: Duration, description: &str| {
+        let prefix = format!("{:indent$}{:>9}  {kind:<10}  ", "", format_duration(duration));
         wrap_with_prefix(&prefix, description, prefix.len())
     };
-    let length = |span: &RequestSpan| span.until_ns - span.from_ns;
+    let length = |span: &RequestSpan| span.until - span.from;
 
     let (listed, rest) = request.spans.split_at(request.spans.len().min(MAX_LISTED_SPANS));
     for span in listed {
@@ -384,9 +387,10 @@ fn format_waterfall(request: &RequestTimeline, indent: usize) -> String {
 }
 
 /// Formats a duration in seconds or milliseconds.
-fn format_duration(ns: u64) -> String {
-    match ns {
-        1_000_000_000.. => format!("{:.2} s", ns as f64 / 1e9),
-        _ => format!("{:.2} ms", ns as f64 / 1e6),
+fn format_duration(duration: Duration) -> String {
+    if duration >= Duration::from_secs(1) {
+        format!("{:.2} s", duration.decimal_secs())
+    } else {
+        format!("{:.2} ms", decimal_millis(duration))
     }
 }

@@ -3,6 +3,7 @@
 use crate::lessons::LessonFile;
 use crate::lessons::raft_script::RaftScript;
 use schism::run::{CompletedRun, RunError};
+use schism::trace::time::ScenarioTime;
 use schism_core::report::html::render_html_report;
 use schism_viewer::command_name;
 use serde::Serialize;
@@ -36,13 +37,13 @@ pub(crate) fn render_replays(file: &LessonFile, seed: u64, stage: LessonStage) -
         let Some(script) = file.model.raft_script(variant.name) else {
             continue;
         };
-        let until_ms = match stage {
-            LessonStage::Answered => script.end_ms,
-            LessonStage::Unanswered if variant.name == file.lesson.evidence => script.question_ms,
+        let until = match stage {
+            LessonStage::Answered => script.end(),
+            LessonStage::Unanswered if variant.name == file.lesson.evidence => script.question_time(),
             LessonStage::Unanswered => continue,
         };
 
-        let run = run_until(file, &script, seed, until_ms)?;
+        let run = run_until(file, &script, seed, until)?;
         replays.push(RaftReplay {
             variant: variant.name,
             description: file.model.describe_variant(variant),
@@ -64,13 +65,13 @@ pub(crate) fn render_raft_report(file: &LessonFile, seed: u64) -> Result<Option<
         return Ok(None);
     };
 
-    let mut runs = vec![run_until(file, &evidence, seed, evidence.end_ms)?];
+    let mut runs = vec![run_until(file, &evidence, seed, evidence.end())?];
     for variant in file.model.variants() {
         if let Some(script) = file.model.raft_script(variant.name)
             && script.system != evidence.system
             && script.has_same_schedule(&evidence)
         {
-            runs.push(run_until(file, &script, seed, script.end_ms)?);
+            runs.push(run_until(file, &script, seed, script.end())?);
         }
     }
 
@@ -85,15 +86,14 @@ fn render_page(file: &LessonFile, runs: &[CompletedRun], seed: u64) -> String {
     )
 }
 
-/// Runs a script, and removes the events, operations and faults after `until_ms`.
-fn run_until(file: &LessonFile, script: &RaftScript, seed: u64, until_ms: u64) -> Result<CompletedRun, RunError> {
+/// Runs a script, and removes the events, operations and faults after `until`.
+fn run_until(file: &LessonFile, script: &RaftScript, seed: u64, until: ScenarioTime) -> Result<CompletedRun, RunError> {
     let mut run = script.run(seed)?;
-    let until_ns = until_ms * 1_000_000;
 
-    run.trace.events.retain(|event| event.t_ns < until_ns);
-    run.history.operations.retain(|operation| operation.start_ns < until_ns);
-    run.plan.spec.schedule.faults.retain(|fault| fault.at_ms < until_ms);
-    run.spec.settings.timing.duration_ms = until_ms;
+    run.trace.events.retain(|event| event.time < until);
+    run.history.operations.retain(|operation| operation.start < until);
+    run.plan.spec.schedule.faults.retain(|fault| fault.start() < until);
+    run.spec.settings.timing.duration_ms = until.as_millis();
 
     run.spec.settings.title = file.title.clone();
     run.outcome.scenario = file.name.clone();

@@ -2,6 +2,7 @@
 
 use super::segment::Segment;
 use super::state_machine::State;
+use schism::trace::time::TrueTime;
 
 /// The error that an application sees when a connection cannot be opened or ends prematurely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
@@ -42,8 +43,8 @@ pub(crate) enum TcpEvent {
 /// An entry of a stack's event log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TcpLogEntry {
-    /// The simulated time in nanoseconds.
-    pub at_ns: u64,
+    /// The time of the event.
+    pub at: TrueTime,
     /// The connection's ID.
     pub id: SocketId,
     pub event: TcpEvent,

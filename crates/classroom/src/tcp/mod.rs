@@ -27,6 +27,7 @@ pub(crate) use state_machine::State;
 
 use events::SocketId;
 use schism::trace::HostId;
+use schism::trace::time::TrueTime;
 use schism_core::host::Host;
 use schism_core::network::datagram_socket;
 use schism_core::network::ip_address::{host_address, host_at_address};
@@ -102,20 +103,17 @@ impl TcpHandle {
         } = &*self.shared;
 
         loop {
-            let next_ns = self.shared.stack.borrow().next_timer_ns();
+            let next_timer = self.shared.stack.borrow().next_timer();
             let due = async {
-                match next_ns {
-                    Some(at_ns) => {
-                        let delay = Duration::from_nanos(at_ns.saturating_sub(host.now_ns()));
-                        host.sleep(delay).await
-                    }
+                match next_timer {
+                    Some(at) => host.sleep(at - host.now()).await,
                     None => std::future::pending().await,
                 }
             };
 
             tokio::select! {
                 biased;
-                datagram = socket.receive() => self.with_stack(|stack, now_ns| stack.receive(now_ns, &datagram.bytes)),
+                datagram = socket.receive() => self.with_stack(|stack, now| stack.receive(now, &datagram.bytes)),
                 () = timer_changed.notified() => {}
                 () = due => self.with_stack(TcpStack::poll),
             }
@@ -123,13 +121,13 @@ impl TcpHandle {
     }
 
     /// Runs `f` on the stack, then sends the resulting packets and wakes the affected tasks.
-    pub(crate) fn with_stack<T>(&self, f: impl FnOnce(&mut TcpStack, u64) -> T) -> T {
+    pub(crate) fn with_stack<T>(&self, f: impl FnOnce(&mut TcpStack, TrueTime) -> T) -> T {
         let shared = &*self.shared;
 
         let mut stack = shared.stack.borrow_mut();
-        let old_timer_ns = stack.next_timer_ns();
-        let result = f(&mut stack, shared.host.now_ns());
-        let new_timer_ns = stack.next_timer_ns();
+        let old_timer = stack.next_timer();
+        let result = f(&mut stack, shared.host.now());
+        let new_timer = stack.next_timer();
         let outgoing = stack.take_outgoing();
         let changed = stack.take_changed();
         drop(stack);
@@ -138,8 +136,8 @@ impl TcpHandle {
             shared.socket.send(&packet, (host_at_address(to), CARRIER_PORT));
         }
 
-        if let Some(new_ns) = new_timer_ns
-            && old_timer_ns.is_none_or(|old_ns| new_ns < old_ns)
+        if let Some(new) = new_timer
+            && old_timer.is_none_or(|old| new < old)
         {
             shared.timer_changed.notify_one();
         }
@@ -181,7 +179,7 @@ impl TcpHandle {
     /// Returns an error if no ephemeral port is free.
     pub(crate) fn start_connect(&self, to: HostId, port: u16) -> Result<TcpStream, TcpError> {
         let remote = TcpEndpoint::new(host_address(to), port);
-        let id = self.with_stack(|stack, now_ns| stack.connect(now_ns, remote))?;
+        let id = self.with_stack(|stack, now| stack.connect(now, remote))?;
         Ok(self.create_stream(id))
     }
 
@@ -232,7 +230,7 @@ impl TcpStream {
         self.tcp.shared.stack.borrow().client_port(self.id)
     }
 
-    async fn wait_until<T>(&self, mut poll: impl FnMut(&mut TcpStack, u64) -> Option<T>) -> T {
+    async fn wait_until<T>(&self, mut poll: impl FnMut(&mut TcpStack, TrueTime) -> Option<T>) -> T {
         loop {
             let changed = self.changed.notified();
             if let Some(result) = self.tcp.with_stack(&mut poll) {
@@ -255,7 +253,7 @@ impl TcpStream {
     /// # Errors
     /// Returns an error if the connection was reset or timed out.
     pub(crate) async fn read(&self) -> Result<Vec<u8>, TcpError> {
-        self.wait_until(|stack, now_ns| stack.read(now_ns, self.id)).await
+        self.wait_until(|stack, now| stack.read(now, self.id)).await
     }
 
     /// Writes all bytes to the send buffer. Success does not mean that they were delivered.
@@ -265,9 +263,7 @@ impl TcpStream {
     pub(crate) async fn write(&self, bytes: &[u8]) -> Result<(), TcpError> {
         let mut rest = bytes;
         while !rest.is_empty() {
-            let count = self
-                .wait_until(|stack, now_ns| stack.write(now_ns, self.id, rest))
-                .await?;
+            let count = self.wait_until(|stack, now| stack.write(now, self.id, rest)).await?;
             rest = &rest[count..];
         }
         Ok(())
@@ -275,7 +271,7 @@ impl TcpStream {
 
     /// Aborts the connection and sends a reset to the peer.
     pub(crate) fn abort(&self) {
-        self.tcp.with_stack(|stack, now_ns| stack.abort(now_ns, self.id));
+        self.tcp.with_stack(|stack, now| stack.abort(now, self.id));
     }
 }
 
@@ -288,7 +284,7 @@ impl Drop for TcpStream {
         }
 
         self.tcp.shared.open_streams.borrow_mut().remove(&self.id);
-        self.tcp.with_stack(|stack, now_ns| stack.release(now_ns, self.id));
+        self.tcp.with_stack(|stack, now| stack.release(now, self.id));
     }
 }
 

@@ -9,6 +9,7 @@ use super::segment::{Segment, TcpEndpoint};
 use super::settings::TcpSettings;
 use super::state_machine::{State, TcpStateMachine};
 use schism::rng;
+use schism::trace::time::TrueTime;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::Ipv4Addr;
 
@@ -30,7 +31,7 @@ struct Connection {
     is_orphan: bool,
     state: State,
     failure: Option<TcpError>,
-    timer_ns: Option<u64>,
+    timer: Option<TrueTime>,
 }
 
 impl Connection {
@@ -59,7 +60,7 @@ pub(crate) struct TcpStack {
     ports_in_use: BTreeMap<TcpEndpoint, usize>,
     listening: BTreeMap<u16, ListenQueues>,
     reset_responder: TcpStateMachine,
-    timers: BTreeSet<(u64, SocketId)>,
+    timers: BTreeSet<(TrueTime, SocketId)>,
     outgoing: Vec<(Ipv4Addr, Vec<u8>)>,
     changed: BTreeSet<SocketId>,
     counters: DropCounters,
@@ -130,7 +131,7 @@ impl TcpStack {
     ///
     /// # Errors
     /// Returns an error if no ephemeral port is free.
-    pub(crate) fn connect(&mut self, now_ns: u64, remote: TcpEndpoint) -> Result<SocketId, TcpError> {
+    pub(crate) fn connect(&mut self, now: TrueTime, remote: TcpEndpoint) -> Result<SocketId, TcpError> {
         let port = self.allocate_port(remote).ok_or(TcpError::NoPort)?;
         let local = TcpEndpoint::new(self.address, port);
 
@@ -139,8 +140,8 @@ impl TcpStack {
         self.insert(id, machine, port, remote, Direction::Outgoing);
         *self.ports_in_use.entry(remote).or_default() += 1;
 
-        self.sync_state(now_ns, id, None);
-        self.poll_one(now_ns, id);
+        self.sync_state(now, id, None);
+        self.poll_one(now, id);
         Ok(id)
     }
 
@@ -183,7 +184,7 @@ impl TcpStack {
             is_orphan: false,
             state,
             failure: None,
-            timer_ns: None,
+            timer: None,
         };
 
         self.connections.insert(id, connection);
@@ -191,7 +192,7 @@ impl TcpStack {
     }
 
     /// Processes an incoming packet.
-    pub(crate) fn receive(&mut self, now_ns: u64, packet: &[u8]) {
+    pub(crate) fn receive(&mut self, now: TrueTime, packet: &[u8]) {
         let Some(segment) = Segment::parse(packet) else { return };
         let port = segment.to.port;
 
@@ -199,23 +200,23 @@ impl TcpStack {
             // A new SYN replaces a connection in TIME-WAIT, as on Linux with timestamps (RFC 6191).
             let replaces_connection = segment.is_initial_syn() && self.connections[&id].state == State::TimeWait;
             if !replaces_connection {
-                self.deliver(now_ns, id, &segment, packet);
+                self.deliver(now, id, &segment, packet);
                 return;
             }
-            self.terminate(now_ns, id, None);
+            self.terminate(now, id, None);
         }
 
         if segment.is_initial_syn() && self.listening.contains_key(&port) {
-            self.receive_syn(now_ns, &segment, packet);
+            self.receive_syn(now, &segment, packet);
         } else {
-            for reset in self.reset_responder.receive(now_ns, &segment, packet) {
+            for reset in self.reset_responder.receive(now, &segment, packet) {
                 self.send_packet(segment.from.address, reset);
             }
         }
     }
 
     /// Creates a connection for a SYN to a listening port, unless one of the port's queues is full.
-    fn receive_syn(&mut self, now_ns: u64, segment: &Segment, packet: &[u8]) {
+    fn receive_syn(&mut self, now: TrueTime, segment: &Segment, packet: &[u8]) {
         let port = segment.to.port;
         if self.is_accept_queue_full(port) {
             self.counters.accept_queue_full += 1;
@@ -229,7 +230,7 @@ impl TcpStack {
         let (id, seed) = self.next_id_and_seed();
         let machine = TcpStateMachine::listening(self.address, port, seed, &self.settings);
         self.insert(id, machine, port, segment.from, Direction::Incoming);
-        self.deliver(now_ns, id, segment, packet);
+        self.deliver(now, id, segment, packet);
     }
 
     fn is_accept_queue_full(&self, port: u16) -> bool {
@@ -237,7 +238,7 @@ impl TcpStack {
     }
 
     /// Delivers a packet to a connection.
-    fn deliver(&mut self, now_ns: u64, id: SocketId, segment: &Segment, packet: &[u8]) {
+    fn deliver(&mut self, now: TrueTime, id: SocketId, segment: &Segment, packet: &[u8]) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
@@ -247,46 +248,46 @@ impl TcpStack {
             return;
         }
 
-        self.log_event(now_ns, id, TcpEvent::Received(*segment));
+        self.log_event(now, id, TcpEvent::Received(*segment));
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        let sent = connection.machine.receive(now_ns, segment, packet);
-        self.sync_state(now_ns, id, Some(segment));
-        self.send_all(now_ns, id, sent);
+        let sent = connection.machine.receive(now, segment, packet);
+        self.sync_state(now, id, Some(segment));
+        self.send_all(now, id, sent);
     }
 
     /// Processes the expired timers.
-    pub(crate) fn poll(&mut self, now_ns: u64) {
-        while let Some(&(at_ns, id)) = self.timers.first()
-            && at_ns <= now_ns
+    pub(crate) fn poll(&mut self, now: TrueTime) {
+        while let Some(&(at, id)) = self.timers.first()
+            && at <= now
         {
             self.timers.pop_first();
             let Some(connection) = self.connections.get_mut(&id) else {
                 continue;
             };
 
-            connection.timer_ns = None;
+            connection.timer = None;
             if connection.state == State::TimeWait {
-                self.terminate(now_ns, id, None);
+                self.terminate(now, id, None);
             } else {
-                self.poll_one(now_ns, id);
+                self.poll_one(now, id);
             }
         }
     }
 
-    fn poll_one(&mut self, now_ns: u64, id: SocketId) {
+    fn poll_one(&mut self, now: TrueTime, id: SocketId) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        let sent = connection.machine.poll(now_ns);
-        self.sync_state(now_ns, id, None);
-        self.send_all(now_ns, id, sent);
+        let sent = connection.machine.poll(now);
+        self.sync_state(now, id, None);
+        self.send_all(now, id, sent);
     }
 
     /// Returns the time at which [`TcpStack::poll`] must next be called.
-    pub(crate) fn next_timer_ns(&self) -> Option<u64> {
-        self.timers.first().map(|(at_ns, _)| *at_ns)
+    pub(crate) fn next_timer(&self) -> Option<TrueTime> {
+        self.timers.first().map(|(at, _)| *at)
     }
 
     /// Takes the packets that are waiting to be sent.
@@ -305,7 +306,7 @@ impl TcpStack {
 
     /// Sends a connection's packets. If a packet has been retransmitted too often, the connection times out. No reset
     /// is sent, because the peer is not responding.
-    fn send_all(&mut self, now_ns: u64, id: SocketId, packets: Vec<Vec<u8>>) {
+    fn send_all(&mut self, now: TrueTime, id: SocketId, packets: Vec<Vec<u8>>) {
         for packet in packets {
             let Some(segment) = Segment::parse(&packet) else {
                 continue;
@@ -316,19 +317,19 @@ impl TcpStack {
             {
                 connection.machine.count_transmission(&segment);
                 if connection.machine.exceeds_retry_limit(connection.state, &self.settings) {
-                    self.terminate(now_ns, id, Some(TcpError::TimedOut));
+                    self.terminate(now, id, Some(TcpError::TimedOut));
                     return;
                 }
             }
 
-            self.log_event(now_ns, id, TcpEvent::Sent(segment));
+            self.log_event(now, id, TcpEvent::Sent(segment));
             self.send_packet(segment.to.address, packet);
         }
 
-        self.set_timer(now_ns, id);
+        self.set_timer(now, id);
     }
 
-    fn set_timer(&mut self, now_ns: u64, id: SocketId) {
+    fn set_timer(&mut self, now: TrueTime, id: SocketId) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
@@ -336,21 +337,21 @@ impl TcpStack {
             return;
         }
 
-        let next_ns = connection.machine.next_timer_ns(now_ns);
-        if connection.timer_ns == next_ns {
+        let next = connection.machine.next_timer(now);
+        if connection.timer == next {
             return;
         }
 
-        if let Some(old_ns) = std::mem::replace(&mut connection.timer_ns, next_ns) {
-            self.timers.remove(&(old_ns, id));
+        if let Some(old) = std::mem::replace(&mut connection.timer, next) {
+            self.timers.remove(&(old, id));
         }
-        if let Some(next_ns) = next_ns {
-            self.timers.insert((next_ns, id));
+        if let Some(next) = next {
+            self.timers.insert((next, id));
         }
     }
 
     /// Updates the queues, timers and log after a possible state transition.
-    fn sync_state(&mut self, now_ns: u64, id: SocketId, received: Option<&Segment>) {
+    fn sync_state(&mut self, now: TrueTime, id: SocketId, received: Option<&Segment>) {
         self.changed.insert(id);
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -380,12 +381,12 @@ impl TcpStack {
 
         match new_state {
             State::TimeWait => {
-                let until_ns = now_ns + self.settings.time_wait.as_nanos() as u64;
-                if let Some(old_ns) = connection.timer_ns.replace(until_ns) {
-                    self.timers.remove(&(old_ns, id));
+                let until = now + self.settings.time_wait;
+                if let Some(old) = connection.timer.replace(until) {
+                    self.timers.remove(&(old, id));
                 }
-                self.timers.insert((until_ns, id));
-                self.log_event(now_ns, id, TcpEvent::StateChanged(new_state));
+                self.timers.insert((until, id));
+                self.log_event(now, id, TcpEvent::StateChanged(new_state));
             }
             // smoltcp returns a half-open connection to LISTEN when it is reset.
             State::Closed | State::Listen => {
@@ -395,14 +396,14 @@ impl TcpStack {
                     _ if was_reset => Some(TcpError::Reset),
                     _ => None,
                 };
-                self.terminate(now_ns, id, failure);
+                self.terminate(now, id, failure);
             }
-            _ => self.log_event(now_ns, id, TcpEvent::StateChanged(new_state)),
+            _ => self.log_event(now, id, TcpEvent::StateChanged(new_state)),
         }
     }
 
     /// Terminates a connection. If the application still holds it, buffered data remains readable.
-    fn terminate(&mut self, now_ns: u64, id: SocketId, failure: Option<TcpError>) {
+    fn terminate(&mut self, now: TrueTime, id: SocketId, failure: Option<TcpError>) {
         self.changed.insert(id);
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -412,8 +413,8 @@ impl TcpStack {
 
         connection.state = State::Closed;
         connection.failure = failure.or(connection.failure).or(Some(TcpError::Closed));
-        if let Some(old_ns) = connection.timer_ns.take() {
-            self.timers.remove(&(old_ns, id));
+        if let Some(old) = connection.timer.take() {
+            self.timers.remove(&(old, id));
         }
 
         let endpoints = (connection.local_port, connection.remote);
@@ -429,9 +430,9 @@ impl TcpStack {
             }
 
             if let Some(failure) = failure {
-                self.log_event(now_ns, id, TcpEvent::Failed(failure));
+                self.log_event(now, id, TcpEvent::Failed(failure));
             }
-            self.log_event(now_ns, id, TcpEvent::StateChanged(State::Closed));
+            self.log_event(now, id, TcpEvent::StateChanged(State::Closed));
         }
 
         if !is_held_by_application {
@@ -439,9 +440,9 @@ impl TcpStack {
         }
     }
 
-    fn log_event(&mut self, at_ns: u64, id: SocketId, event: TcpEvent) {
+    fn log_event(&mut self, at: TrueTime, id: SocketId, event: TcpEvent) {
         if self.settings.is_logged {
-            self.log.push(TcpLogEntry { at_ns, id, event });
+            self.log.push(TcpLogEntry { at, id, event });
         }
     }
 
@@ -476,7 +477,7 @@ impl TcpStack {
 
     /// Reads the available data. Returns an empty buffer at the end of the stream, and `None` if no data has arrived
     /// yet.
-    pub(crate) fn read(&mut self, now_ns: u64, id: SocketId) -> Option<Result<Vec<u8>, TcpError>> {
+    pub(crate) fn read(&mut self, now: TrueTime, id: SocketId) -> Option<Result<Vec<u8>, TcpError>> {
         let Some(connection) = self.connections.get_mut(&id) else {
             return Some(Err(TcpError::Closed));
         };
@@ -487,7 +488,7 @@ impl TcpStack {
             let count = socket.recv_slice(&mut bytes).unwrap_or_default();
             bytes.truncate(count);
             // The receive window has grown, so a window update may be due.
-            self.poll_one(now_ns, id);
+            self.poll_one(now, id);
             return Some(Ok(bytes));
         }
 
@@ -501,7 +502,7 @@ impl TcpStack {
     }
 
     /// Writes as many bytes as fit into the send buffer, or returns `None` if it is full.
-    pub(crate) fn write(&mut self, now_ns: u64, id: SocketId, bytes: &[u8]) -> Option<Result<usize, TcpError>> {
+    pub(crate) fn write(&mut self, now: TrueTime, id: SocketId, bytes: &[u8]) -> Option<Result<usize, TcpError>> {
         let Some(connection) = self.connections.get_mut(&id) else {
             return Some(Err(TcpError::Closed));
         };
@@ -512,7 +513,7 @@ impl TcpStack {
         match connection.machine.socket().send_slice(bytes) {
             Ok(0) if !bytes.is_empty() => None,
             Ok(count) => {
-                self.poll_one(now_ns, id);
+                self.poll_one(now, id);
                 Some(Ok(count))
             }
             Err(_) => Some(Err(TcpError::Closed)),
@@ -520,27 +521,27 @@ impl TcpStack {
     }
 
     /// Closes the sending direction of a connection.
-    pub(crate) fn close(&mut self, now_ns: u64, id: SocketId) {
+    pub(crate) fn close(&mut self, now: TrueTime, id: SocketId) {
         if let Some(connection) = self.connections.get_mut(&id)
             && connection.failure.is_none()
         {
             connection.machine.socket().close();
-            self.poll_one(now_ns, id);
+            self.poll_one(now, id);
         }
     }
 
     /// Aborts a connection with a reset, skipping TIME-WAIT.
-    pub(crate) fn abort(&mut self, now_ns: u64, id: SocketId) {
+    pub(crate) fn abort(&mut self, now: TrueTime, id: SocketId) {
         if let Some(connection) = self.connections.get_mut(&id)
             && connection.failure.is_none()
         {
             connection.machine.socket().abort();
-            self.poll_one(now_ns, id);
+            self.poll_one(now, id);
         }
     }
 
     /// Releases the application's handle. The connection is closed gracefully in the background.
-    pub(crate) fn release(&mut self, now_ns: u64, id: SocketId) {
+    pub(crate) fn release(&mut self, now: TrueTime, id: SocketId) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
@@ -551,8 +552,8 @@ impl TcpStack {
                 self.connections.remove(&id);
             }
             // smoltcp would send a reset here, but Linux sends nothing.
-            State::SynSent => self.terminate(now_ns, id, None),
-            _ => self.close(now_ns, id),
+            State::SynSent => self.terminate(now, id, None),
+            _ => self.close(now, id),
         }
     }
 }

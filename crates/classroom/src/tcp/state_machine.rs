@@ -4,12 +4,14 @@
 
 use super::segment::{Segment, TcpEndpoint};
 use super::settings::TcpSettings;
+use schism::trace::time::TrueTime;
 use smoltcp::iface::{Config, Interface, PollResult, SocketHandle, SocketSet};
 use smoltcp::phy::{Device, DeviceCapabilities, Medium, RxToken, TxToken};
 use smoltcp::socket::tcp;
 use smoltcp::time::{Duration as Span, Instant};
 use smoltcp::wire::{HardwareAddress, IpCidr, TcpSeqNumber};
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 pub(crate) use smoltcp::socket::tcp::State;
 
@@ -79,8 +81,8 @@ pub(super) struct TcpStateMachine {
     probes: u32,
 }
 
-fn instant(now_ns: u64) -> Instant {
-    Instant::from_micros((now_ns / 1000) as i64)
+fn instant(now: TrueTime) -> Instant {
+    Instant::from_micros(now.as_micros() as i64)
 }
 
 impl TcpStateMachine {
@@ -162,7 +164,7 @@ impl TcpStateMachine {
     }
 
     /// Processes a packet and returns the packets to send in response.
-    pub(crate) fn receive(&mut self, now_ns: u64, segment: &Segment, packet: &[u8]) -> Vec<Vec<u8>> {
+    pub(crate) fn receive(&mut self, now: TrueTime, segment: &Segment, packet: &[u8]) -> Vec<Vec<u8>> {
         self.probes = 0;
         if let Some(ack) = segment.ack
             && let Some(oldest) = self.unacknowledged
@@ -176,19 +178,18 @@ impl TcpStateMachine {
         if self.state() == State::TimeWait {
             // Skip smoltcp's timers, because the stack controls the duration of TIME-WAIT.
             self.interface
-                .poll_ingress_single(instant(now_ns), &mut self.device, &mut self.sockets);
+                .poll_ingress_single(instant(now), &mut self.device, &mut self.sockets);
         } else {
-            self.interface
-                .poll(instant(now_ns), &mut self.device, &mut self.sockets);
+            self.interface.poll(instant(now), &mut self.device, &mut self.sockets);
         }
 
         std::mem::take(&mut self.device.outgoing)
     }
 
     /// Returns the packets that are due to be sent.
-    pub(crate) fn poll(&mut self, now_ns: u64) -> Vec<Vec<u8>> {
+    pub(crate) fn poll(&mut self, now: TrueTime) -> Vec<Vec<u8>> {
         if self.state() != State::TimeWait {
-            let now = instant(now_ns);
+            let now = instant(now);
             loop {
                 let progress = self.interface.poll_egress(now, &mut self.device, &mut self.sockets);
                 if progress == PollResult::None {
@@ -199,12 +200,12 @@ impl TcpStateMachine {
         std::mem::take(&mut self.device.outgoing)
     }
 
-    /// Returns the time at which the next timer fires. That time is always after `now_ns`, because the socket has just
+    /// Returns the time at which the next timer fires. That time is always after `now`, because the socket has just
     /// been polled.
-    pub(crate) fn next_timer_ns(&mut self, now_ns: u64) -> Option<u64> {
-        let at = self.interface.poll_at(instant(now_ns), &self.sockets)?;
-        let at_ns = at.total_micros().max(0) as u64 * 1000;
-        Some(at_ns.max(now_ns + 1))
+    pub(crate) fn next_timer(&mut self, now: TrueTime) -> Option<TrueTime> {
+        let poll_at = self.interface.poll_at(instant(now), &self.sockets)?;
+        let at = TrueTime::from_micros(poll_at.total_micros().max(0) as u64);
+        Some(at.max(now + Duration::from_nanos(1)))
     }
 
     /// Records that `segment`, which must be acknowledged, is about to be sent.

@@ -4,6 +4,7 @@ use super::events::{SocketId, TcpError, TcpEvent};
 use super::segment::{Segment, TcpEndpoint};
 use super::stack::TcpStack;
 use super::{DUPLICATE_ACKS, KeepAlive, RTO, State, TcpSettings};
+use schism::trace::time::TrueTime;
 use std::collections::VecDeque;
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -14,21 +15,19 @@ const PORT: u16 = 80;
 const OPEN_ENDPOINT: TcpEndpoint = TcpEndpoint::new(SERVER, PORT);
 const CLOSED_ENDPOINT: TcpEndpoint = TcpEndpoint::new(SERVER, 81);
 /// The one-way delay.
-const LATENCY_NS: u64 = 20 * MS;
-const MS: u64 = 1_000_000;
-const S: u64 = 1000 * MS;
+const LATENCY: Duration = Duration::from_millis(20);
 
-type DropFilter = Box<dyn FnMut(u64, &Segment) -> bool>;
+type DropFilter = Box<dyn FnMut(TrueTime, &Segment) -> bool>;
 
 struct Packet {
-    arrival_ns: u64,
+    arrival: TrueTime,
     to: Ipv4Addr,
     bytes: Vec<u8>,
 }
 
 /// A client, a server, and the packets in flight between them.
 struct StackPair {
-    now_ns: u64,
+    now: TrueTime,
     client: TcpStack,
     server: TcpStack,
     /// In order of arrival, because the latency is constant.
@@ -50,7 +49,7 @@ impl StackPair {
         let client = TcpStack::new(CLIENT, settings, 1);
 
         StackPair {
-            now_ns: S,
+            now: TrueTime::from_secs(1),
             client,
             server,
             in_flight: VecDeque::new(),
@@ -58,7 +57,7 @@ impl StackPair {
         }
     }
 
-    fn with_drops(mut self, should_drop: impl FnMut(u64, &Segment) -> bool + 'static) -> StackPair {
+    fn with_drops(mut self, should_drop: impl FnMut(TrueTime, &Segment) -> bool + 'static) -> StackPair {
         self.should_drop = Box::new(should_drop);
         self
     }
@@ -66,61 +65,61 @@ impl StackPair {
     fn flush(&mut self) {
         for (to, bytes) in [self.client.take_outgoing(), self.server.take_outgoing()].concat() {
             let segment = Segment::parse(&bytes).unwrap();
-            let is_dropped = (self.should_drop)(self.now_ns, &segment);
+            let is_dropped = (self.should_drop)(self.now, &segment);
             if !is_dropped {
-                let arrival_ns = self.now_ns + LATENCY_NS;
-                self.in_flight.push_back(Packet { arrival_ns, to, bytes });
+                let arrival = self.now + LATENCY;
+                self.in_flight.push_back(Packet { arrival, to, bytes });
             }
         }
     }
 
     /// Returns the time of the next arrival or timer.
-    fn next_event_ns(&self) -> Option<u64> {
-        let arrival_ns = self.in_flight.front().map(|packet| packet.arrival_ns);
-        let events_ns = [arrival_ns, self.client.next_timer_ns(), self.server.next_timer_ns()];
-        events_ns.into_iter().flatten().min()
+    fn next_event(&self) -> Option<TrueTime> {
+        let arrival = self.in_flight.front().map(|packet| packet.arrival);
+        let events = [arrival, self.client.next_timer(), self.server.next_timer()];
+        events.into_iter().flatten().min()
     }
 
     fn deliver_arrived_packets(&mut self) {
         while let Some(next) = self.in_flight.front()
-            && next.arrival_ns <= self.now_ns
+            && next.arrival <= self.now
         {
             let packet = self.in_flight.pop_front().unwrap();
             if packet.to == CLIENT {
-                self.client.receive(self.now_ns, &packet.bytes);
+                self.client.receive(self.now, &packet.bytes);
             } else {
-                self.server.receive(self.now_ns, &packet.bytes);
+                self.server.receive(self.now, &packet.bytes);
             }
             self.flush();
         }
     }
 
-    /// Advances time by `span_ns`.
-    fn run(&mut self, span_ns: u64) {
-        let until_ns = self.now_ns + span_ns;
+    /// Advances time by `span`.
+    fn run(&mut self, span: Duration) {
+        let until = self.now + span;
         self.flush();
 
-        while let Some(next_ns) = self.next_event_ns()
-            && next_ns <= until_ns
+        while let Some(next) = self.next_event()
+            && next <= until
         {
-            self.now_ns = next_ns;
+            self.now = next;
             self.deliver_arrived_packets();
-            self.client.poll(next_ns);
-            self.server.poll(next_ns);
+            self.client.poll(next);
+            self.server.poll(next);
             self.flush();
         }
 
-        self.now_ns = until_ns;
+        self.now = until;
     }
 
     fn connect(&mut self) -> SocketId {
-        self.client.connect(self.now_ns, OPEN_ENDPOINT).unwrap()
+        self.client.connect(self.now, OPEN_ENDPOINT).unwrap()
     }
 
     /// Opens a connection and returns its IDs at the client and at the server.
     fn connected(&mut self) -> (SocketId, SocketId) {
         let id = self.connect();
-        self.run(3 * LATENCY_NS);
+        self.run(3 * LATENCY);
         assert_eq!(self.client.handshake_result(id), Some(Ok(())));
         (id, self.server.accept(PORT).unwrap())
     }
@@ -138,25 +137,25 @@ fn states(stack: &TcpStack, id: SocketId) -> Vec<State> {
     transitions.collect()
 }
 
-/// Returns the segments that a connection sent, each with its send time in milliseconds since the first segment.
-fn sent(stack: &TcpStack, id: SocketId) -> Vec<(u64, String)> {
+/// Returns the segments that a connection sent, each with the time since the first segment.
+fn sent(stack: &TcpStack, id: SocketId) -> Vec<(Duration, String)> {
     let sent = stack
         .log()
         .iter()
         .filter(|entry| entry.id == id)
         .filter_map(|entry| match entry.event {
-            TcpEvent::Sent(segment) => Some((entry.at_ns, segment.to_string())),
+            TcpEvent::Sent(segment) => Some((entry.at, segment.to_string())),
             _ => None,
         });
     let sent: Vec<_> = sent.collect();
-    let first_ns = sent[0].0;
+    let (first_at, _) = sent[0];
     sent.into_iter()
-        .map(|(at_ns, description)| ((at_ns - first_ns) / MS, description))
+        .map(|(at, description)| (at - first_at, description))
         .collect()
 }
 
 /// Returns a filter that drops only the first segment with a payload of one byte.
-fn drop_first_single_byte() -> impl FnMut(u64, &Segment) -> bool {
+fn drop_first_single_byte() -> impl FnMut(TrueTime, &Segment) -> bool {
     let mut has_dropped = false;
     move |_, segment| {
         if has_dropped || segment.bytes != 1 {
@@ -172,34 +171,34 @@ fn graceful_close_leaves_the_first_closer_in_time_wait() {
     let mut pair = StackPair::new(|settings| settings.time_wait = Duration::from_secs(20));
     let (client_id, server_id) = pair.connected();
 
-    assert_eq!(pair.client.write(pair.now_ns, client_id, b"hello"), Some(Ok(5)));
-    pair.run(LATENCY_NS);
-    assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(b"hello".to_vec())));
+    assert_eq!(pair.client.write(pair.now, client_id, b"hello"), Some(Ok(5)));
+    pair.run(LATENCY);
+    assert_eq!(pair.server.read(pair.now, server_id), Some(Ok(b"hello".to_vec())));
 
-    pair.client.close(pair.now_ns, client_id);
-    pair.run(LATENCY_NS);
+    pair.client.close(pair.now, client_id);
+    pair.run(LATENCY);
     assert_eq!(
-        pair.server.read(pair.now_ns, server_id),
+        pair.server.read(pair.now, server_id),
         Some(Ok(Vec::new())),
         "expected end of stream"
     );
 
     assert_eq!(
-        pair.server.write(pair.now_ns, server_id, b"bye"),
+        pair.server.write(pair.now, server_id, b"bye"),
         Some(Ok(3)),
         "the other direction is still open"
     );
 
-    pair.server.close(pair.now_ns, server_id);
-    pair.run(4 * LATENCY_NS);
-    assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Ok(b"bye".to_vec())));
+    pair.server.close(pair.now, server_id);
+    pair.run(4 * LATENCY);
+    assert_eq!(pair.client.read(pair.now, client_id), Some(Ok(b"bye".to_vec())));
     assert_eq!(pair.client.count_in_state(State::TimeWait), 1);
     assert_eq!(pair.server.count_in_state(State::TimeWait), 0);
 
     // This is longer than smoltcp's built-in TIME-WAIT of ten seconds.
-    pair.run(19 * S);
+    pair.run(Duration::from_secs(19));
     assert_eq!(pair.client.count_in_state(State::TimeWait), 1);
-    pair.run(2 * S);
+    pair.run(Duration::from_secs(2));
     assert_eq!(pair.client.count_in_state(State::TimeWait), 0);
 
     use State::*;
@@ -219,31 +218,31 @@ fn timeout_refusal_and_reset_are_distinct_errors() {
         StackPair::new(|settings| settings.syn_retries = 3).with_drops(|_, segment| segment.to.address == SERVER);
     let id = pair.connect();
 
-    pair.run(15 * S - MS);
+    pair.run(Duration::from_secs(15) - Duration::from_millis(1));
     assert_eq!(
         pair.client.handshake_result(id),
         None,
         "the attempt must last (2^(r+1) - 1) RTO"
     );
 
-    pair.run(2 * MS);
+    pair.run(Duration::from_millis(2));
     assert_eq!(pair.client.handshake_result(id), Some(Err(TcpError::TimedOut)));
     let syns = sent(&pair.client, id);
     assert_eq!(
         syns,
-        [0, 1, 3, 7].map(|n| (n * RTO.as_millis() as u64, "SYN".to_string())),
+        [0, 1, 3, 7].map(|n| (RTO * n, "SYN".to_string())),
         "only the four SYNs must be sent"
     );
 
     let mut pair = StackPair::new(|_| {});
-    let id = pair.client.connect(pair.now_ns, CLOSED_ENDPOINT).unwrap();
-    pair.run(2 * LATENCY_NS);
+    let id = pair.client.connect(pair.now, CLOSED_ENDPOINT).unwrap();
+    pair.run(2 * LATENCY);
     assert_eq!(pair.client.handshake_result(id), Some(Err(TcpError::Refused)));
 
     let (client_id, server_id) = pair.connected();
-    pair.server.abort(pair.now_ns, server_id);
-    pair.run(LATENCY_NS);
-    assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::Reset)));
+    pair.server.abort(pair.now, server_id);
+    pair.run(LATENCY);
+    assert_eq!(pair.client.read(pair.now, client_id), Some(Err(TcpError::Reset)));
     assert_eq!(pair.client.count_in_state(State::TimeWait), 0);
     assert_eq!(pair.server.count_in_state(State::TimeWait), 0);
 }
@@ -256,24 +255,21 @@ fn restarted_peer_resets_only_when_data_is_sent() {
     pair.server = TcpStack::new(SERVER, TcpSettings::default(), 3);
     pair.server.listen(PORT);
 
-    pair.run(3600 * S);
+    pair.run(Duration::from_secs(3600));
     assert_eq!(
         pair.client.state(client_id),
         State::Established,
         "the connection must be half-open"
     );
-    assert_eq!(pair.client.read(pair.now_ns, client_id), None);
+    assert_eq!(pair.client.read(pair.now, client_id), None);
 
     pair.client
-        .write(pair.now_ns, client_id, b"are you there?")
+        .write(pair.now, client_id, b"are you there?")
         .unwrap()
         .unwrap();
-    pair.run(2 * LATENCY_NS);
-    assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::Reset)));
-    assert_eq!(
-        pair.client.write(pair.now_ns, client_id, b"?"),
-        Some(Err(TcpError::Reset))
-    );
+    pair.run(2 * LATENCY);
+    assert_eq!(pair.client.read(pair.now, client_id), Some(Err(TcpError::Reset)));
+    assert_eq!(pair.client.write(pair.now, client_id, b"?"), Some(Err(TcpError::Reset)));
 }
 
 #[test]
@@ -282,15 +278,15 @@ fn keep_alive_times_out_after_unanswered_probes() {
         interval: Duration::from_secs(5),
         probes: 3,
     };
-    let mut pair =
-        StackPair::new(|settings| settings.keep_alive = Some(keep_alive)).with_drops(|at_ns, _| at_ns > 60 * S);
+    let mut pair = StackPair::new(|settings| settings.keep_alive = Some(keep_alive))
+        .with_drops(|at, _| at > TrueTime::from_secs(60));
     let (client_id, _) = pair.connected();
-    pair.run(50 * S);
+    pair.run(Duration::from_secs(50));
     assert_eq!(pair.client.state(client_id), State::Established);
 
     // Three probes go unanswered, and the connection times out when the fourth is due.
-    pair.run(35 * S);
-    assert_eq!(pair.client.read(pair.now_ns, client_id), Some(Err(TcpError::TimedOut)));
+    pair.run(Duration::from_secs(35));
+    assert_eq!(pair.client.read(pair.now, client_id), Some(Err(TcpError::TimedOut)));
 }
 
 #[test]
@@ -298,12 +294,12 @@ fn lost_segment_is_retransmitted_after_rto() {
     let mut pair = StackPair::new(|_| {}).with_drops(drop_first_single_byte());
     let (client_id, server_id) = pair.connected();
 
-    pair.client.write(pair.now_ns, client_id, b"x").unwrap().unwrap();
-    pair.run(RTO.as_nanos() as u64 + LATENCY_NS - MS);
-    assert_eq!(pair.server.read(pair.now_ns, server_id), None);
+    pair.client.write(pair.now, client_id, b"x").unwrap().unwrap();
+    pair.run(RTO + LATENCY - Duration::from_millis(1));
+    assert_eq!(pair.server.read(pair.now, server_id), None);
 
-    pair.run(2 * MS);
-    assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(b"x".to_vec())));
+    pair.run(Duration::from_millis(2));
+    assert_eq!(pair.server.read(pair.now, server_id), Some(Ok(b"x".to_vec())));
 }
 
 #[test]
@@ -313,34 +309,34 @@ fn lost_segment_is_retransmitted_after_three_duplicate_acks() {
 
     for bytes in 1..=1 + DUPLICATE_ACKS as usize {
         assert_eq!(
-            pair.server.read(pair.now_ns, server_id),
+            pair.server.read(pair.now, server_id),
             None,
             "the lost first byte must block the others"
         );
         pair.client
-            .write(pair.now_ns, client_id, &[b'y'; 4][..bytes])
+            .write(pair.now, client_id, &[b'y'; 4][..bytes])
             .unwrap()
             .unwrap();
-        pair.run(MS);
+        pair.run(Duration::from_millis(1));
     }
 
-    pair.run(3 * LATENCY_NS);
-    assert_eq!(pair.server.read(pair.now_ns, server_id), Some(Ok(vec![b'y'; 10])));
+    pair.run(3 * LATENCY);
+    assert_eq!(pair.server.read(pair.now, server_id), Some(Ok(vec![b'y'; 10])));
 }
 
 #[test]
 fn connection_times_out_when_retries_are_exhausted() {
-    let mut pair = StackPair::new(|settings| settings.retries = 2).with_drops(|at_ns, _| at_ns > 10 * S);
+    let mut pair = StackPair::new(|settings| settings.retries = 2).with_drops(|at, _| at > TrueTime::from_secs(10));
     let (client_id, _) = pair.connected();
-    pair.run(10 * S);
+    pair.run(Duration::from_secs(10));
 
-    pair.client.write(pair.now_ns, client_id, b"x").unwrap().unwrap();
-    pair.run(7 * S - MS);
+    pair.client.write(pair.now, client_id, b"x").unwrap().unwrap();
+    pair.run(Duration::from_secs(7) - Duration::from_millis(1));
     assert_eq!(pair.client.state(client_id), State::Established);
 
-    pair.run(2 * MS);
+    pair.run(Duration::from_millis(2));
     assert_eq!(
-        pair.client.write(pair.now_ns, client_id, b"x"),
+        pair.client.write(pair.now, client_id, b"x"),
         Some(Err(TcpError::TimedOut))
     );
 }
@@ -350,16 +346,16 @@ fn syn_queue_is_bounded() {
     let mut pair = StackPair::new(|settings| settings.syn_backlog = 2);
     let ids = [pair.connect(), pair.connect(), pair.connect()];
 
-    pair.run(LATENCY_NS);
+    pair.run(LATENCY);
     assert_eq!(pair.server.syn_queue_length(PORT), 2);
     assert_eq!(pair.server.accept_queue_length(PORT), 0);
     assert_eq!(pair.server.counters().syn_queue_full, 1);
 
-    pair.run(2 * LATENCY_NS);
+    pair.run(2 * LATENCY);
     assert_eq!(pair.server.syn_queue_length(PORT), 0);
     assert_eq!(pair.server.accept_queue_length(PORT), 2);
 
-    pair.run(S);
+    pair.run(Duration::from_secs(1));
     assert!(
         ids.iter().all(|id| pair.client.handshake_result(*id) == Some(Ok(()))),
         "the third must connect by retransmitting its SYN"
@@ -371,7 +367,7 @@ fn accept_queue_is_bounded() {
     let mut pair = StackPair::new(|settings| settings.accept_backlog = 1);
     let ids = [pair.connect(), pair.connect()];
 
-    pair.run(4 * LATENCY_NS);
+    pair.run(4 * LATENCY);
     assert_eq!(pair.server.syn_queue_length(PORT), 1);
     assert_eq!(pair.server.accept_queue_length(PORT), 1);
     assert_eq!(pair.server.counters().accept_queue_full, 1);
@@ -381,7 +377,7 @@ fn accept_queue_is_bounded() {
     );
 
     pair.server.accept(PORT).unwrap();
-    pair.run(2 * S);
+    pair.run(Duration::from_secs(2));
     assert_eq!(pair.server.syn_queue_length(PORT), 0);
     assert_eq!(
         pair.server.accept_queue_length(PORT),
@@ -390,7 +386,7 @@ fn accept_queue_is_bounded() {
     );
 
     pair.connect();
-    pair.run(LATENCY_NS);
+    pair.run(LATENCY);
     assert_eq!(
         pair.server.counters().accept_queue_full,
         2,
@@ -403,21 +399,21 @@ fn ephemeral_ports_are_released_after_time_wait() {
     let mut pair = StackPair::new(|settings| settings.ports = 50_000..=50_002);
     for _ in 0..3 {
         let (client_id, server_id) = pair.connected();
-        pair.client.release(pair.now_ns, client_id);
-        pair.run(LATENCY_NS);
-        pair.server.release(pair.now_ns, server_id);
-        pair.run(4 * LATENCY_NS);
+        pair.client.release(pair.now, client_id);
+        pair.run(LATENCY);
+        pair.server.release(pair.now, server_id);
+        pair.run(4 * LATENCY);
     }
 
     assert_eq!(pair.client.count_in_state(State::TimeWait), 3);
-    assert_eq!(pair.client.connect(pair.now_ns, OPEN_ENDPOINT), Err(TcpError::NoPort));
+    assert_eq!(pair.client.connect(pair.now, OPEN_ENDPOINT), Err(TcpError::NoPort));
     assert!(
-        pair.client.connect(pair.now_ns, CLOSED_ENDPOINT).is_ok(),
+        pair.client.connect(pair.now, CLOSED_ENDPOINT).is_ok(),
         "a port can be reused for a different destination"
     );
 
-    pair.run(60 * S);
-    assert!(pair.client.connect(pair.now_ns, OPEN_ENDPOINT).is_ok());
+    pair.run(Duration::from_secs(60));
+    assert!(pair.client.connect(pair.now, OPEN_ENDPOINT).is_ok());
 }
 
 #[test]
@@ -425,10 +421,10 @@ fn new_syn_replaces_a_time_wait_connection() {
     let mut pair = StackPair::new(|settings| settings.ports = 50_000..=50_000);
     for _ in 0..2 {
         let (client_id, server_id) = pair.connected();
-        pair.server.release(pair.now_ns, server_id);
-        pair.run(LATENCY_NS);
-        pair.client.release(pair.now_ns, client_id);
-        pair.run(4 * LATENCY_NS);
+        pair.server.release(pair.now, server_id);
+        pair.run(LATENCY);
+        pair.client.release(pair.now, client_id);
+        pair.run(4 * LATENCY);
 
         assert_eq!(pair.client.count_in_state(State::TimeWait), 0);
         assert_eq!(pair.server.count_in_state(State::TimeWait), 1);

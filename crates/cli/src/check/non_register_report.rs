@@ -1,11 +1,12 @@
 //! Checks a history against a model other than a register, and builds the report.
 
 use super::check_report::{CheckReport, CheckVerdict, Figure, ModelFields, ModelViolation, max_keys_shown};
-use schism::check::linearizability::explain::{TimelineDetail, format_time_ns};
+use schism::check::linearizability::explain::{TimelineDetail, format_time};
 use schism::check::models::{ConsistencyModel, NamedModel};
 use schism::check::{ModelVerdict, SearchBudget, ViolationEvidence};
-use schism::history::columnar::{CompletionType, NEVER_NS};
+use schism::history::columnar::CompletionType;
 use schism::history::formats::{Edn, FormatError, RawHistory, RawOperation};
+use schism::trace::time::ScenarioTime;
 use schism_viewer::TerminalStyle;
 use schism_viewer::text_table::{Column, format_rows};
 use std::time::Instant;
@@ -195,11 +196,11 @@ fn operation_row(history: &RawHistory, operation: &RawOperation) -> [String; 4] 
         call += &format!(" -> {}", truncated(&result.to_edn_string()));
     }
 
-    let start = format_time_ns(operation.start_ns);
-    let times = match (operation.completion, operation.end_ns) {
+    let start = format_time(operation.start);
+    let times = match (operation.completion, operation.end) {
         (CompletionType::Fail, _) => format!("{start}, failed"),
-        (_, NEVER_NS) => format!("{start}, unknown"),
-        (_, end_ns) => format!("{start} to {}", format_time_ns(end_ns)),
+        (_, ScenarioTime::NEVER) => format!("{start}, unknown"),
+        (_, end) => format!("{start} to {}", format_time(end)),
     };
 
     [location, client, call, times]

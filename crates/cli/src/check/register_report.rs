@@ -268,13 +268,13 @@ fn guess_initial_value(columns: &ColumnarHistory, witness: &Witness) -> Option<I
             .rows()
             .filter(|row| row.key == witness.key.0 && observed(row).is_some())
     };
-    let first = unwritten_read.or_else(|| reads().min_by_key(|row| row.end_ns))?;
+    let first = unwritten_read.or_else(|| reads().min_by_key(|row| row.end))?;
     let value = observed(&first)?;
 
     // Reading the value of a failed write is a real violation. An initial value must not be suggested to explain it.
     let is_failed_write = |row: OperationRow| {
         let wrote = matches!(row.call, RegisterCall::Put(new) | RegisterCall::Cas { new, .. } if new == value);
-        wrote && row.completion == CompletionType::Fail && row.key == first.key && row.start_ns < first.end_ns
+        wrote && row.completion == CompletionType::Fail && row.key == first.key && row.start < first.end
     };
     if columns.rows().any(is_failed_write) {
         return None;

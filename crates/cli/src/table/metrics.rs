@@ -5,10 +5,12 @@ use schism::check::CheckName;
 use schism::kv::{Op, RequestId, Response};
 use schism::run::{CompletedRun, System, UnmetRequirement, Verdict};
 use schism::scenario::{ExpectedSafety, Scenario};
+use schism::trace::time::{DurationExt, ScenarioTime};
 use schism::trace::{EventKind, HostId, Trace};
 use schism_core::fault::schedule::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// A metric that a table can show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,7 +175,7 @@ pub(crate) struct RunMetrics {
     is_measured: bool,
     served_in_time: u64,
     offered: u64,
-    longest_outage_ms: u64,
+    longest_outage: Duration,
     recovery_ms: Option<u64>,
     lost_writes: u64,
     messages: Option<f64>,
@@ -210,7 +212,7 @@ impl RunMetrics {
             is_inconclusive: outcome.verdict == Verdict::Inconclusive,
             served_in_time: served.served_in_time,
             offered: served.offered,
-            longest_outage_ms: longest_outage_ms(run),
+            longest_outage: longest_outage(run),
             recovery_ms: outcome.recovered_ms,
             lost_writes: if has_lost_writes {
                 outcome.lost_acked_writes + outcome.conflicting_acks
@@ -243,7 +245,7 @@ fn has_described_situation(run: &CompletedRun) -> bool {
 
 /// Returns the longest time from the start of an operation, or from an acknowledgement while others were pending, until
 /// the next acknowledgement. If there is none, the time counts until the last operation ends.
-fn longest_outage_ms(run: &CompletedRun) -> u64 {
+fn longest_outage(run: &CompletedRun) -> Duration {
     /// The start or the end of an operation.
     enum Edge {
         Start,
@@ -251,35 +253,35 @@ fn longest_outage_ms(run: &CompletedRun) -> u64 {
         OtherEnd,
     }
 
-    let last_ns = run.trace.events.last().map_or(0, |event| event.t_ns);
+    let last = run.trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
     let mut edges = Vec::new();
     for operation in &run.history.operations {
         let end = match operation.outcome() {
             Some(_) => Edge::Acknowledgement,
             None => Edge::OtherEnd,
         };
-        edges.push((operation.start_ns, Edge::Start));
-        edges.push((operation.end_ns.min(last_ns), end));
+        edges.push((operation.start, Edge::Start));
+        edges.push((operation.end.min(last), end));
     }
-    edges.sort_by_key(|(t_ns, _)| *t_ns);
+    edges.sort_by_key(|(time, _)| *time);
 
     let mut pending: i64 = 0;
-    let mut waiting_since_ns = None;
-    let mut longest_ns = 0;
-    for (t_ns, edge) in edges {
-        let since_ns = *waiting_since_ns.get_or_insert(t_ns);
-        longest_ns = longest_ns.max(t_ns - since_ns);
+    let mut waiting_since = None;
+    let mut longest = Duration::ZERO;
+    for (time, edge) in edges {
+        let since = *waiting_since.get_or_insert(time);
+        longest = longest.max(time - since);
 
         match edge {
             Edge::Start => pending += 1,
             Edge::OtherEnd => pending -= 1,
             Edge::Acknowledgement => {
                 pending -= 1;
-                waiting_since_ns = (pending > 0).then_some(t_ns);
+                waiting_since = (pending > 0).then_some(time);
             }
         }
     }
-    longest_ns / 1_000_000
+    longest
 }
 
 /// The aggregated results of one system under one scenario. A metric is `None` if the runs give it no finite value.
@@ -363,7 +365,7 @@ impl TableCell {
         self.availability_percent = (offered > 0.0).then(|| 100.0 * sum(|run| run.served_in_time) / offered);
 
         self.recovery_ms = median_and_max(self.runs.iter().map(|run| run.recovery_ms));
-        self.longest_outage_ms = median_and_max(self.runs.iter().map(|run| Some(run.longest_outage_ms)));
+        self.longest_outage_ms = median_and_max(self.runs.iter().map(|run| Some(run.longest_outage.whole_millis())));
 
         let median = |metric: fn(&RunMetrics) -> Option<f64>| median_and_max(self.runs.iter().map(metric)).median;
         self.messages_per_op = median(|run| run.messages);

@@ -6,6 +6,7 @@ use schism::host::lock;
 use schism::prelude::*;
 use schism::run::RunTarget;
 use schism::scenario::RunSettings;
+use schism::trace::time::TrueTime;
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -38,12 +39,12 @@ pub(crate) fn create(settings: &RunSettings, model: crate::Model, defect: Defect
 struct Store {
     defect: Option<Defect>,
     opportunities: u64,
-    now_ns: u64,
+    now: TrueTime,
     /// The current and the previous value of each key.
     values: BTreeMap<kv::Key, (Option<u64>, Option<u64>)>,
     items: VecDeque<u64>,
     token: u64,
-    held_until_ns: u64,
+    held_until: TrueTime,
 }
 
 impl Store {
@@ -87,16 +88,16 @@ impl Store {
     }
 
     fn execute_on_lock(&mut self, op: LockOp) -> LockResponse {
-        let is_held = self.now_ns < self.held_until_ns;
+        let is_held = self.now < self.held_until;
         match op {
             LockOp::Acquire if is_held && !self.triggers(Defect::DoubleGrant) => LockResponse::Busy,
             LockOp::Acquire => {
                 self.token += 1;
-                self.held_until_ns = self.now_ns + LEASE.as_nanos() as u64;
+                self.held_until = self.now + LEASE;
                 LockResponse::Granted { token: self.token }
             }
             LockOp::Release { token } if is_held && token == self.token => {
-                self.held_until_ns = 0;
+                self.held_until = TrueTime::ZERO;
                 LockResponse::Released
             }
             LockOp::Release { .. } => LockResponse::NotHeld,
@@ -171,7 +172,7 @@ where
                 if is_owner {
                     let mut stores = lock(&stores);
                     let store = stores.get_mut(node.name()).unwrap();
-                    store.now_ns = node.now_ns();
+                    store.now = node.now();
                     response = Some(execute(store, serde_json::from_str(&request).unwrap()));
                 }
 

@@ -5,6 +5,7 @@
 
 use super::test_dir::{CommandOutput, TestDir, assert_contains, assert_omits};
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
+use schism::trace::time::ScenarioTime;
 use schism_classroom::lessons::LessonVariant;
 use schism_classroom::lessons::choice_simulation::simulate_choice;
 use schism_classroom::lessons::lesson_registry::{BuiltinLesson, LESSONS, find_builtin_lesson};
@@ -16,6 +17,7 @@ use schism_classroom::report::evidence_chart::EvidenceChart;
 use schism_core::metrics::request_spans::{RequestTimeline, SpanKind};
 use std::ffi::OsStr;
 use std::process::Command;
+use std::time::Duration;
 
 /// Runs all variants of a lesson with one seed.
 pub(crate) fn run_lesson(file: &LessonFile, seed: u64) -> VariantComparison {
@@ -144,17 +146,17 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
         assert!(timelines.len() > 1, "{name}, {variant}: no requests were traced");
 
         for timeline in timelines {
-            let mut at_ns = timeline.at_ns;
+            let mut at = timeline.at;
             for span in &timeline.spans {
-                assert_eq!(span.from_ns, at_ns, "{name}, {variant}: {timeline:?}");
-                at_ns = span.until_ns;
+                assert_eq!(span.from, at, "{name}, {variant}: {timeline:?}");
+                at = span.until;
             }
             assert!(
-                timeline.ended_ns.is_none_or(|ended_ns| ended_ns == at_ns),
+                timeline.ended.is_none_or(|ended| ended == at),
                 "{name}, {variant}: {timeline:?}"
             );
             assert!(
-                timeline.served.is_some() || timeline.ended_ns.is_none(),
+                timeline.served.is_some() || timeline.ended.is_none(),
                 "{name}, {variant}: completed without an outcome: {timeline:?}"
             );
         }
@@ -162,7 +164,7 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
         // A request that fails immediately, for example because no port is free, has no spans.
         let ended = timelines
             .iter()
-            .filter(|timeline| timeline.ended_ns.is_some_and(|ended_ns| ended_ns > timeline.at_ns));
+            .filter(|timeline| timeline.ended.is_some_and(|ended| ended > timeline.at));
         let spans: usize = ended.clone().map(|timeline| timeline.spans.len()).sum();
         assert!(spans >= ended.count(), "{name}, {variant}: {spans} spans");
     }
@@ -843,8 +845,8 @@ mod span_kinds {
             .iter()
             .flat_map(|timeline| &timeline.spans)
             .filter(|span| span.kind == kind);
-        let sum: u64 = matching.map(|span| span.until_ns - span.from_ns).sum();
-        sum as f64 / timelines.len() as f64 / 1e6
+        let sum: Duration = matching.map(|span| span.until - span.from).sum();
+        sum.div_duration_f64(Duration::from_millis(1)) / timelines.len() as f64
     }
 
     fn measured(run: &VariantRun, claim: &str) -> f64 {
@@ -913,9 +915,9 @@ mod span_kinds {
 
             let spans = run.results.timelines.iter().flat_map(|timeline| &timeline.spans);
             let distances = spans.filter(|span| span.kind == SpanKind::Distance);
-            let longest = distances.max_by_key(|span| span.until_ns - span.from_ns).unwrap();
+            let longest = distances.max_by_key(|span| span.until - span.from).unwrap();
             assert!(
-                longest.until_ns - longest.from_ns <= longest_ms * 1_000_000,
+                longest.until - longest.from <= Duration::from_millis(longest_ms),
                 "{name}: {longest:?}"
             );
         }
@@ -930,7 +932,7 @@ mod span_kinds {
             .results
             .timelines
             .iter()
-            .filter(|timeline| timeline.at_ns > 5_000_000_000);
+            .filter(|timeline| timeline.at > ScenarioTime::from_secs(5));
         let (served, unserved): (Vec<&RequestTimeline>, Vec<&RequestTimeline>) =
             timelines.partition(|timeline| timeline.served == Some(true));
 
@@ -954,9 +956,9 @@ mod span_kinds {
             .timelines;
         let (before, after): (Vec<RequestTimeline>, Vec<RequestTimeline>) = storm
             .iter()
-            .filter(|timeline| timeline.ended_ns.is_some())
+            .filter(|timeline| timeline.ended.is_some())
             .cloned()
-            .partition(|timeline| timeline.at_ns < 10_000_000_000);
+            .partition(|timeline| timeline.at < ScenarioTime::from_secs(10));
 
         assert!(mean_ms(&before, SpanKind::Queueing) < 10.0);
         assert!(mean_ms(&after, SpanKind::Queueing) > 1000.0);

@@ -9,6 +9,7 @@ use schism_core::report::availability::{
 use schism_core::run::{CompletedRun, PropertyStatus, Verdict, WriteOutage};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle, format_seconds, wrap_name, wrap_text};
 use schism_viewer::text_table::{Column, TextCell, format_rows};
+use std::time::Duration;
 
 /// The width of the label column.
 const LABEL_WIDTH: usize = 28;
@@ -202,7 +203,10 @@ impl Table<'_> {
                     .outages
                     .get(index)
                     .filter(|found| found.fault == outage.fault);
-                Cell::plain(same.map_or("-".into(), |outage| format_seconds(ms(outage) * 1_000_000)))
+                match same {
+                    Some(outage) => Cell::plain(format_seconds(Duration::from_millis(ms(outage)))),
+                    None => Cell::plain("-"),
+                }
             };
 
             let label = format!("  during {} at {}", outage.fault, format_short_seconds(outage.from_ms));

@@ -4,6 +4,7 @@ use super::report_trait::{Report, TextBuilder};
 use schism_core::check::CheckName;
 use schism_core::fault::schedule::{FaultKind, Target};
 use schism_core::run::{CompletedRun, Verdict};
+use schism_core::trace::time::ScenarioTime;
 use schism_viewer::html_page::{escape_html, render_partitions};
 use schism_viewer::terminal_style::Highlight;
 use schism_viewer::text_table::{Column, TextCell, format_rows};
@@ -61,13 +62,14 @@ impl PartitionCell {
             None => outcome.verdict.name(),
         };
 
-        let phase = &run.plan.spec.patterns;
+        let patterns = &run.plan.spec.patterns;
+        let phase = ScenarioTime::from_millis(patterns.start_ms)..ScenarioTime::from_millis(patterns.until_ms);
         let served_clients: Vec<usize> = run
             .history
             .operations
             .iter()
             .filter(|operation| operation.is_acknowledged_write())
-            .filter(|write| write.start_ns > phase.start_ms * 1_000_000 && write.end_ns < phase.until_ms * 1_000_000)
+            .filter(|write| write.start > phase.start && write.end < phase.end)
             .map(|write| write.client as usize)
             .collect();
         let sites = &run.spec.settings.sites;

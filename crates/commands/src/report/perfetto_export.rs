@@ -6,10 +6,12 @@
 
 use schism_core::history::{Operation, OperationStatus};
 use schism_core::run::CompletedRun;
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{Event, EventKind, HostId, KeyScope, MessageId, Role};
 use schism_viewer::event_format::format_event;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The thread IDs within a host's process. A client's thread ID is `FIRST_CLIENT_TID` plus the client's number.
 const ROLE_TID: u32 = 1;
@@ -17,8 +19,8 @@ const MESSAGES_TID: u32 = 2;
 const EVENTS_TID: u32 = 3;
 const FIRST_CLIENT_TID: u32 = 10;
 
-/// The displayed duration of a message's slice, in microseconds. A flow needs a slice at each end.
-const MESSAGE_SLICE_US: f64 = 200.0;
+/// The displayed duration of a message's slice. A flow needs a slice at each end.
+const MESSAGE_SLICE: Duration = Duration::from_micros(200);
 
 /// Returns the trace and history of a run as Chrome trace JSON.
 pub fn to_perfetto(run: &CompletedRun) -> String {
@@ -58,25 +60,29 @@ fn host_metadata(names: &[String]) -> Vec<Value> {
     events
 }
 
-fn ns_to_us(t_ns: u64) -> f64 {
-    t_ns as f64 / 1000.0
+/// Returns `span` in the unit of the format: microseconds, with their fraction.
+fn micros(span: Duration) -> f64 {
+    span.div_duration_f64(Duration::from_micros(1))
 }
 
-fn slice(name: String, host: HostId, tid: u32, from_ns: u64, dur_us: f64) -> Value {
-    json!({ "ph": "X", "name": name, "pid": host.0, "tid": tid, "ts": ns_to_us(from_ns), "dur": dur_us })
+fn slice(name: String, host: HostId, tid: u32, from: ScenarioTime, duration: Duration) -> Value {
+    json!({
+        "ph": "X", "name": name, "pid": host.0, "tid": tid,
+        "ts": micros(from.since_start()), "dur": micros(duration),
+    })
 }
 
-/// A role that a node has held in one shard since `from_ns`.
+/// A role that a node has held in one shard since `from`.
 struct HeldRole {
     host: HostId,
     scope: KeyScope,
     role: Role,
     term: u64,
-    from_ns: u64,
+    from: ScenarioTime,
 }
 
 impl HeldRole {
-    fn slice_until(&self, until_ns: u64) -> Value {
+    fn slice_until(&self, until: ScenarioTime) -> Value {
         let role = match self.role {
             Role::Leader => "leader",
             Role::Candidate => "candidate",
@@ -93,7 +99,7 @@ impl HeldRole {
             KeyScope::All => ROLE_TID,
             KeyScope::Shard(shard) => FIRST_CLIENT_TID + u32::from(shard),
         };
-        slice(name, self.host, tid, self.from_ns, ns_to_us(until_ns - self.from_ns))
+        slice(name, self.host, tid, self.from, until - self.from)
     }
 }
 
@@ -109,16 +115,16 @@ fn role_slices(run: &CompletedRun) -> Vec<Value> {
                     scope,
                     role,
                     term,
-                    from_ns: event.t_ns,
+                    from: event.time,
                 };
                 let previous = current.insert((event.host, scope), held);
                 if let Some(previous) = previous {
-                    slices.push(previous.slice_until(event.t_ns));
+                    slices.push(previous.slice_until(event.time));
                 }
             }
             EventKind::Crash => {
                 for held in current.values().filter(|held| held.host == event.host) {
-                    slices.push(held.slice_until(event.t_ns));
+                    slices.push(held.slice_until(event.time));
                 }
                 current.retain(|_, held| held.host != event.host);
             }
@@ -126,8 +132,8 @@ fn role_slices(run: &CompletedRun) -> Vec<Value> {
         }
     }
 
-    let end_ns = run.trace.events.last().map_or(0, |event| event.t_ns);
-    slices.extend(current.values().map(|held| held.slice_until(end_ns)));
+    let end = run.trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
+    slices.extend(current.values().map(|held| held.slice_until(end)));
     slices
 }
 
@@ -142,10 +148,10 @@ fn event_slices(
     let flow = |phase: &str, message: MessageId| {
         json!({
             "ph": phase, "bp": "e", "cat": "message", "name": "message", "id": message.to_string(),
-            "pid": trace_event.host.0, "tid": MESSAGES_TID, "ts": ns_to_us(trace_event.t_ns),
+            "pid": trace_event.host.0, "tid": MESSAGES_TID, "ts": micros(trace_event.time.since_start()),
         })
     };
-    let message_slice = |name: String| slice(name, trace_event.host, MESSAGES_TID, trace_event.t_ns, MESSAGE_SLICE_US);
+    let message_slice = |name: String| slice(name, trace_event.host, MESSAGES_TID, trace_event.time, MESSAGE_SLICE);
 
     match trace_event.kind {
         EventKind::Send { to, message, class, .. } => {
@@ -180,7 +186,7 @@ fn instant_marker(run: &CompletedRun, trace_event: &Event) -> Value {
 
     json!({
         "ph": "i", "s": "t", "name": name,
-        "pid": trace_event.host.0, "tid": EVENTS_TID, "ts": ns_to_us(trace_event.t_ns),
+        "pid": trace_event.host.0, "tid": EVENTS_TID, "ts": micros(trace_event.time.since_start()),
     })
 }
 
@@ -206,8 +212,8 @@ fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
     let name = format!("#{} {request}: {end}", operation.id);
 
     let tid = FIRST_CLIENT_TID + operation.client;
-    let dur_us = ns_to_us(operation.end_ns - operation.start_ns);
-    Some(slice(name, host, tid, operation.start_ns, dur_us))
+    let duration = operation.end - operation.start;
+    Some(slice(name, host, tid, operation.start, duration))
 }
 
 #[cfg(test)]
@@ -239,9 +245,9 @@ mod tests {
             class,
         };
 
-        for (t_ns, host, kind) in [(5, 1, sent), (6, 2, delivered), (7, 2, delivered)] {
+        for (nanos, host, kind) in [(5, 1, sent), (6, 2, delivered), (7, 2, delivered)] {
             run.trace.events.push(Event {
-                t_ns,
+                time: ScenarioTime::from_nanos(nanos),
                 host: HostId(host),
                 seq: 0,
                 kind,

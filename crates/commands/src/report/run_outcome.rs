@@ -16,6 +16,7 @@ use schism_core::trace::EventKind;
 use schism_viewer::terminal_style::{Highlight, format_seconds, pluralize};
 use serde::{Serialize, Serializer};
 use std::cmp::Reverse;
+use std::time::Duration;
 
 /// The column at which the value of a metric starts.
 const VALUE_COLUMN: usize = 17;
@@ -199,7 +200,7 @@ fn write_coverage(outcome: &RunOutcome, text: &mut TextBuilder) {
 
 /// Describes an exit without the output of the program.
 fn summarize_exit(exit: &NodeExit) -> String {
-    format!("{} at {}: {}", exit.host, Seconds(exit.t_ns), exit.reason.summary)
+    format!("{} at {}: {}", exit.host, Seconds(exit.time), exit.reason.summary)
 }
 
 fn write_simulator_limits(outcome: &RunOutcome, text: &mut TextBuilder) {
@@ -232,8 +233,8 @@ fn longest_outages(outages: &[WriteOutage]) -> Vec<&WriteOutage> {
 /// Describes how long writes were unavailable during and after a fault.
 fn describe_outage(outage: &WriteOutage) -> String {
     let from = format_short_seconds(outage.from_ms);
-    let during = format_seconds(outage.during_ms * 1_000_000);
-    let after = format_seconds(outage.after_ms * 1_000_000);
+    let during = format_seconds(Duration::from_millis(outage.during_ms));
+    let after = format_seconds(Duration::from_millis(outage.after_ms));
     format!("{during} during {} at {from}, {after} after it ended", outage.fault)
 }
 

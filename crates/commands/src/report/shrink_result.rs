@@ -9,7 +9,7 @@ use schism_core::run::System;
 use schism_core::scenario::shrink::Failure;
 use schism_core::scenario::{Recording, RunSettings, RunSpec, ScriptedOp};
 use schism_core::shrink::{FaultNecessity, ShrinkResult};
-use schism_viewer::terminal_style::{Highlight, pluralize};
+use schism_viewer::terminal_style::{Highlight, format_time, pluralize};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 use std::mem::discriminant;
@@ -219,12 +219,8 @@ fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSe
         op => op.to_string(),
     });
 
-    let s = op.at_us / 1_000_000;
-    let ms = op.at_us / 1000 % 1000;
-    format!(
-        "#{} of client {} ({site}): {description}, at {s}.{ms:03} s",
-        op.id, op.client
-    )
+    let at = format_time(op.at());
+    format!("#{} of client {} ({site}): {description}, at {at}", op.id, op.client)
 }
 
 #[cfg(test)]

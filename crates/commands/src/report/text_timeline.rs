@@ -3,10 +3,12 @@
 use schism_core::check::CheckName;
 use schism_core::check::leader_tenures::{LeaderTenure, tenures};
 use schism_core::run::CompletedRun;
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{EventKind, HostId, KeyScope, Role};
 use schism_viewer::terminal_style::{Highlight, LINE_WIDTH, TerminalStyle};
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
 /// The width of the label column.
 const LABEL_WIDTH: usize = 15;
@@ -18,14 +20,14 @@ const AXIS_WIDTH: usize = LINE_WIDTH - LABEL_WIDTH;
 /// Lines are at most 80 columns wide. Each column shows the highest-priority state in its time interval: crashed,
 /// paused, leader of all keys, leader of some keys, candidate, follower.
 pub fn render_timeline(runs: &[CompletedRun], style: TerminalStyle) -> String {
-    let end_ns = runs
+    let end = runs
         .iter()
         .flat_map(|run| run.trace.events.last())
-        .map(|event| event.t_ns)
+        .map(|event| event.time)
         .max()
-        .unwrap_or(0)
-        .max(1);
-    let scale = TimeScale { end_ns };
+        .unwrap_or_default()
+        .max(ScenarioTime::from_nanos(1));
+    let scale = TimeScale { end };
 
     let mut lines = vec![scale.axis(style)];
     if let Some(run) = runs.first() {
@@ -113,19 +115,19 @@ impl NodeState {
 
 #[derive(Clone, Copy)]
 struct TimeScale {
-    end_ns: u64,
+    end: ScenarioTime,
 }
 
 impl TimeScale {
-    fn column(self, t_ns: u64) -> usize {
-        let column = u128::from(t_ns) * AXIS_WIDTH as u128 / (u128::from(self.end_ns) + 1);
+    fn column(self, time: ScenarioTime) -> usize {
+        let column = u128::from(time.as_nanos()) * AXIS_WIDTH as u128 / (u128::from(self.end.as_nanos()) + 1);
         (column as usize).min(AXIS_WIDTH - 1)
     }
 
     /// Renders the time axis. Each label starts at the column of its time.
     fn axis(self, style: TerminalStyle) -> String {
         // Use the smallest round step that gives at most eight labels, or else an eighth of the run.
-        let end_s = self.end_ns.div_ceil(1_000_000_000);
+        let end_s = self.end.round_up(Duration::from_secs(1)).since_start().as_secs();
         let step = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600]
             .into_iter()
             .find(|step| end_s / step <= 7);
@@ -133,11 +135,11 @@ impl TimeScale {
 
         let mut axis = String::new();
         for second in (0..=end_s).step_by(step as usize) {
-            let t_ns = second * 1_000_000_000;
+            let time = ScenarioTime::from_secs(second);
             let label = format!("{second} s");
-            let column = self.column(t_ns);
+            let column = self.column(time);
             let has_room = column >= axis.len() && column + label.len() <= AXIS_WIDTH;
-            if t_ns <= self.end_ns && has_room {
+            if time <= self.end && has_room {
                 axis.push_str(&" ".repeat(column - axis.len()));
                 axis.push_str(&label);
             }
@@ -168,8 +170,8 @@ fn fault_bands(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Ve
     for kind in kinds {
         let mut cells = [' '; AXIS_WIDTH];
         for fault in schedule.iter().filter(|fault| fault.kind.descriptor().title == kind) {
-            let from = scale.column(fault.at_ms * 1_000_000);
-            let to = scale.column(fault.end_ms().map_or(scale.end_ns, |ms| ms.saturating_mul(1_000_000)));
+            let from = scale.column(fault.start());
+            let to = scale.column(fault.end().unwrap_or(scale.end));
             cells[from..=to].fill(band);
         }
 
@@ -183,11 +185,11 @@ fn fault_bands(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> Ve
 fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec<String>, String) {
     let tenures = tenures(&run.trace);
     let shards: BTreeSet<KeyScope> = tenures.iter().map(|tenure| tenure.scope).collect();
-    let end_ns = run
+    let end = run
         .outcome
         .ended_early_ms()
-        .map_or(scale.end_ns, |end_ms| end_ms * 1_000_000);
-    let last_column = scale.column(end_ns);
+        .map_or(scale.end, ScenarioTime::from_millis);
+    let last_column = scale.column(end);
 
     let mut rows = Vec::new();
     let mut used = BTreeSet::new();
@@ -244,72 +246,76 @@ impl StateRow {
             } else {
                 NodeState::LeaderOfSomeKeys
             };
-            self.fill(tenure.from_ns, tenure.until_ns, state);
+            self.fill(tenure.from, tenure.until, state);
         }
 
         if shards.len() > 1 && !shards.contains(&KeyScope::All) {
-            for period_ns in periods_leading_all(shards, &tenures, 0..self.scale.end_ns) {
-                self.fill(period_ns.start, period_ns.end, NodeState::Leader);
+            for period in periods_leading_all(shards, &tenures, ScenarioTime::ZERO..self.scale.end) {
+                self.fill(period.start, period.end, NodeState::Leader);
             }
         }
     }
 
     /// Marks the periods in which `node` is a candidate, crashed or paused.
     fn add_events(&mut self, node: HostId, run: &CompletedRun) {
-        let mut candidate_since_ns = None;
-        let mut crashed_since_ns = None;
-        let mut paused_since_ns = None;
+        let mut candidate_since = None;
+        let mut crashed_since = None;
+        let mut paused_since = None;
 
         for event in run.trace.events.iter().filter(|event| event.host == node) {
-            let t_ns = event.t_ns;
+            let time = event.time;
             match event.kind {
                 EventKind::Role {
                     role: Role::Candidate, ..
                 } => {
-                    candidate_since_ns.get_or_insert(t_ns);
+                    candidate_since.get_or_insert(time);
                 }
-                EventKind::Role { .. } => self.end_period(&mut candidate_since_ns, t_ns, NodeState::Candidate),
+                EventKind::Role { .. } => self.end_period(&mut candidate_since, time, NodeState::Candidate),
                 EventKind::Crash => {
-                    self.end_period(&mut candidate_since_ns, t_ns, NodeState::Candidate);
-                    self.end_period(&mut paused_since_ns, t_ns, NodeState::Paused);
-                    crashed_since_ns.get_or_insert(t_ns);
+                    self.end_period(&mut candidate_since, time, NodeState::Candidate);
+                    self.end_period(&mut paused_since, time, NodeState::Paused);
+                    crashed_since.get_or_insert(time);
                 }
-                EventKind::Start => self.end_period(&mut crashed_since_ns, t_ns, NodeState::Crashed),
+                EventKind::Start => self.end_period(&mut crashed_since, time, NodeState::Crashed),
                 EventKind::Pause => {
-                    paused_since_ns.get_or_insert(t_ns);
+                    paused_since.get_or_insert(time);
                 }
-                EventKind::Resume => self.end_period(&mut paused_since_ns, t_ns, NodeState::Paused),
+                EventKind::Resume => self.end_period(&mut paused_since, time, NodeState::Paused),
                 _ => {}
             }
         }
 
-        let end_ns = self.scale.end_ns;
-        self.end_period(&mut candidate_since_ns, end_ns, NodeState::Candidate);
-        self.end_period(&mut crashed_since_ns, end_ns, NodeState::Crashed);
-        self.end_period(&mut paused_since_ns, end_ns, NodeState::Paused);
+        let end = self.scale.end;
+        self.end_period(&mut candidate_since, end, NodeState::Candidate);
+        self.end_period(&mut crashed_since, end, NodeState::Crashed);
+        self.end_period(&mut paused_since, end, NodeState::Paused);
     }
 
-    fn end_period(&mut self, since_ns: &mut Option<u64>, to_ns: u64, state: NodeState) {
-        if let Some(from_ns) = since_ns.take() {
-            self.fill(from_ns, to_ns, state);
+    fn end_period(&mut self, since: &mut Option<ScenarioTime>, to: ScenarioTime, state: NodeState) {
+        if let Some(from) = since.take() {
+            self.fill(from, to, state);
         }
     }
 
-    fn fill(&mut self, from_ns: u64, to_ns: u64, state: NodeState) {
-        for cell in &mut self.cells[self.scale.column(from_ns)..=self.scale.column(to_ns)] {
+    fn fill(&mut self, from: ScenarioTime, to: ScenarioTime, state: NodeState) {
+        for cell in &mut self.cells[self.scale.column(from)..=self.scale.column(to)] {
             *cell = state.max(*cell);
         }
     }
 }
 
-/// Returns the parts of `run_ns` in which a node with these `tenures` leads every one of `shards`.
-fn periods_leading_all(shards: &BTreeSet<KeyScope>, tenures: &[&LeaderTenure], run_ns: Range<u64>) -> Vec<Range<u64>> {
-    let mut periods = vec![run_ns];
+/// Returns the parts of `whole_run` in which a node with these `tenures` leads every one of `shards`.
+fn periods_leading_all(
+    shards: &BTreeSet<KeyScope>,
+    tenures: &[&LeaderTenure],
+    whole_run: Range<ScenarioTime>,
+) -> Vec<Range<ScenarioTime>> {
+    let mut periods = vec![whole_run];
     for shard in shards {
         let mut overlaps = Vec::new();
         for tenure in tenures.iter().filter(|tenure| tenure.scope == *shard) {
             for period in &periods {
-                let overlap = tenure.from_ns.max(period.start)..tenure.until_ns.min(period.end);
+                let overlap = tenure.from.max(period.start)..tenure.until.min(period.end);
                 if !overlap.is_empty() {
                     overlaps.push(overlap);
                 }
@@ -332,16 +338,16 @@ fn violation_row(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> 
             cited_operations.extend(&certificate.operations);
         }
 
-        match (certificate.since_ns, certificate.at_ns) {
-            (Some(since_ns), Some(at_ns)) => cells[scale.column(since_ns)..=scale.column(at_ns)].fill('!'),
-            (None, Some(at_ns)) if has_instant => cells[scale.column(at_ns)] = '!',
+        match (certificate.since, certificate.at) {
+            (Some(since), Some(at)) => cells[scale.column(since)..=scale.column(at)].fill('!'),
+            (None, Some(at)) if has_instant => cells[scale.column(at)] = '!',
             _ => {}
         }
     }
 
     for operation in &run.history.operations {
         if cited_operations.contains(&operation.id) {
-            cells[scale.column(operation.end_ns)] = '!';
+            cells[scale.column(operation.end)] = '!';
         }
     }
 
@@ -369,7 +375,7 @@ mod tests {
             (22, 5, EventKind::Resume),
         ] {
             raft.trace.events.push(Event {
-                t_ns: t_s * 1_000_000_000,
+                time: ScenarioTime::from_secs(t_s),
                 host: HostId(host),
                 seq: 0,
                 kind,

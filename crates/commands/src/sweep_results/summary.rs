@@ -6,6 +6,7 @@ use schism_core::fault::kinds::FaultKindId;
 use schism_core::run::{ErrorClass, RunCounters, RunError, RunOutcome, SimulatorKind, Verdict};
 use schism_core::scenario::{CoveragePoint, ScheduleBound};
 use schism_core::sweep::{SeedReport, SeedTally, TallyRule};
+use schism_core::trace::time::DurationExt;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -108,13 +109,12 @@ pub(crate) struct SweepSummary {
     pub hosts: usize,
     /// The profile of the build: `release` or `debug`.
     pub profile: &'static str,
-    /// The total simulated time, in nanoseconds. It is summed as an integer so that the result does not depend on the
-    /// order of the seeds.
+    /// The total simulated time. Unlike a sum of floats, it does not depend on the order of the seeds.
     #[serde(skip)]
-    simulated_ns: u128,
-    /// The part of `simulated_ns` from before the sweep was resumed.
+    simulated: Duration,
+    /// The part of `simulated` from before the sweep was resumed.
     #[serde(skip)]
-    resumed_ns: u128,
+    simulated_before_resume: Duration,
     /// The distinct sets of fault kinds that occurred in one seed.
     #[serde(skip)]
     fault_kind_sets: BTreeSet<BTreeSet<FaultKindId>>,
@@ -203,7 +203,7 @@ impl SweepSummary {
         self.lost_acked_writes += outcome.lost_acked_writes;
         self.conflicting_acks += outcome.conflicting_acks;
         self.leader_changes += outcome.leader_changes;
-        self.simulated_ns += (outcome.simulated_s * 1e9).round() as u128;
+        self.simulated += Duration::try_from_secs_f64(outcome.simulated_s).unwrap_or_default();
         self.counters += outcome.counters;
 
         self.tick_ms = outcome.tick_ms;
@@ -272,12 +272,12 @@ impl SweepSummary {
     /// throughput figures.
     pub(crate) fn mark_resumed(&mut self) {
         self.resumed = self.tally.seeds;
-        self.resumed_ns = self.simulated_ns;
+        self.simulated_before_resume = self.simulated;
     }
 
     /// Returns the simulated seconds since the sweep was started or resumed.
     pub(crate) fn simulated_since_resume_s(&self) -> f64 {
-        (self.simulated_ns - self.resumed_ns) as f64 / 1e9
+        (self.simulated - self.simulated_before_resume).decimal_secs()
     }
 
     /// Returns the number of seeds that failed because of the harness. If this is nonzero, the other results are
@@ -292,7 +292,7 @@ impl SweepSummary {
         self.not_run = missing.saturating_add(self.tally.pending.len() as u64);
         self.differing.sort_unstable();
 
-        self.simulated_s = self.simulated_ns as f64 / 1e9;
+        self.simulated_s = self.simulated.decimal_secs();
         self.wall_s = wall.as_secs_f64();
         self.seeds_per_minute = if wall.is_zero() {
             0.0

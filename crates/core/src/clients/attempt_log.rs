@@ -3,9 +3,10 @@
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, Cluster, OperationAttempt};
 use crate::trace::HostId;
+use crate::trace::time::ScenarioTime;
 use std::cell::RefCell;
 
-/// One attempt of an operation. Times are in nanoseconds of scenario time.
+/// One attempt of an operation.
 #[derive(Debug, Clone, Copy)]
 pub struct AttemptRecord {
     /// The ID of the operation in the history.
@@ -13,23 +14,23 @@ pub struct AttemptRecord {
     /// The node that received the request.
     pub node: HostId,
     /// The start of the attempt.
-    pub start_ns: u64,
+    pub start: ScenarioTime,
     /// The time at which the attempt times out.
-    pub deadline_ns: u64,
+    pub deadline: ScenarioTime,
     /// The reply and its arrival time, or `None` if the run ended first.
-    pub reply: Option<(ClientReply, u64)>,
+    pub reply: Option<(ClientReply, ScenarioTime)>,
 }
 
 impl AttemptRecord {
     /// Describes the reply in a few words, or returns `None` if the run ended first.
     pub fn describe_reply(&self) -> Option<String> {
-        self.reply.map(|(reply, end_ns)| match reply {
+        self.reply.map(|(reply, end)| match reply {
             ClientReply::Ok { outcome, .. } => outcome.to_string(),
             ClientReply::Refused { hint: None } => "refused".into(),
             ClientReply::Refused { hint: Some(node) } => format!("refused (try {node})"),
             ClientReply::SessionExpired { .. } => "refused (session expired)".into(),
             ClientReply::Failed => "failed".into(),
-            ClientReply::Unknown if end_ns >= self.deadline_ns => "timed out (outcome unknown)".into(),
+            ClientReply::Unknown if end >= self.deadline => "timed out (outcome unknown)".into(),
             ClientReply::Unknown => "unknown".into(),
         })
     }
@@ -45,28 +46,28 @@ impl AttemptLog {
     /// Makes an attempt and records it.
     pub async fn attempt(&self, cluster: &dyn Cluster, attempt: OperationAttempt<'_>) -> AttemptResult {
         let client = attempt.client;
-        let start_ns = client.scenario_ns();
+        let start = client.scenario_time();
         let index = self.records.borrow().len();
         self.records.borrow_mut().push(AttemptRecord {
             operation: attempt.operation,
             node: attempt.node,
-            start_ns,
-            deadline_ns: start_ns + attempt.timeout.as_nanos() as u64,
+            start,
+            deadline: start + attempt.timeout,
             reply: None,
         });
 
         let result = cluster.attempt(attempt).await;
-        self.records.borrow_mut()[index].reply = Some((result.reply, client.scenario_ns()));
+        self.records.borrow_mut()[index].reply = Some((result.reply, client.scenario_time()));
         result
     }
 
-    /// Returns `true` if `predicate` holds for an attempt that started at `from_ns` or later.
-    pub(super) fn any_since(&self, from_ns: u64, predicate: impl Fn(&AttemptRecord) -> bool) -> bool {
+    /// Returns `true` if `predicate` holds for an attempt that started at `from` or later.
+    pub(super) fn any_since(&self, from: ScenarioTime, predicate: impl Fn(&AttemptRecord) -> bool) -> bool {
         self.records
             .borrow()
             .iter()
             .rev()
-            .take_while(|attempt| attempt.start_ns >= from_ns)
+            .take_while(|attempt| attempt.start >= from)
             .any(predicate)
     }
 

@@ -12,6 +12,7 @@ use crate::kv::{Command, Key, Op, RequestId, Response, Value};
 use crate::scenario::ScriptedOp;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, OperationAttempt};
+use crate::trace::time::ScenarioTime;
 use crate::trace::{EventKind, HostId};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
@@ -114,7 +115,7 @@ impl Client {
         while let Some(scripted) = self.next_operation().await {
             // If the client is behind schedule when the faults end, drop its remaining operations. The liveness check
             // measures new operations, and a backlog would only delay them.
-            if self.host.scenario_ns() >= self.shared.quiet_from_ns {
+            if self.host.scenario_time() >= self.shared.quiet_from {
                 break;
             }
 
@@ -129,7 +130,7 @@ impl Client {
             if let Some(node) = scripted.node {
                 self.prefer(node);
             }
-            self.perform(scripted.id, scripted.at_us * 1000, op).await;
+            self.perform(scripted.id, scripted.at(), op).await;
         }
     }
 
@@ -138,7 +139,7 @@ impl Client {
         match &mut self.script {
             OperationSource::Planned(script) => {
                 let scripted = script.pop_front()?;
-                self.sleep_until(scripted.at_us * 1000).await;
+                self.sleep_until(scripted.at()).await;
                 Some(scripted)
             }
             OperationSource::Sale(receiver) => receiver.recv().await,
@@ -154,15 +155,15 @@ impl Client {
         self.preferred = (self.preferred + 1) % self.nodes.len();
     }
 
-    pub(super) async fn sleep_until(&self, t_ns: u64) {
-        let now_ns = self.host.scenario_ns();
-        if t_ns > now_ns {
-            self.host.sleep(Duration::from_nanos(t_ns - now_ns)).await;
+    pub(super) async fn sleep_until(&self, time: ScenarioTime) {
+        let now = self.host.scenario_time();
+        if time > now {
+            self.host.sleep(time - now).await;
         }
     }
 
     /// Runs an operation to completion and records it in the history.
-    pub(super) async fn perform(&mut self, id: u32, planned_ns: u64, op: Op) -> Operation {
+    pub(super) async fn perform(&mut self, id: u32, planned: ScenarioTime, op: Op) -> Operation {
         let op = self.shared.cluster.adapt_operation(op);
         let request_id = self.request_id;
         self.request_id.sequence += 1;
@@ -172,9 +173,9 @@ impl Client {
             client: self.id,
             request_id,
             op,
-            planned_ns,
-            start_ns: self.host.scenario_ns(),
-            end_ns: u64::MAX,
+            planned,
+            start: self.host.scenario_time(),
+            end: ScenarioTime::NEVER,
             status: OperationStatus::Info,
             attempts: 0,
         };
@@ -190,7 +191,7 @@ impl Client {
         let completed = Operation {
             status,
             attempts,
-            end_ns: self.host.scenario_ns(),
+            end: self.host.scenario_time(),
             ..invoked
         };
         self.shared.record_completion(entry, completed);
@@ -244,8 +245,8 @@ impl Client {
 
     /// Retries a command until it is acknowledged, times out, or must not be sent again.
     async fn send_with_retries(&mut self, id: u32, command: Command) -> OperationResult {
-        let start_ns = self.host.now_ns();
-        let end_ns = start_ns + self.shared.operation_timeout.as_nanos() as u64;
+        let start = self.host.now();
+        let deadline = start + self.shared.operation_timeout;
         let mut followed_hint = None;
         // The operation has definitely failed, until an attempt may have taken effect.
         let mut result = OperationResult {
@@ -255,7 +256,7 @@ impl Client {
         };
 
         loop {
-            let remaining = Duration::from_nanos(end_ns.saturating_sub(self.host.now_ns()));
+            let remaining = deadline - self.host.now();
             if remaining.is_zero() {
                 return result;
             }
@@ -283,7 +284,7 @@ impl Client {
             } else {
                 followed_hint = None;
                 self.prefer_next_node();
-                let delay = self.shared.back_off(RETRY_DELAY, self.host.now_ns() - start_ns);
+                let delay = self.shared.back_off(RETRY_DELAY, self.host.now() - start);
                 self.host.sleep(delay.min(remaining)).await;
             }
         }
@@ -307,10 +308,10 @@ impl Client {
             number,
             timeout,
         };
-        let sent_ns = self.host.scenario_ns();
+        let sent_at = self.host.scenario_time();
         let AttemptResult { reply, hash } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
 
-        let is_after_faults = sent_ns >= self.shared.quiet_from_ns;
+        let is_after_faults = sent_at >= self.shared.quiet_from;
         if is_after_faults && matches!(reply, ClientReply::Unknown) {
             *self.unanswered.entry(node).or_default() += 1;
         }
@@ -321,7 +322,7 @@ impl Client {
             ClientReply::Refused { .. } | ClientReply::SessionExpired { .. } => attempt.is_duplicated_write(),
             ClientReply::Ok { .. } | ClientReply::Failed => false,
         };
-        let is_late = !is_after_faults && self.host.scenario_ns() - sent_ns > self.shared.late_refusal_ns;
+        let is_late = !is_after_faults && self.host.scenario_time() - sent_at > self.shared.late_refusal;
         let is_late_refusal = is_late && command.op.is_write() && matches!(reply, ClientReply::Refused { .. });
 
         AttemptOutcome {

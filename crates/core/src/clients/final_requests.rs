@@ -11,6 +11,7 @@ use crate::history::Operation;
 use crate::kv::{Key, Op, Response, Value};
 use crate::scenario::ScriptedOp;
 use crate::trace::HostId;
+use crate::trace::time::ScenarioTime;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -46,7 +47,7 @@ impl Client {
 
         let key = self.probe_key();
         // The read comes first, because a write with an unknown outcome would weaken the checks of the whole run.
-        self.read(key, None, u64::MAX).await;
+        self.read(key, None, ScenarioTime::NEVER).await;
 
         loop {
             let value = self.next_warm_up_value();
@@ -125,7 +126,7 @@ impl Client {
 
     /// Makes the requests that follow the script and the faults.
     pub(super) async fn finish(&mut self) {
-        self.sleep_until(self.shared.final_reads_from_ns).await;
+        self.sleep_until(self.shared.final_reads_from).await;
         if self.shared.properties.exposes_state {
             self.probe_liveness_then_read().await;
         } else {
@@ -135,7 +136,7 @@ impl Client {
 
     /// Makes the final requests to a system whose replicas are compared directly.
     async fn probe_liveness_then_read(&mut self) {
-        self.probe_liveness(u64::MAX).await;
+        self.probe_liveness(ScenarioTime::NEVER).await;
         self.shared.mark_ready();
         if self.final_read_nodes.is_empty() {
             return;
@@ -145,7 +146,7 @@ impl Client {
         // Recorded runs depend on this timer, which orders the reads after other tasks of the same instant.
         self.host.sleep(Duration::ZERO).await;
         for node in self.final_read_nodes.clone() {
-            self.read_every_key(node, u64::MAX).await;
+            self.read_every_key(node, ScenarioTime::NEVER).await;
         }
     }
 
@@ -159,12 +160,12 @@ impl Client {
         shared.mark_ready();
         self.wait_until_all_ready().await;
 
-        let deadline_ns = self.start_recovery_period();
-        self.probe_liveness(deadline_ns).await;
+        let deadline = self.start_recovery_period();
+        self.probe_liveness(deadline).await;
         // This read verifies the write. In a lock workload, it releases the lock for the next client.
-        self.read(self.probe_key(), None, deadline_ns).await;
+        self.read(self.probe_key(), None, deadline).await;
 
-        if shared.all_faults_end && self.host.scenario_ns() < deadline_ns {
+        if shared.all_faults_end && self.host.scenario_time() < deadline {
             self.repeat_earlier_writes().await;
             for node in self.final_read_nodes.clone() {
                 self.wait_for_role(node).await;
@@ -173,10 +174,10 @@ impl Client {
     }
 
     /// Keeps the run going for another recovery time from now, and returns the end of that time.
-    fn start_recovery_period(&self) -> u64 {
-        let now_ns = self.host.scenario_ns();
-        self.shared.record_progress(now_ns);
-        now_ns + self.shared.recovery_ns.get()
+    fn start_recovery_period(&self) -> ScenarioTime {
+        let now = self.host.scenario_time();
+        self.shared.record_progress(now);
+        now + self.shared.recovery_limit.get()
     }
 
     /// Checks that each kind of write that succeeded before the faults succeeds again, through each node.
@@ -195,10 +196,10 @@ impl Client {
 
     /// Sends `node` writes like `earlier` until one succeeds as before. Returns the last one if none does so in time.
     async fn retry_earlier_write(&mut self, earlier: EarlierWrite, node: HostId) -> Option<Operation> {
-        let deadline_ns = self.start_recovery_period();
+        let deadline = self.start_recovery_period();
         loop {
-            let is_last_attempt = self.host.scenario_ns() >= deadline_ns;
-            let write = self.repeat_write(earlier.example, node, deadline_ns).await;
+            let is_last_attempt = self.host.scenario_time() >= deadline;
+            let write = self.repeat_write(earlier.example, node, deadline).await;
 
             let is_rejected = matches!(write.outcome(), Some(Response::Mismatch { .. } | Response::Unmatched));
             let is_acknowledged = write
@@ -220,7 +221,7 @@ impl Client {
     }
 
     /// Sends `node` a write of the same kind as `example`, and returns it.
-    async fn repeat_write(&mut self, example: Op, node: HostId, deadline_ns: u64) -> Operation {
+    async fn repeat_write(&mut self, example: Op, node: HostId, deadline: ScenarioTime) -> Operation {
         let key = self.probe_key();
         let value = self.next_value();
         let op = match example {
@@ -237,7 +238,7 @@ impl Client {
         let write = self.probe(op, None).await;
 
         // This verifies the write, finds the value that a cas must expect, or releases the lock.
-        self.read(key, None, deadline_ns).await;
+        self.read(key, None, deadline).await;
         write
     }
 
@@ -249,12 +250,12 @@ impl Client {
             return;
         }
 
-        let deadline_ns = self.host.scenario_ns() + shared.recovery_ns.get();
+        let deadline = self.host.scenario_time() + shared.recovery_limit.get();
         loop {
             let Some(problem) = recovery.describe_lost_role(node, &shared.history(), &shared.attempts) else {
                 return;
             };
-            if self.host.scenario_ns() >= deadline_ns {
+            if self.host.scenario_time() >= deadline {
                 recovery.record_failure(node, problem);
                 return;
             }
@@ -262,12 +263,12 @@ impl Client {
 
             // The node may serve only some of the keys.
             for key in (0..shared.keys).map(Key) {
-                shared.record_progress(self.host.scenario_ns());
+                shared.record_progress(self.host.scenario_time());
                 self.try_on(node, Op::Get { key }).await;
             }
             for write in recovery.earlier_writes() {
-                shared.record_progress(self.host.scenario_ns());
-                self.repeat_write(write.example, node, deadline_ns).await;
+                shared.record_progress(self.host.scenario_time());
+                self.repeat_write(write.example, node, deadline).await;
             }
         }
     }
@@ -293,22 +294,22 @@ impl Client {
         })
     }
 
-    /// Repeats a get and then a put until each has succeeded, or until `deadline_ns`.
-    async fn probe_liveness(&mut self, deadline_ns: u64) {
+    /// Repeats a get and then a put until each has succeeded, or until `deadline`.
+    async fn probe_liveness(&mut self, deadline: ScenarioTime) {
         let key = self.probe_key();
-        self.read(key, None, deadline_ns).await;
+        self.read(key, None, deadline).await;
 
         loop {
             let value = self.next_value();
             let write = self.probe(Op::Put { key, value }, None).await;
-            if write.is_acknowledged_write() || self.host.scenario_ns() >= deadline_ns {
+            if write.is_acknowledged_write() || self.host.scenario_time() >= deadline {
                 return;
             }
 
             // A put that has a response but wrote nothing found a lock held. It must be granted to some client, not to each.
             if write.outcome().is_some() {
                 let is_grant =
-                    |other: &Operation| other.start_ns >= self.shared.quiet_from_ns && other.is_acknowledged_write();
+                    |other: &Operation| other.start >= self.shared.quiet_from && other.is_acknowledged_write();
                 if self.shared.history().operations.iter().rev().any(is_grant) {
                     return;
                 }
@@ -322,11 +323,11 @@ impl Client {
     async fn read_replica(&mut self, node: HostId) {
         let shared = self.shared.clone();
         loop {
-            let deadline_ns = shared.final_reads_from_ns.max(shared.reconfigured_ns.get()) + shared.recovery_ns.get();
-            shared.record_progress(deadline_ns);
-            let is_last_pass = self.host.scenario_ns() >= deadline_ns;
+            let deadline = shared.final_reads_from.max(shared.reconfigured_at.get()) + shared.recovery_limit.get();
+            shared.record_progress(deadline);
+            let is_last_pass = self.host.scenario_time() >= deadline;
 
-            let failed_read = self.read_every_key(node, deadline_ns).await;
+            let failed_read = self.read_every_key(node, deadline).await;
             let problem = shared
                 .recovery
                 .describe_unserving(node, &self.host, &*shared.cluster, &shared.attempts);
@@ -350,8 +351,8 @@ impl Client {
 
     /// Reads every key through `node` once more, because the earlier keys may have used up the time for a later one.
     async fn read_with_more_time(&mut self, node: HostId) {
-        let deadline_ns = self.start_recovery_period();
-        let failed_read = self.read_every_key(node, deadline_ns).await;
+        let deadline = self.start_recovery_period();
+        let failed_read = self.read_every_key(node, deadline).await;
 
         if let Some(read) = failed_read {
             let request = match self.shared.cluster.describe_operation(read.id, read.op, None) {
@@ -360,11 +361,11 @@ impl Client {
             };
             self.record_failing_request(node, &request);
         }
-        self.shared.record_progress(self.host.scenario_ns());
+        self.shared.record_progress(self.host.scenario_time());
     }
 
     /// Reads every key through `node`, and drains it if reads consume values. Returns the read that failed, if any.
-    async fn read_every_key(&mut self, node: HostId, deadline_ns: u64) -> Option<Operation> {
+    async fn read_every_key(&mut self, node: HostId, deadline: ScenarioTime) -> Option<Operation> {
         let all_nodes = self.nodes.clone();
         // Eventually consistent replicas can differ, so a retry at another node is no substitute.
         let replica = self.shared.compares_final_reads.then_some(node);
@@ -375,7 +376,7 @@ impl Client {
         let mut failed_read = None;
         for key in (0..self.shared.keys).map(Key) {
             self.prefer(node);
-            failed_read = self.read_or_drain(key, replica, deadline_ns).await;
+            failed_read = self.read_or_drain(key, replica, deadline).await;
             if failed_read.is_some() {
                 break;
             }
@@ -386,7 +387,7 @@ impl Client {
     }
 
     /// Reads `key` once or, if reads consume values, until it is empty. Returns the read that failed, if any.
-    async fn read_or_drain(&mut self, key: Key, replica: Option<HostId>, deadline_ns: u64) -> Option<Operation> {
+    async fn read_or_drain(&mut self, key: Key, replica: Option<HostId>, deadline: ScenarioTime) -> Option<Operation> {
         // A queue that returns more items than were ever written is broken, and may never become empty.
         let max_items = if self.shared.properties.reads_consume {
             self.shared.max_writes
@@ -395,12 +396,12 @@ impl Client {
         };
 
         for _ in 0..=max_items {
-            let read = self.read(key, replica, deadline_ns).await;
+            let read = self.read(key, replica, deadline).await;
             let Some(response) = read.outcome() else {
                 return Some(read);
             };
 
-            self.shared.record_progress(self.host.scenario_ns());
+            self.shared.record_progress(self.host.scenario_time());
             if !matches!(response, Response::Value(Some(_))) {
                 break;
             }
@@ -408,11 +409,11 @@ impl Client {
         None
     }
 
-    /// Repeats a get until it is acknowledged, or until `deadline_ns`. Returns the last one.
-    async fn read(&mut self, key: Key, replica: Option<HostId>, deadline_ns: u64) -> Operation {
+    /// Repeats a get until it is acknowledged, or until `deadline`. Returns the last one.
+    async fn read(&mut self, key: Key, replica: Option<HostId>, deadline: ScenarioTime) -> Operation {
         loop {
             let read = self.probe(Op::Get { key }, replica).await;
-            if read.outcome().is_some() || self.host.scenario_ns() >= deadline_ns {
+            if read.outcome().is_some() || self.host.scenario_time() >= deadline {
                 return read;
             }
         }
@@ -425,7 +426,7 @@ impl Client {
             self.shared.cluster.record_final_read(id, node);
         }
 
-        let operation = self.perform(id, self.host.scenario_ns(), op).await;
+        let operation = self.perform(id, self.host.scenario_time(), op).await;
         if operation.outcome().is_none() {
             self.back_off().await;
         }
@@ -433,7 +434,7 @@ impl Client {
     }
 
     async fn back_off(&self) {
-        let waited_ns = self.host.scenario_ns().saturating_sub(self.shared.final_reads_from_ns);
-        self.host.sleep(self.shared.back_off(RETRY_DELAY, waited_ns)).await;
+        let waited = self.host.scenario_time() - self.shared.final_reads_from;
+        self.host.sleep(self.shared.back_off(RETRY_DELAY, waited)).await;
     }
 }

@@ -8,6 +8,7 @@ use super::shared_state::SharedClientState;
 use crate::fault::schedule::FaultSubject;
 use crate::host::Host;
 use crate::systems::{Members, MembershipChange, ReconfigureRequest, ReconfigureResult};
+use crate::trace::time::ScenarioTime;
 use crate::trace::{HostId, HostSet};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -19,15 +20,17 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest timeout of a request.
 const MAX_REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// A period in which a node may not have been a member of the cluster, in nanoseconds of scenario time.
+/// A period in which a node may not have been a member of the cluster.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct MemberAbsence {
     /// The node.
     pub node: HostId,
     /// The time of the first request to remove or replace it.
-    pub from_ns: u64,
-    /// The time at which its addition was confirmed, or `u64::MAX` until then.
-    pub until_ns: u64,
+    #[serde(rename = "from_ns")]
+    pub from: ScenarioTime,
+    /// The time at which its addition was confirmed, or `ScenarioTime::NEVER` until then.
+    #[serde(rename = "until_ns")]
+    pub until: ScenarioTime,
 }
 
 /// The order in which requests go to the nodes. A hint only interrupts the rotation, because a deposed leader and its
@@ -57,13 +60,13 @@ impl TargetRotation {
 
 /// Returns the timeout of a request. It may need three commits: one to add a learner and two to change the voters.
 fn request_timeout(shared: &SharedClientState) -> Duration {
-    let is_failover_time_known = shared.failover_ns > 0;
+    let is_failover_time_known = !shared.failover.is_zero();
     if !is_failover_time_known {
         return MAX_REQUEST_TIMEOUT;
     }
 
     let three_commits = 3 * shared.attempt_timeout;
-    (three_commits + Duration::from_nanos(shared.failover_ns)).min(MAX_REQUEST_TIMEOUT)
+    (three_commits + shared.failover).min(MAX_REQUEST_TIMEOUT)
 }
 
 /// Runs the admin client on `host` until the run ends. Initially, all nodes are voters.
@@ -112,12 +115,12 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
 
         let removed = all.difference(members.nodes());
         shared.absent_nodes.update(|absent| absent.union(removed));
-        begin_absences(&shared, removed.union(replaced), host.scenario_ns());
+        begin_absences(&shared, removed.union(replaced), host.scenario_time());
 
         match response.await {
             ReconfigureResult::Done => {
                 confirmed = Some(members);
-                record_completed_change(&shared, members, removed, host.scenario_ns());
+                record_completed_change(&shared, members, removed, host.scenario_time());
                 continue;
             }
             ReconfigureResult::Refused { hint } => targets.advance(hint),
@@ -131,10 +134,10 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
 }
 
 /// Records that the cluster has confirmed `members`, and that the nodes in `removed` are not among them.
-fn record_completed_change(shared: &SharedClientState, members: Members, removed: HostSet, now_ns: u64) {
+fn record_completed_change(shared: &SharedClientState, members: Members, removed: HostSet, now: ScenarioTime) {
     shared.replaced_nodes.set(HostSet::EMPTY);
-    shared.reconfigured_ns.set(now_ns);
-    end_absences(shared, members.nodes(), now_ns);
+    shared.reconfigured_at.set(now);
+    end_absences(shared, members.nodes(), now);
 
     // A node whose time to recover has passed while it was absent is not tested again.
     let failed = shared.recovery.failed_nodes();
@@ -144,27 +147,27 @@ fn record_completed_change(shared: &SharedClientState, members: Members, removed
 }
 
 /// Records that `nodes` may not be members from now on.
-fn begin_absences(shared: &SharedClientState, nodes: HostSet, now_ns: u64) {
+fn begin_absences(shared: &SharedClientState, nodes: HostSet, now: ScenarioTime) {
     let mut absences = shared.absences.borrow_mut();
     for node in nodes.iter() {
         let is_absent = absences
             .iter()
-            .any(|absence| absence.node == node && absence.until_ns > now_ns);
+            .any(|absence| absence.node == node && absence.until > now);
         if !is_absent {
             absences.push(MemberAbsence {
                 node,
-                from_ns: now_ns,
-                until_ns: u64::MAX,
+                from: now,
+                until: ScenarioTime::NEVER,
             });
         }
     }
 }
 
 /// Records that the cluster has confirmed `members`.
-fn end_absences(shared: &SharedClientState, members: HostSet, now_ns: u64) {
+fn end_absences(shared: &SharedClientState, members: HostSet, now: ScenarioTime) {
     for absence in shared.absences.borrow_mut().iter_mut() {
         if members.contains(absence.node) {
-            absence.until_ns = absence.until_ns.min(now_ns);
+            absence.until = absence.until.min(now);
         }
     }
 }

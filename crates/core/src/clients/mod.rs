@@ -39,6 +39,7 @@ use crate::kv::{Key, RequestId, Value};
 use crate::scenario::ScriptedOp;
 use crate::sim::{AbortCause, SimProgress, SimWorkload, SimulationSpec};
 use crate::systems::{Cluster, ExecutorRequirement, Observability, ProcessFuture};
+use crate::trace::time::{ScenarioTime, serde_nanos};
 use crate::trace::{EventKind, HostId, HostSet, digest};
 use client::{Client, OperationSource};
 use final_requests::UsedWrites;
@@ -61,10 +62,10 @@ const WARM_UP_TIMEOUT_FACTOR: u32 = 8;
 const WARM_UP_SESSION: u64 = 1 << 31;
 /// The smallest number of events that leads to another evaluation of an [`EndCondition`].
 const END_CONDITION_STEP_EVENTS: usize = 2000;
-/// The shortest time that does so, in nanoseconds.
-const END_CONDITION_STEP_NS: u64 = 500_000_000;
-/// The interval between the instants at which an evaluation can take place, in nanoseconds.
-const END_CONDITION_INTERVAL_NS: u64 = 20_000_000;
+/// The shortest time that does so.
+const END_CONDITION_STEP_TIME: Duration = Duration::from_millis(500);
+/// The interval between the instants at which an evaluation can take place.
+const END_CONDITION_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What the clients of a run have observed, apart from the history.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -83,16 +84,18 @@ pub struct ClientReport {
     pub invalid_response: Option<NodePanic>,
     /// Whether an [`EndCondition`] ended the run.
     pub has_ended_early: bool,
-    /// The duration of the warm-up, in nanoseconds.
-    pub warm_up_ns: u64,
-    /// The time that the clients gave the system to recover, in nanoseconds. A long warm-up extends it.
-    pub recovery_ns: u64,
+    /// The duration of the warm-up.
+    #[serde(rename = "warm_up_ns", with = "serde_nanos")]
+    pub warm_up: Duration,
+    /// The time that the clients gave the system to recover. A long warm-up extends it.
+    #[serde(rename = "recovery_ns", with = "serde_nanos")]
+    pub recovery: Duration,
 }
 
 /// The part of a [`ClientReport`] that an [`EndCondition`] needs during the run.
 pub struct InterimReport {
-    /// See [`ClientReport::recovery_ns`].
-    pub recovery_ns: u64,
+    /// See [`ClientReport::recovery`].
+    pub recovery: Duration,
     /// See [`ClientReport::absences`].
     pub absences: Vec<MemberAbsence>,
 }
@@ -104,12 +107,12 @@ pub type EndCondition = Box<dyn Fn(&SimProgress<'_>, &History, InterimReport) ->
 #[derive(Clone, Copy, Default)]
 struct RunLength {
     events: usize,
-    time_ns: u64,
+    duration: Duration,
 }
 
 impl RunLength {
     fn has_reached(self, limit: RunLength) -> bool {
-        self.events >= limit.events || self.time_ns >= limit.time_ns
+        self.events >= limit.events || self.duration >= limit.duration
     }
 
     /// Returns the length at which the evaluation after one at this length is due.
@@ -117,21 +120,21 @@ impl RunLength {
         // Each evaluation reads the whole run, so growing intervals keep the total time linear.
         RunLength {
             events: self.events + END_CONDITION_STEP_EVENTS.max(self.events / 4),
-            time_ns: self.time_ns + END_CONDITION_STEP_NS.max(self.time_ns / 8),
+            duration: self.duration + END_CONDITION_STEP_TIME.max(self.duration / 8),
         }
     }
 }
 
 /// A point at which a run stops so that its nodes can be inspected.
 pub struct Breakpoint {
-    /// The scenario time.
-    pub at: Duration,
+    /// The time of the stop.
+    pub at: ScenarioTime,
     /// Called with the nodes, while none of them runs. Returns the time of the next stop, or `None` to end the run.
     pub inspect: Box<Inspector>,
 }
 
 /// See [`Breakpoint::inspect`].
-pub type Inspector = dyn FnMut(&[Host]) -> Option<Duration>;
+pub type Inspector = dyn FnMut(&[Host]) -> Option<ScenarioTime>;
 
 /// The simulation workload that consists of a cluster and its clients.
 pub struct ClusterSimulation {
@@ -140,7 +143,7 @@ pub struct ClusterSimulation {
     shared: Rc<SharedClientState>,
     /// The client host that runs the admin task, if the schedule changes members or wipes a disk.
     administrator: Option<HostId>,
-    next_poll_ns: Cell<u64>,
+    next_poll: Cell<ScenarioTime>,
     is_warmed_up: Rc<Cell<bool>>,
     /// See [`SimWorkload::describes_messages`].
     pub describes_messages: bool,
@@ -153,7 +156,7 @@ pub struct ClusterSimulation {
     /// The length of the run at which it is evaluated next.
     next_evaluation: Cell<RunLength>,
     /// The next instant at which that may happen.
-    next_instant_ns: Cell<u64>,
+    next_instant: Cell<ScenarioTime>,
     /// The nodes that have started, if there is a breakpoint.
     nodes: RefCell<BTreeMap<HostId, Host>>,
 }
@@ -178,13 +181,13 @@ impl ClusterSimulation {
             is_warmed_up: Rc::new(Cell::new(!shared.properties.needs_warm_up)),
             shared,
             administrator,
-            next_poll_ns: Cell::new(0),
+            next_poll: Cell::new(ScenarioTime::ZERO),
             describes_messages: false,
             breakpoint: RefCell::default(),
             end_condition: None,
             has_ended_early: Cell::new(false),
             next_evaluation: Cell::new(RunLength::default().next_evaluation()),
-            next_instant_ns: Cell::new(0),
+            next_instant: Cell::new(ScenarioTime::ZERO),
             nodes: RefCell::default(),
         }
     }
@@ -269,7 +272,7 @@ impl ClusterSimulation {
         let is_warmed_up = self.is_warmed_up.clone();
         async move {
             let duration = warm_up::run(&mut client, used_writes, timeout).await?;
-            client.shared.record_warm_up(duration.as_nanos() as u64);
+            client.shared.record_warm_up(duration);
             is_warmed_up.set(true);
             Ok(())
         }
@@ -292,8 +295,8 @@ impl ClusterSimulation {
             replaced_nodes: self.shared.replaced_nodes.get(),
             warm_up_exchanges: self.shared.cluster.warm_up_exchanges(),
             has_ended_early: self.has_ended_early.get(),
-            warm_up_ns: self.shared.warm_up_ns.get(),
-            recovery_ns: self.shared.recovery_ns.get(),
+            warm_up: self.shared.warm_up.get(),
+            recovery: self.shared.recovery_limit.get(),
         }
     }
 
@@ -312,7 +315,7 @@ impl ClusterSimulation {
     }
 
     /// Stops at the breakpoint if it is due. Returns the time of the next one.
-    fn check_breakpoint(&self, now: Duration, sim_state: &SimState) -> Option<Duration> {
+    fn check_breakpoint(&self, now: ScenarioTime, sim_state: &SimState) -> Option<ScenarioTime> {
         let mut slot = self.breakpoint.borrow_mut();
         let breakpoint = slot.as_mut()?;
         if breakpoint.at > now {
@@ -346,9 +349,9 @@ async fn run_client(mut client: Client) {
     client.shared.mark_finished();
 }
 
-/// Returns the first instant after `now_ns` at which an [`EndCondition`] may be evaluated.
-fn next_instant_ns(now_ns: u64) -> u64 {
-    (now_ns + 1).next_multiple_of(END_CONDITION_INTERVAL_NS)
+/// Returns the first instant after `now` at which an [`EndCondition`] may be evaluated.
+fn next_instant(now: ScenarioTime) -> ScenarioTime {
+    now.round_down(END_CONDITION_INTERVAL) + END_CONDITION_INTERVAL
 }
 
 impl SimWorkload for ClusterSimulation {
@@ -363,12 +366,11 @@ impl SimWorkload for ClusterSimulation {
         if self.shared.properties.observability != Observability::AppliedLog {
             return process;
         }
-        let Some(interval_ms) = self.load.leader_read_interval_ms else {
+        let Some(interval) = self.load.leader_read_interval else {
             return process;
         };
 
-        let interval = Duration::from_millis(interval_ms);
-        let probe = stale_read_probe::run(host.clone(), self.load.keys, interval, self.shared.quiet_from_ns);
+        let probe = stale_read_probe::run(host.clone(), self.load.keys, interval, self.shared.quiet_from);
         Box::pin(async move {
             host.spawn(probe);
             process.await;
@@ -424,55 +426,54 @@ impl SimWorkload for ClusterSimulation {
         self.load.expected_operations()
     }
 
-    fn begin_instant(&self, now: Duration, sim_state: &SimState) -> Option<Duration> {
-        let now_ns = now.as_nanos() as u64;
-        self.shared.cluster.check_invariants(now_ns);
+    fn begin_instant(&self, now: ScenarioTime, sim_state: &SimState) -> Option<ScenarioTime> {
+        self.shared.cluster.check_invariants(now);
 
         // The run ends now, even if the clients have not finished.
-        if now_ns >= self.shared.quiet_from_ns + self.drain_timeout().as_nanos() as u64 {
-            self.shared.cluster.check_final_state(now_ns);
+        let quiet_from = self.shared.quiet_from;
+        if now >= quiet_from && now >= quiet_from + self.drain_timeout() {
+            self.shared.cluster.check_final_state(now);
         }
 
         let next_purchase = match &self.shared.sale {
-            Some(sale) => sale.dispatch_due(now, self.shared.quiet_from_ns, sim_state),
+            Some(sale) => sale.dispatch_due(now, quiet_from, sim_state),
             None => None,
         };
         let has_end_condition = self.end_condition.is_some();
-        let next_evaluation = has_end_condition.then(|| Duration::from_nanos(next_instant_ns(now_ns)));
+        let next_evaluation = has_end_condition.then(|| next_instant(now));
         let next_stop = self.check_breakpoint(now, sim_state);
 
         [next_purchase, next_evaluation, next_stop].into_iter().flatten().min()
     }
 
-    fn is_done(&self, now_ns: u64) -> bool {
-        if now_ns < self.next_poll_ns.get() || !self.shared.all_finished() {
+    fn is_done(&self, now: ScenarioTime) -> bool {
+        if now < self.next_poll.get() || !self.shared.all_finished() {
             return false;
         }
-        self.next_poll_ns
-            .set(now_ns + CONVERGENCE_POLL_INTERVAL.as_nanos() as u64);
+        self.next_poll.set(now + CONVERGENCE_POLL_INTERVAL);
 
         let states = self.node_states();
         let first = states.values().next();
         let have_converged = states.values().all(|state| Some(state) == first);
-        have_converged && self.shared.cluster.check_final_state(now_ns)
+        have_converged && self.shared.cluster.check_final_state(now)
     }
 
     fn ends_early(&self, progress: &SimProgress<'_>) -> bool {
         let Some(condition) = &self.end_condition else {
             return false;
         };
-        if progress.now_ns < self.next_instant_ns.get() {
+        if progress.now < self.next_instant.get() {
             return false;
         }
-        self.next_instant_ns.set(next_instant_ns(progress.now_ns));
+        self.next_instant.set(next_instant(progress.now));
 
         let length = RunLength {
             events: progress.sim_state.recorder().event_count(),
-            time_ns: progress.now_ns,
+            duration: progress.now.since_start(),
         };
         if !self.has_ended_early.get() && length.has_reached(self.next_evaluation.get()) {
             let clients = InterimReport {
-                recovery_ns: self.shared.recovery_ns.get(),
+                recovery: self.shared.recovery_limit.get(),
                 absences: self.shared.absences.borrow().clone(),
             };
             let is_met = condition(progress, &self.shared.history(), clients);
@@ -483,26 +484,19 @@ impl SimWorkload for ClusterSimulation {
     }
 
     fn drain_timeout(&self) -> Duration {
-        let SharedClientState {
-            properties,
-            quiet_from_ns,
-            recovery_ns,
-            progress_ns,
-            operation_timeout,
-            ..
-        } = &*self.shared;
-        let recovery_ns = recovery_ns.get();
-        if properties.exposes_state {
-            return Duration::from_nanos(recovery_ns);
+        let shared = &self.shared;
+        let recovery_limit = shared.recovery_limit.get();
+        if shared.properties.exposes_state {
+            return recovery_limit;
         }
 
-        if self.shared.all_finished() {
-            return Duration::from_nanos(self.shared.final_reads_from_ns + recovery_ns - quiet_from_ns);
+        if shared.all_finished() {
+            return shared.final_reads_from - shared.quiet_from + recovery_limit;
         }
 
         // The clients keep their own deadlines, but each may have a last operation in flight for every node.
-        let last_operations = *operation_timeout * (self.topology.node_count as u32 + 2);
-        Duration::from_nanos(progress_ns.get() - quiet_from_ns + recovery_ns) + last_operations
+        let last_operations = shared.operation_timeout * (self.topology.node_count as u32 + 2);
+        shared.last_progress.get() - shared.quiet_from + recovery_limit + last_operations
     }
 
     fn finish(&self, recorder: &EventRecorder) -> History {

@@ -14,6 +14,7 @@ use crate::kv::Op;
 use crate::network::sim_network::ClientTraffic;
 use crate::systems::Cluster;
 use crate::systems::client_protocol::ClientReply;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{EventKind, HostId, HostSet};
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -27,7 +28,7 @@ pub(crate) struct NodeRecovery {
 
 /// The behaviour of the nodes before the final reads.
 struct Baseline {
-    until_ns: u64,
+    until: ScenarioTime,
     do_all_nodes_read: bool,
     roles: Option<Roles>,
     /// The traffic of each node, starting with `n1`.
@@ -53,11 +54,11 @@ pub(super) struct EarlierWrite {
 struct EarlyAcks(Vec<(Op, HostId)>);
 
 impl EarlyAcks {
-    fn new(history: &History, first_fault_ns: u64) -> EarlyAcks {
+    fn new(history: &History, first_fault: ScenarioTime) -> EarlyAcks {
         let early = history
             .operations
             .iter()
-            .filter(|operation| operation.end_ns <= first_fault_ns);
+            .filter(|operation| operation.end <= first_fault);
         let acks = early.filter_map(|operation| Some((operation.op, operation.acknowledger()?.node)));
         EarlyAcks(acks.collect())
     }
@@ -108,19 +109,20 @@ impl Baseline {
         let traffic: Vec<ClientTraffic> = nodes.map(|node| sim_state.network().client_traffic(node)).collect();
         let node_count = traffic.len();
 
-        let first_fault_ns = first_event_ns(host, |kind| matches!(kind, EventKind::FaultStart { .. }));
-        let acks = EarlyAcks::new(history, first_fault_ns.unwrap_or(u64::MAX));
+        let first_fault = first_event_time(host, |kind| matches!(kind, EventKind::FaultStart { .. }));
+        let acks = EarlyAcks::new(history, first_fault.unwrap_or(ScenarioTime::NEVER));
         let readers = acks.acknowledgers(|op| !op.is_write());
         let writers = acks.acknowledgers(Op::is_write);
 
         // An operator's command may have moved all keys away from a node.
-        let may_be_empty = acks.is_sharded() && first_event_ns(host, |kind| *kind == EventKind::CommandStart).is_some();
+        let may_be_empty =
+            acks.is_sharded() && first_event_time(host, |kind| *kind == EventKind::CommandStart).is_some();
         let do_all_nodes_serve = !may_be_empty && readers.union(writers).len() == node_count;
         let do_all_nodes_read = do_all_nodes_serve && readers.len() == node_count;
         let has_roles = do_all_nodes_serve && !do_all_nodes_read;
 
         Baseline {
-            until_ns: host.scenario_ns(),
+            until: host.scenario_time(),
             do_all_nodes_read,
             roles: has_roles.then_some(Roles { readers, writers }),
             traffic,
@@ -130,10 +132,10 @@ impl Baseline {
 }
 
 /// Returns the time of the first event so far whose kind is wanted.
-fn first_event_ns(host: &Host, is_wanted: fn(&EventKind) -> bool) -> Option<u64> {
+fn first_event_time(host: &Host, is_wanted: fn(&EventKind) -> bool) -> Option<ScenarioTime> {
     host.sim_state().recorder().with_events_since(0, |events| {
         let first = events.iter().find(|event| is_wanted(&event.kind))?;
-        Some(first.t_ns)
+        Some(first.time)
     })
 }
 
@@ -157,7 +159,7 @@ impl NodeRecovery {
         }
 
         // A client library may send a request to another node than the one that it was given.
-        let has_succeeded = attempts.any_since(baseline.until_ns, |attempt| match attempt.reply {
+        let has_succeeded = attempts.any_since(baseline.until, |attempt| match attempt.reply {
             Some((ClientReply::Ok { acknowledged_by, .. }, _)) => {
                 acknowledged_by == node || (attempt.node == node && !baseline.do_all_nodes_read)
             }
@@ -189,7 +191,7 @@ impl NodeRecovery {
         for operation in history
             .operations
             .iter()
-            .filter(|operation| operation.start_ns >= baseline.until_ns)
+            .filter(|operation| operation.start >= baseline.until)
         {
             let is_acknowledger = operation.acknowledger().is_some_and(|by| by.node == node);
             let is_of_earlier_role = if was_reader {
@@ -217,8 +219,11 @@ impl NodeRecovery {
 
     /// Returns `true` if any node has acknowledged a final read.
     pub(super) fn has_served(&self, attempts: &AttemptLog) -> bool {
-        let until_ns = self.baseline.get().map_or(0, |baseline| baseline.until_ns);
-        attempts.any_since(until_ns, |attempt| {
+        let until = self
+            .baseline
+            .get()
+            .map_or(ScenarioTime::ZERO, |baseline| baseline.until);
+        attempts.any_since(until, |attempt| {
             matches!(attempt.reply, Some((ClientReply::Ok { .. }, _)))
         })
     }
@@ -247,7 +252,7 @@ fn has_redirected(node: HostId, operation: &Operation, attempts: &AttemptLog) ->
         return false;
     };
 
-    attempts.any_since(operation.start_ns, |attempt| {
+    attempts.any_since(operation.start, |attempt| {
         let target = match attempt.reply {
             Some((ClientReply::Refused { hint }, _)) => hint,
             // A client library may follow a redirect by itself.

@@ -9,6 +9,7 @@ use crate::history::{History, Operation};
 use crate::sim::SimulationSpec;
 use crate::systems::{Cluster, PromisedConsistency, SystemProperties};
 use crate::trace::HostSet;
+use crate::trace::time::{DurationExt, ScenarioTime};
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,9 +18,9 @@ use std::time::Duration;
 /// The number of operation IDs and of values that are reserved for each client's unscripted operations.
 pub(super) const IDS_PER_CLIENT: u32 = 10_000;
 /// A client waits for at most this fraction of a failover, and of the time that it has already waited, before it retries.
-const BACK_OFF_DIVISOR: u64 = 8;
+const BACK_OFF_DIVISOR: u32 = 8;
 /// The shortest time to recover, as a multiple of the duration of the warm-up. A restart may take as long as the start.
-const RECOVERY_WARM_UPS: u64 = 3;
+const RECOVERY_WARM_UPS: u32 = 3;
 
 pub(crate) struct SharedClientState {
     pub cluster: Arc<dyn Cluster>,
@@ -33,7 +34,7 @@ pub(crate) struct SharedClientState {
     /// The nodes that have a new disk, and that the admin client has not yet added again.
     pub replaced_nodes: Cell<HostSet>,
     /// The time at which the last membership change completed.
-    pub reconfigured_ns: Cell<u64>,
+    pub reconfigured_at: Cell<ScenarioTime>,
     /// The first ID available for unscripted operations.
     first_free_id: u32,
     /// The next such ID in the range of each client, and in the range that they share.
@@ -45,26 +46,26 @@ pub(crate) struct SharedClientState {
     /// The number of keys.
     pub keys: u32,
     /// The time at which the script and all finite faults have ended.
-    pub quiet_from_ns: u64,
+    pub quiet_from: ScenarioTime,
     pub all_faults_end: bool,
     /// Whether the final reads must agree, because the system is eventually consistent and all faults end.
     pub compares_final_reads: bool,
     /// The time at which the final reads start.
-    pub final_reads_from_ns: u64,
-    /// The time that the system may take to recover, in nanoseconds.
-    pub recovery_ns: Cell<u64>,
-    /// The duration of the warm-up, in nanoseconds.
-    pub warm_up_ns: Cell<u64>,
-    /// The time that the system takes to replace its leader, in nanoseconds, or 0 if it is unknown.
-    pub failover_ns: u64,
+    pub final_reads_from: ScenarioTime,
+    /// The time that the system may take to recover.
+    pub recovery_limit: Cell<Duration>,
+    /// The duration of the warm-up.
+    pub warm_up: Cell<Duration>,
+    /// The time that the system takes to replace its leader, or zero if it is unknown.
+    pub failover: Duration,
     /// The time at which the final requests last made progress.
-    pub progress_ns: Cell<u64>,
+    pub last_progress: Cell<ScenarioTime>,
     /// The timeout for a single attempt.
     pub attempt_timeout: Duration,
     /// The timeout for an operation, including retries.
     pub operation_timeout: Duration,
-    /// The duration of an attempt beyond which a refused write is not retried, in nanoseconds.
-    pub late_refusal_ns: u64,
+    /// The duration of an attempt beyond which a refused write is not retried.
+    pub late_refusal: Duration,
     /// The dispatcher, if the workload is a ticket sale.
     pub sale: Option<SaleDispatcher>,
     /// The history so far. An operation is recorded with an unknown outcome when it is invoked.
@@ -80,22 +81,18 @@ impl SharedClientState {
         spec: &SimulationSpec,
         customers: Option<Rc<dyn InteractiveCustomers>>,
     ) -> SharedClientState {
-        let quiet_from_ns = spec.quiet_period_start_ns();
+        let quiet_from = spec.quiet_period_start();
         let properties = cluster.properties();
         let all_faults_end = spec.schedule.all_faults_end();
-        let recovery_ns = load.recovery_ms * 1_000_000;
 
-        let convergence_ns = match properties.consistency {
+        let convergence = match properties.consistency {
             // A request that a partition has delayed can still arrive during the recovery time.
-            PromisedConsistency::Eventual { within } if all_faults_end => Some(recovery_ns + within.as_nanos() as u64),
+            PromisedConsistency::Eventual { within } if all_faults_end => Some(load.recovery + within),
             PromisedConsistency::Eventual { .. } | PromisedConsistency::Linearizable => None,
         };
-        let final_reads_from_ns = quiet_from_ns + convergence_ns.unwrap_or(0);
+        let final_reads_from = quiet_from + convergence.unwrap_or_default();
 
-        let failover = load
-            .failover_ms
-            .map(Duration::from_millis)
-            .or(properties.election_timeout);
+        let failover = load.failover.or(properties.election_timeout);
         let first_id = |client: u32| Cell::new(load.first_free_id() + client * IDS_PER_CLIENT);
 
         SharedClientState {
@@ -106,23 +103,23 @@ impl SharedClientState {
             absent_nodes: Cell::default(),
             absences: RefCell::default(),
             replaced_nodes: Cell::default(),
-            reconfigured_ns: Cell::default(),
+            reconfigured_at: Cell::default(),
             first_free_id: load.first_free_id(),
             next_ids: (0..=load.client_count()).map(first_id).collect(),
             max_writes: load.expected_operations(),
             clients: load.client_count(),
             keys: load.keys,
-            quiet_from_ns,
+            quiet_from,
             all_faults_end,
-            compares_final_reads: convergence_ns.is_some(),
-            final_reads_from_ns,
-            recovery_ns: Cell::new(recovery_ns),
-            warm_up_ns: Cell::new(0),
-            failover_ns: failover.unwrap_or_default().as_nanos() as u64,
-            progress_ns: Cell::new(final_reads_from_ns + recovery_ns),
-            attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
-            operation_timeout: Duration::from_millis(load.operation_timeout_ms),
-            late_refusal_ns: load.late_refusal_ms.map_or(u64::MAX, |ms| ms * 1_000_000),
+            compares_final_reads: convergence.is_some(),
+            final_reads_from,
+            recovery_limit: Cell::new(load.recovery),
+            warm_up: Cell::default(),
+            failover: failover.unwrap_or_default(),
+            last_progress: Cell::new(final_reads_from + load.recovery),
+            attempt_timeout: load.attempt_timeout,
+            operation_timeout: load.operation_timeout,
+            late_refusal: load.late_refusal.unwrap_or(Duration::MAX),
             sale: load
                 .is_ticket_sale
                 .then(|| SaleDispatcher::new(&load.script, customers)),
@@ -146,21 +143,23 @@ impl SharedClientState {
     }
 
     /// Records the duration of the warm-up, and gives a system that starts slowly more time to recover.
-    pub(crate) fn record_warm_up(&self, duration_ns: u64) {
-        self.warm_up_ns.set(duration_ns);
-        self.recovery_ns
-            .set(self.recovery_ns.get().max(RECOVERY_WARM_UPS * duration_ns));
-        self.record_progress(self.final_reads_from_ns + self.recovery_ns.get());
+    pub(crate) fn record_warm_up(&self, duration: Duration) {
+        self.warm_up.set(duration);
+        self.recovery_limit
+            .update(|limit| limit.max(RECOVERY_WARM_UPS * duration));
+        self.record_progress(self.final_reads_from + self.recovery_limit.get());
     }
 
-    /// Returns the delay, of at least `min`, before a retry by a client that has been trying for `waited_ns`.
-    pub(crate) fn back_off(&self, min: Duration, waited_ns: u64) -> Duration {
-        Duration::from_millis(waited_ns.min(self.failover_ns) / BACK_OFF_DIVISOR / 1_000_000).max(min)
+    /// Returns the delay, of at least `min`, before a retry by a client that has been trying for `waited`.
+    pub(crate) fn back_off(&self, min: Duration, waited: Duration) -> Duration {
+        let delay = waited.min(self.failover) / BACK_OFF_DIVISOR;
+        let rounded_delay = Duration::from_millis(delay.whole_millis());
+        rounded_delay.max(min)
     }
 
     /// Extends the time that the final requests may take.
-    pub(crate) fn record_progress(&self, now_ns: u64) {
-        self.progress_ns.set(self.progress_ns.get().max(now_ns));
+    pub(crate) fn record_progress(&self, now: ScenarioTime) {
+        self.last_progress.set(self.last_progress.get().max(now));
     }
 
     pub(crate) fn history(&self) -> Ref<'_, History> {

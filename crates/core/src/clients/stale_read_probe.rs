@@ -9,6 +9,7 @@ use crate::host::Host;
 use crate::kv::{Command, Key, Op, RequestId};
 use crate::systems::client_protocol::ClientRequest;
 use crate::trace::postcard_encoding::encode;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{EventKind, MessageKind};
 use std::time::Duration;
 
@@ -17,16 +18,16 @@ const MIN_INTERVAL: Duration = Duration::from_millis(10);
 /// The first session ID for probes. It is larger than those of all other clients.
 const FIRST_SESSION: u64 = 1 << 32;
 
-/// Reads each key in turn from the node on `host` until `until_ns`. The interval between reads doubles each time, up to
+/// Reads each key in turn from the node on `host` until `until`. The interval between reads doubles each time, up to
 /// `max_interval`.
-pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until_ns: u64) {
+pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until: ScenarioTime) {
     let recorder = host.sim_state().recorder();
     // Use a new session after each restart.
-    let session = FIRST_SESSION + (u64::from(host.id().0) << 40) + host.now_ns() / 1_000_000;
+    let session = FIRST_SESSION + (u64::from(host.id().0) << 40) + host.now().as_millis();
     let mut sequence = 0;
     let mut interval = MIN_INTERVAL;
 
-    while host.now_ns() < until_ns {
+    while host.scenario_time() < until {
         host.sleep(interval).await;
         if !recorder.is_leader(host.id()) {
             interval = MIN_INTERVAL;

@@ -8,6 +8,7 @@ use crate::history::Operation;
 use crate::host::sim_state::SimState;
 use crate::kv::Key;
 use crate::scenario::ScriptedOp;
+use crate::trace::time::ScenarioTime;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -21,7 +22,7 @@ pub trait InteractiveCustomers {
     /// Called every simulated millisecond until the workload ends. Simulated time does not advance during the call, so
     /// an implementation can block to keep pace with real time. If an implementation injects faults, it must end them
     /// during or before the last call.
-    fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)>;
+    fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)>;
 
     /// Called when a purchase completes or times out.
     fn on_purchase_completed(&self, operation: &Operation);
@@ -34,7 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub(super) struct SaleDispatcher {
     customers: Option<Rc<dyn InteractiveCustomers>>,
     /// The time of the last poll.
-    last_poll: Cell<Option<Duration>>,
+    last_poll: Cell<Option<ScenarioTime>>,
     /// The scripted purchases that are not yet due.
     planned: RefCell<VecDeque<ScriptedOp>>,
     /// The purchases dispatched so far.
@@ -68,7 +69,12 @@ impl SaleDispatcher {
     }
 
     /// Dispatches the purchases that are due, and returns the next time at which one may be due.
-    pub(crate) fn dispatch_due(&self, now: Duration, quiet_from_ns: u64, sim_state: &SimState) -> Option<Duration> {
+    pub(crate) fn dispatch_due(
+        &self,
+        now: ScenarioTime,
+        quiet_from: ScenarioTime,
+        sim_state: &SimState,
+    ) -> Option<ScenarioTime> {
         // If a process crashes, this method is called again for the same instant. Poll the customers only on the first
         // call, because a replay dispatches all of an instant's purchases on that call.
         let previous_poll = self.last_poll.replace(Some(now));
@@ -77,24 +83,23 @@ impl SaleDispatcher {
             _ => Vec::new(),
         };
 
-        if now.as_nanos() as u64 >= quiet_from_ns {
+        if now >= quiet_from {
             self.senders.borrow_mut().clear();
             return None;
         }
 
-        let at_us = now.as_micros() as u64;
         for (client, key) in purchases {
             let id = self.dispatched.borrow().len() as u32 + 1;
-            self.dispatch(ScriptedOp::purchase(id, client, at_us, key));
+            self.dispatch(ScriptedOp::purchase(id, client, now.as_micros(), key));
         }
-        while let Some(op) = self.next_due(at_us) {
+        while let Some(op) = self.next_due(now) {
             self.dispatch(op);
         }
 
         if self.customers.is_some() {
             Some(now + POLL_INTERVAL)
         } else {
-            self.planned.borrow().front().map(|op| Duration::from_micros(op.at_us))
+            self.planned.borrow().front().map(ScriptedOp::at)
         }
     }
 
@@ -111,9 +116,9 @@ impl SaleDispatcher {
         self.dispatched.take()
     }
 
-    fn next_due(&self, now_us: u64) -> Option<ScriptedOp> {
+    fn next_due(&self, now: ScenarioTime) -> Option<ScriptedOp> {
         let mut planned = self.planned.borrow_mut();
-        if planned.front()?.at_us > now_us {
+        if planned.front()?.at() > now {
             return None;
         }
         planned.pop_front()

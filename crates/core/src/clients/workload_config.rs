@@ -1,6 +1,7 @@
 //! The configuration and script of the clients.
 
 use crate::scenario::{ScriptedOp, size_limits};
+use std::time::Duration;
 
 /// An exclusive upper bound on the number of operations in a sale.
 const SALE_OPERATIONS_END: u32 = size_limits::MAX_OPERATIONS + 1;
@@ -17,21 +18,20 @@ pub struct ClientLoadConfig {
     /// Whether the workload is a ticket sale. In a ticket sale, each key is written once, and a client receives each
     /// operation only when that operation is due.
     pub is_ticket_sale: bool,
-    /// The timeout for a single attempt, in milliseconds.
-    pub attempt_timeout_ms: u64,
-    /// The timeout for an operation, including retries, in milliseconds.
-    pub operation_timeout_ms: u64,
-    /// The duration of an attempt beyond which a refused write is not retried, in milliseconds.
-    pub late_refusal_ms: Option<u64>,
-    /// The maximum interval between reads by the stale-read probe, which runs on the leader's host, in milliseconds.
-    /// `None` disables the probe.
-    pub leader_read_interval_ms: Option<u64>,
-    /// The time that the system takes to replace its leader in milliseconds, if the scenario says. It limits the back-off
-    /// between retries.
-    pub failover_ms: Option<u64>,
-    /// The time after the last fault within which all clients must be served and all replicas must converge, in
-    /// milliseconds.
-    pub recovery_ms: u64,
+    /// The timeout for a single attempt.
+    pub attempt_timeout: Duration,
+    /// The timeout for an operation, including retries.
+    pub operation_timeout: Duration,
+    /// The duration of an attempt beyond which a refused write is not retried.
+    pub late_refusal: Option<Duration>,
+    /// The maximum interval between reads by the stale-read probe, which runs on the leader's host. `None` disables the
+    /// probe.
+    pub leader_read_interval: Option<Duration>,
+    /// The time that the system takes to replace its leader, if the scenario says. It limits the back-off between
+    /// retries.
+    pub failover: Option<Duration>,
+    /// The time after the last fault within which all clients must be served and all replicas must converge.
+    pub recovery: Duration,
 }
 
 impl ClientLoadConfig {

@@ -7,13 +7,14 @@ use crate::history::History;
 use crate::plan::{RECOVERY_ELECTION_TIMEOUTS, RunPlan};
 use crate::sim::{SimOutput, SimProgress, SimulationSpec};
 use crate::systems::target_and_checker::RunTarget;
+use crate::trace::time::ScenarioTime;
 use crate::verdict::exit_causes::ExitCauses;
 use crate::verdict::process_failures;
 
 /// The search steps of one evaluation. The final check decides a history that needs more.
 const MAX_STEPS: u64 = 10_000;
 /// The share of the recovery deadline after which the final reads of a failed run are abandoned, as a divisor.
-const RECOVERY_DIVISOR: u64 = 4;
+const RECOVERY_DIVISOR: u32 = 4;
 
 /// Returns the condition that a process, an assertion or a response has failed, or that the history of a key-value store
 /// is not linearizable. The checks of the trace and of other models run only at the end.
@@ -21,14 +22,14 @@ pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
     let spec = plan.spec.clone();
     let cluster = target.cluster.clone();
     let is_key_value = target.checker.is_none();
-    let quiet_from_ns = spec.quiet_period_start_ns();
+    let quiet_from = spec.quiet_period_start();
 
     Box::new(move |progress, history, clients| {
         if cluster.invalid_response().is_some() {
             return true;
         }
         // After the faults, an assertion on the final state may still come to hold.
-        if progress.now_ns < quiet_from_ns && cluster.failed_assertion().is_some() {
+        if progress.now < quiet_from && cluster.failed_assertion().is_some() {
             return true;
         }
         if has_failed_process(progress, &spec, history, &clients) {
@@ -39,10 +40,10 @@ pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
         }
 
         // The run has failed, but it goes on for a while if further reads may show that a write is lost.
-        let reads_until_ns = quiet_from_ns + clients.recovery_ns / RECOVERY_DIVISOR;
-        let election_ns = clients.recovery_ns / RECOVERY_ELECTION_TIMEOUTS;
-        let settled_ns = progress.now_ns.saturating_sub(election_ns);
-        progress.now_ns >= reads_until_ns || !may_have_lost_write(history, settled_ns)
+        let reads_until = quiet_from + clients.recovery / RECOVERY_DIVISOR;
+        let election_timeout = clients.recovery / RECOVERY_ELECTION_TIMEOUTS;
+        let settled_at = progress.now - election_timeout;
+        progress.now >= reads_until || !may_have_lost_write(history, settled_at)
     })
 }
 
@@ -73,7 +74,7 @@ fn has_failed_process(
         spec: &spec,
         history,
         absences: &clients.absences,
-        recovery_ns: clients.recovery_ns,
+        recovery: clients.recovery,
     };
 
     process_failures::check_panics(&output, &output.panics).is_some()
@@ -89,14 +90,14 @@ fn is_linearizable(history: &History) -> bool {
 }
 
 /// Returns `true` if only later reads can tell whether a write is lost. A lagging replica explains a read that misses it
-/// only if the read is from before `settled_ns`, and nothing since has contradicted that explanation.
-fn may_have_lost_write(history: &History, settled_ns: u64) -> bool {
+/// only if the read is from before `settled_at`, and nothing since has contradicted that explanation.
+fn may_have_lost_write(history: &History, settled_at: ScenarioTime) -> bool {
     let candidates = lost_write::check(history, OperationNames::PutGet);
     let is_recent = candidates
         .iter()
-        .filter_map(|lost| lost.certificate.at_ns)
+        .filter_map(|lost| lost.certificate.at)
         .min()
-        .is_some_and(|ns| ns > settled_ns);
+        .is_some_and(|at| at > settled_at);
     is_recent
         || candidates
             .iter()

@@ -1,15 +1,16 @@
 //! The start and end times of a run's faults, extracted from its trace.
 
 use crate::fault::topology::RoleHolders;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{EventKind, Trace};
 use std::collections::BTreeMap;
 
-/// The time during which a fault was active, in simulated nanoseconds.
+/// The time during which a fault was active.
 #[derive(Clone, Copy)]
 pub(crate) struct FaultSpan {
-    pub from_ns: u64,
-    /// `u64::MAX` if the fault never ended.
-    pub until_ns: u64,
+    pub from: ScenarioTime,
+    /// `ScenarioTime::NEVER` if the fault never ended.
+    pub until: ScenarioTime,
     pub role_holders: RoleHolders,
 }
 
@@ -20,8 +21,8 @@ pub(crate) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
         match event.kind {
             EventKind::FaultStart { fault, resolved } => {
                 let span = FaultSpan {
-                    from_ns: event.t_ns,
-                    until_ns: u64::MAX,
+                    from: event.time,
+                    until: ScenarioTime::NEVER,
                     role_holders: resolved.into(),
                 };
                 spans.insert(fault as usize, span);
@@ -33,7 +34,7 @@ pub(crate) fn fault_spans(trace: &Trace) -> BTreeMap<usize, FaultSpan> {
             }
             EventKind::FaultEnd { fault } => {
                 if let Some(span) = spans.get_mut(&(fault as usize)) {
-                    span.until_ns = event.t_ns;
+                    span.until = event.time;
                 }
             }
             _ => {}

@@ -3,24 +3,26 @@
 use crate::history::History;
 use crate::rng;
 use crate::scenario::CoveragePoint;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId, MessageId, Role};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// A node counts as deposed if another node acknowledges a write at least this long after the node's own last
 /// acknowledged write. In a system where every node acknowledges writes, no node is idle for this long.
-const DEPOSED_AFTER_NS: u64 = 250_000_000;
+const DEPOSED_AFTER: Duration = Duration::from_millis(250);
 
 /// An act of a node as the leader: the acknowledgement of a write, or a claim of the role.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct LeaderAction {
-    at_ns: u64,
+    at: ScenarioTime,
     node: HostId,
 }
 
 /// A request or a response. The segments of one message are equal.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct ClientMessage {
-    at_ns: u64,
+    at: ScenarioTime,
     node: HostId,
     client: HostId,
 }
@@ -53,7 +55,7 @@ impl ClientCoverage {
                 && let Some(by) = operation.acknowledger()
             {
                 writes.push(LeaderAction {
-                    at_ns: operation.end_ns,
+                    at: operation.end,
                     node: by.node,
                 });
             }
@@ -95,10 +97,10 @@ impl ClientCoverage {
 
     /// Processes the writes that were acknowledged up to the time of `event`, and then the event.
     pub(crate) fn observe(&mut self, event: &Event) {
-        let at_ns = event.t_ns;
-        while let Some(write) = self.writes.pop_if(|write| write.at_ns <= at_ns) {
+        let at = event.time;
+        while let Some(write) = self.writes.pop_if(|write| write.at <= at) {
             if !self.reports_roles {
-                self.set_leader(write, DEPOSED_AFTER_NS);
+                self.set_leader(write, DEPOSED_AFTER);
             }
         }
 
@@ -106,19 +108,19 @@ impl ClientCoverage {
         match event.kind {
             EventKind::Role { role: Role::Leader, .. } => {
                 self.reports_roles = true;
-                self.set_leader(LeaderAction { at_ns, node: host }, 0);
+                self.set_leader(LeaderAction { at, node: host }, Duration::ZERO);
             }
             EventKind::Deliver { from, .. } if self.is_node(host) && self.is_node(from) => {
                 self.stale_leaders.remove(&host);
             }
-            EventKind::Deliver { from, .. } if self.is_node(host) => self.on_request(at_ns, host, from),
+            EventKind::Deliver { from, .. } if self.is_node(host) => self.on_request(at, host, from),
             EventKind::Send {
                 to, message, payload, ..
             } if self.is_node(host) && !self.is_node(to) => {
                 self.pending.remove(&(host, to));
                 // The end of a stream is not a response.
                 if payload != rng::hash_bytes(0, &[]) {
-                    self.on_response(message, at_ns, host, to);
+                    self.on_response(message, at, host, to);
                 }
             }
             EventKind::Deliver { message, .. } | EventKind::Drop { message, .. } => {
@@ -129,15 +131,15 @@ impl ClientCoverage {
         }
     }
 
-    fn on_request(&mut self, at_ns: u64, node: HostId, client: HostId) {
+    fn on_request(&mut self, at: ScenarioTime, node: HostId, client: HostId) {
         self.pending.insert((node, client));
         if self.stale_leaders.contains(&node) {
-            self.stale_requests.insert(ClientMessage { at_ns, node, client });
+            self.stale_requests.insert(ClientMessage { at, node, client });
         }
     }
 
-    fn on_response(&mut self, message: MessageId, at_ns: u64, node: HostId, client: HostId) {
-        self.in_flight.insert(message, ClientMessage { at_ns, node, client });
+    fn on_response(&mut self, message: MessageId, at: ScenarioTime, node: HostId, client: HostId) {
+        self.in_flight.insert(message, ClientMessage { at, node, client });
     }
 
     fn on_crash(&mut self, host: HostId) {
@@ -150,13 +152,13 @@ impl ClientCoverage {
         self.last_leader.take_if(|last| last.node == host);
     }
 
-    /// Records that a node has acted as the leader. The previous one is deposed if it has been idle for at least `idle_ns`.
-    fn set_leader(&mut self, action: LeaderAction, idle_ns: u64) {
+    /// Records that a node has acted as the leader. The previous one is deposed if it has been idle for at least `min_idle`.
+    fn set_leader(&mut self, action: LeaderAction, min_idle: Duration) {
         self.stale_leaders.remove(&action.node);
 
         if let Some(previous) = self.last_leader
             && previous.node != action.node
-            && previous.at_ns + idle_ns <= action.at_ns
+            && previous.at + min_idle <= action.at
         {
             self.stale_leaders.insert(previous.node);
             self.record_hit(CoveragePoint::LeaderReplaced);
@@ -191,7 +193,7 @@ mod tests {
 
         Operation {
             id: end_ms as u32,
-            ..Operation::new(0, op, 0..end_ms * 1_000_000, status)
+            ..Operation::new(0, op, ScenarioTime::ZERO..ScenarioTime::from_millis(end_ms), status)
         }
     }
 
@@ -201,7 +203,7 @@ mod tests {
         let mut tracker = ClientCoverage::new(2, &History { operations });
         for (seq, (ms, host, kind)) in (0..).zip(events) {
             tracker.observe(&Event {
-                t_ns: ms * 1_000_000,
+                time: ScenarioTime::from_millis(*ms),
                 host: *host,
                 seq,
                 kind: *kind,

@@ -11,9 +11,11 @@ use crate::fault::schedule::{FaultKind, FaultSchedule};
 use crate::history::History;
 use crate::plan::RunPlan;
 use crate::scenario::{RunSettings, ScriptedOp};
+use crate::trace::time::ScenarioTime;
 use crate::trace::{EventKind, HostId, MessageId, MessageKind, Trace};
 use crate::verdict::outcome::{OperationCounts, RunCounters, SiteAvailability};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// Counts message, link and process events.
 pub(crate) fn count_events(trace: &Trace, schedule: &FaultSchedule) -> RunCounters {
@@ -115,19 +117,19 @@ impl DeliveryTracker {
 /// deadline is the scheduled time plus the operation timeout. The offered operations and their deadlines are therefore
 /// the same for every system. A system that blocks a request scores the same as one that refuses it.
 ///
-/// In a run that ended early, at `ended_early_ns`, the periods end by then, and an operation that could still have been
+/// In a run that ended early, at `early_end`, the periods end by then, and an operation that could still have been
 /// served in time is not offered.
 pub(crate) fn availability(
     settings: &RunSettings,
     plan: &RunPlan,
     history: &History,
-    ended_early_ns: Option<u64>,
+    early_end: Option<ScenarioTime>,
 ) -> Vec<SiteAvailability> {
-    let observed_ns = ended_early_ns.unwrap_or(u64::MAX);
-    let end_ns = plan.spec.duration_ms * 1_000_000;
-    let periods = periods(settings, plan, end_ns);
+    let observed_until = early_end.unwrap_or(ScenarioTime::NEVER);
+    let end = plan.spec.end();
+    let periods = periods(settings, plan, end);
     let client_sites = settings.client_sites();
-    let results = OperationResults::new(plan, history, observed_ns);
+    let results = OperationResults::new(plan, history, observed_until);
 
     let mut rows = Vec::new();
     for (index, site) in settings.sites.iter().enumerate().filter(|(_, site)| site.clients > 0) {
@@ -136,8 +138,8 @@ pub(crate) fn availability(
             rows.push(SiteAvailability {
                 site: site.name.clone(),
                 during: period.name.to_owned(),
-                from_ms: observed_ns.min(period.from_ns) / 1_000_000,
-                until_ms: observed_ns.min(period.until_ns.unwrap_or(end_ns)) / 1_000_000,
+                from_ms: observed_until.min(period.from).as_millis(),
+                until_ms: observed_until.min(period.until.unwrap_or(end)).as_millis(),
                 served: results.count(plan.load.script.iter().filter(is_at_site), period),
             });
         }
@@ -148,26 +150,22 @@ pub(crate) fn availability(
 /// A part of a run for which availability is reported.
 struct Period {
     name: &'static str,
-    from_ns: u64,
+    from: ScenarioTime,
     /// `None` for the whole run, in which an operation may also be served after the end of the script.
-    until_ns: Option<u64>,
+    until: Option<ScenarioTime>,
 }
 
-/// Returns the periods of a run whose script ends at `end_ns`.
-fn periods(settings: &RunSettings, plan: &RunPlan, end_ns: u64) -> Vec<Period> {
-    let period = |name, from_ns, until_ns| Period {
-        name,
-        from_ns,
-        until_ns,
-    };
-    let mut periods = vec![period("run", 0, None)];
+/// Returns the periods of a run whose script ends at `end`.
+fn periods(settings: &RunSettings, plan: &RunPlan, end: ScenarioTime) -> Vec<Period> {
+    let period = |name, from, until| Period { name, from, until };
+    let mut periods = vec![period("run", ScenarioTime::ZERO, None)];
 
     let timeline = plan.spec.timeline();
-    if let Some(first_ns) = timeline.first_start_ns() {
-        let until_ns = timeline.last_end_ns().unwrap_or(end_ns);
-        let settled_ns = first_ns + 3 * settings.timing.election_max_ms * 1_000_000;
-        periods.push(period("faults", first_ns, Some(until_ns)));
-        periods.push(period("settled", settled_ns, Some(until_ns)));
+    if let Some(first_start) = timeline.first_start() {
+        let until = timeline.last_end().unwrap_or(end);
+        let settled_at = first_start + 3 * settings.timing.election_max();
+        periods.push(period("faults", first_start, Some(until)));
+        periods.push(period("settled", settled_at, Some(until)));
     }
     periods
 }
@@ -175,38 +173,38 @@ fn periods(settings: &RunSettings, plan: &RunPlan, end_ns: u64) -> Vec<Period> {
 /// What is needed to decide whether an operation was served in time.
 struct OperationResults {
     /// The time of each acknowledgement, by operation ID.
-    acked_ns: BTreeMap<u32, u64>,
-    timeout_ns: u64,
-    /// The time at which the run ended early, or `u64::MAX`.
-    observed_ns: u64,
+    acked_at: BTreeMap<u32, ScenarioTime>,
+    timeout: Duration,
+    /// The time at which the run ended early, or `ScenarioTime::NEVER`.
+    observed_until: ScenarioTime,
 }
 
 impl OperationResults {
-    fn new(plan: &RunPlan, history: &History, observed_ns: u64) -> OperationResults {
-        let acked_ns = history
+    fn new(plan: &RunPlan, history: &History, observed_until: ScenarioTime) -> OperationResults {
+        let acked_at = history
             .operations
             .iter()
             .filter(|operation| operation.outcome().is_some())
-            .map(|operation| (operation.id, operation.end_ns))
+            .map(|operation| (operation.id, operation.end))
             .collect();
         OperationResults {
-            acked_ns,
-            timeout_ns: plan.load.operation_timeout_ms * 1_000_000,
-            observed_ns,
+            acked_at,
+            timeout: plan.load.operation_timeout,
+            observed_until,
         }
     }
 
     /// Counts the results of those `operations` that are scheduled in `period`.
     fn count<'a>(&self, operations: impl Iterator<Item = &'a ScriptedOp>, period: &Period) -> OperationCounts {
-        let window = period.from_ns..period.until_ns.unwrap_or(u64::MAX);
+        let window = period.from..period.until.unwrap_or(ScenarioTime::NEVER);
 
         let mut counts = OperationCounts::default();
-        for op in operations.filter(|op| window.contains(&(op.at_us * 1000))) {
-            let deadline_ns = op.at_us * 1000 + self.timeout_ns;
-            match self.acked_ns.get(&op.id) {
-                Some(ns) if *ns <= deadline_ns.min(window.end) => counts.served_in_time += 1,
+        for op in operations.filter(|op| window.contains(&op.at())) {
+            let deadline = op.at() + self.timeout;
+            match self.acked_at.get(&op.id) {
+                Some(at) if *at <= deadline.min(window.end) => counts.served_in_time += 1,
                 Some(_) => counts.late += 1,
-                None if deadline_ns > self.observed_ns => continue,
+                None if deadline > self.observed_until => continue,
                 None => counts.unserved += 1,
             }
             counts.offered += 1;
@@ -234,38 +232,31 @@ mod tests {
     fn operations_after_an_early_end_are_not_offered() {
         let scenario = crate::scenario::load("split-brain").unwrap();
         let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
-        let ended_ms = 8000;
+        let ended = ScenarioTime::from_secs(8);
 
-        let rows = availability(
-            &scenario.settings,
-            &plan,
-            &History::default(),
-            Some(ended_ms * 1_000_000),
-        );
+        let rows = availability(&scenario.settings, &plan, &History::default(), Some(ended));
 
         let expired = plan
             .load
             .script
             .iter()
-            .filter(|op| op.at_us <= (ended_ms - plan.load.operation_timeout_ms) * 1000);
+            .filter(|op| op.at() <= ended - plan.load.operation_timeout);
         let offered = total(&rows, "run").offered;
         assert!(offered > 0);
         assert_eq!(offered, expired.count() as u64);
 
         for row in &rows {
             assert!(row.from_ms <= row.until_ms, "{row:?}");
-            assert_eq!(row.until_ms, ended_ms);
+            assert_eq!(row.until_ms, ended.as_millis());
         }
     }
 
     /// Returns a history in which the remainder of an operation's ID by 4 selects its result: exactly on time, one
     /// nanosecond late, unknown outcome, or never sent.
     fn history_with_four_cases(plan: &RunPlan) -> History {
-        let deadline_ns = plan.load.operation_timeout_ms * 1_000_000;
-
         let mut history = History::default();
         for op in plan.load.script.iter().filter(|op| op.id % 4 != 3) {
-            let planned_ns = op.at_us * 1000;
+            let planned = op.at();
             let status = match op.id % 4 {
                 2 => OperationStatus::Info,
                 _ => OperationStatus::Ok {
@@ -273,10 +264,10 @@ mod tests {
                     by: None,
                 },
             };
-            let end_ns = planned_ns + deadline_ns + u64::from(op.id % 4);
+            let end = planned + plan.load.operation_timeout + Duration::from_nanos(u64::from(op.id % 4));
             history.operations.push(Operation {
                 client: op.client,
-                ..Operation::new(op.id, op.op, planned_ns..end_ns, status)
+                ..Operation::new(op.id, op.op, planned..end, status)
             });
         }
         history

@@ -8,12 +8,14 @@ use super::request_spans::{RequestSpan, RequestTimeline, SpanKind};
 use crate::history::{Operation, OperationStatus};
 use crate::kv::RequestId;
 use crate::run::CompletedRun;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId, MessageId, MessageKind};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The sending of a request or a response.
 struct SentMessage {
-    t_ns: u64,
+    time: ScenarioTime,
     sender: HostId,
     /// The request that a response answers.
     cause: Option<MessageId>,
@@ -25,9 +27,9 @@ struct Exchange {
     client: HostId,
     /// The node that received the request.
     receiver: HostId,
-    sent_ns: u64,
-    arrived_ns: u64,
-    responded_ns: u64,
+    sent_at: ScenarioTime,
+    arrived_at: ScenarioTime,
+    responded_at: ScenarioTime,
 }
 
 /// An index of the message and command times in a trace.
@@ -35,13 +37,13 @@ struct Exchange {
 struct TraceIndex {
     sent: BTreeMap<MessageId, SentMessage>,
     /// The time of each message's first delivery.
-    arrived: BTreeMap<MessageId, u64>,
+    arrived: BTreeMap<MessageId, ScenarioTime>,
     /// The responses delivered to each host at each instant.
-    responses: BTreeMap<(HostId, u64), Vec<MessageId>>,
+    responses: BTreeMap<(HostId, ScenarioTime), Vec<MessageId>>,
     /// The time at which each command became durable in each node's log. Similarly, `applied` holds the time at which
     /// each node applied the command.
-    appended: BTreeMap<(HostId, RequestId), u64>,
-    applied: BTreeMap<(HostId, RequestId), u64>,
+    appended: BTreeMap<(HostId, RequestId), ScenarioTime>,
+    applied: BTreeMap<(HostId, RequestId), ScenarioTime>,
 }
 
 impl TraceIndex {
@@ -54,7 +56,7 @@ impl TraceIndex {
     }
 
     fn add(&mut self, event: &Event) {
-        let Event { t_ns, host, .. } = *event;
+        let Event { time, host, .. } = *event;
 
         match event.kind {
             EventKind::Send {
@@ -64,22 +66,22 @@ impl TraceIndex {
                 ..
             } => {
                 let sender = host;
-                self.sent.insert(message, SentMessage { t_ns, sender, cause });
+                self.sent.insert(message, SentMessage { time, sender, cause });
             }
             EventKind::Deliver { message, class, .. } => {
-                self.arrived.entry(message).or_insert(t_ns);
+                self.arrived.entry(message).or_insert(time);
                 if class == MessageKind::RequestReply {
-                    self.responses.entry((host, t_ns)).or_default().push(message);
+                    self.responses.entry((host, time)).or_default().push(message);
                 }
             }
             EventKind::Append {
                 command: Some(request_id),
                 ..
             } => {
-                self.appended.entry((host, request_id)).or_insert(t_ns);
+                self.appended.entry((host, request_id)).or_insert(time);
             }
             EventKind::Apply { request_id, .. } => {
-                self.applied.entry((host, request_id)).or_insert(t_ns);
+                self.applied.entry((host, request_id)).or_insert(time);
             }
             _ => {}
         }
@@ -87,11 +89,11 @@ impl TraceIndex {
 
     /// Finds the request and response that completed an operation acknowledged by `node`.
     fn find_exchange(&self, operation: &Operation, client: HostId, node: HostId) -> Option<Exchange> {
-        let responses = self.responses.get(&(client, operation.end_ns))?;
+        let responses = self.responses.get(&(client, operation.end))?;
         let mut found: Vec<Exchange> = responses
             .iter()
             .filter_map(|response| self.exchange_of(*response))
-            .filter(|exchange| exchange.client == client && exchange.sent_ns >= operation.start_ns)
+            .filter(|exchange| exchange.client == client && exchange.sent_at >= operation.start)
             .collect();
 
         // Prefer a request to `node` itself. Otherwise, another node has forwarded it.
@@ -112,9 +114,9 @@ impl TraceIndex {
         Some(Exchange {
             client: request.sender,
             receiver: response.sender,
-            sent_ns: request.t_ns,
-            arrived_ns: *self.arrived.get(&request_id)?,
-            responded_ns: response.t_ns,
+            sent_at: request.time,
+            arrived_at: *self.arrived.get(&request_id)?,
+            responded_at: response.time,
         })
     }
 }
@@ -150,17 +152,17 @@ fn build_timeline(
 ) -> RequestTimeline {
     let is_served = matches!(operation.status, OperationStatus::Ok { .. });
     // An operation that was in flight when the run ended has no end time.
-    let ended_ns = (operation.end_ns < u64::MAX).then_some(operation.end_ns);
-    let until_ns = ended_ns.unwrap_or(operation.start_ns);
+    let ended = (operation.end < ScenarioTime::NEVER).then_some(operation.end);
+    let until = ended.unwrap_or(operation.start);
 
-    let farthest_ns = run.plan.spec.latency_ns.iter().copied().max().unwrap_or_default();
+    let max_latency = run.plan.spec.latency.iter().copied().max().unwrap_or_default();
     let mut builder = SpanBuilder {
-        at_ns: operation.planned_ns,
-        longest_ns: 4 * farthest_ns,
+        at: operation.planned,
+        longest: 4 * max_latency,
         spans: Vec::new(),
     };
     let queued = "queued behind the client's previous operation";
-    builder.push(operation.start_ns, SpanKind::Queueing, queued.into());
+    builder.push(operation.start, SpanKind::Queueing, queued.into());
 
     if let Some(client) = client
         && let Some(acknowledger) = operation.acknowledger()
@@ -168,24 +170,24 @@ fn build_timeline(
     {
         let name = run.trace.name(exchange.receiver);
         let earlier = "earlier attempts that were refused or timed out";
-        builder.push(exchange.sent_ns, SpanKind::Lost, earlier.into());
-        builder.push(exchange.arrived_ns, SpanKind::Distance, format!("request to {name}"));
+        builder.push(exchange.sent_at, SpanKind::Lost, earlier.into());
+        builder.push(exchange.arrived_at, SpanKind::Distance, format!("request to {name}"));
 
         if exchange.receiver == acknowledger.node {
             push_processing(&mut builder, index, &exchange, operation.request_id, name);
         } else {
             let leader = run.trace.name(acknowledger.node);
-            builder.push_exchange(exchange.responded_ns, format!("{name} forwards to {leader}"));
+            builder.push_exchange(exchange.responded_at, format!("{name} forwards to {leader}"));
         }
-        builder.push(until_ns, SpanKind::Distance, format!("response from {name}"));
+        builder.push(until, SpanKind::Distance, format!("response from {name}"));
     } else if is_served {
-        builder.push_exchange(until_ns, "attempts and responses".into());
+        builder.push_exchange(until, "attempts and responses".into());
     } else {
         let failed = "attempts that were refused or timed out";
-        builder.push(until_ns, SpanKind::Lost, failed.into());
+        builder.push(until, SpanKind::Lost, failed.into());
     }
 
-    RequestTimeline::new(operation.planned_ns, ended_ns, is_served, builder.spans)
+    RequestTimeline::new(operation.planned, ended, is_served, builder.spans)
 }
 
 /// Adds the spans between the arrival of a request at the node `name`, which acknowledged it, and the response.
@@ -196,59 +198,59 @@ fn push_processing(
     request_id: RequestId,
     name: &str,
 ) {
-    let responded_ns = exchange.responded_ns;
-    let at_node = exchange.arrived_ns..=responded_ns;
+    let responded_at = exchange.responded_at;
+    let at_node = exchange.arrived_at..=responded_at;
     let command = (exchange.receiver, request_id);
 
-    if let Some(&appended_ns) = index.appended.get(&command)
-        && at_node.contains(&appended_ns)
+    if let Some(&appended_at) = index.appended.get(&command)
+        && at_node.contains(&appended_at)
     {
-        builder.push(appended_ns, SpanKind::Processing, format!("{name} appends to its log"));
+        builder.push(appended_at, SpanKind::Processing, format!("{name} appends to its log"));
     }
 
-    if let Some(&applied_ns) = index.applied.get(&command)
-        && at_node.contains(&applied_ns)
+    if let Some(&applied_at) = index.applied.get(&command)
+        && at_node.contains(&applied_at)
     {
-        builder.push_exchange(applied_ns, format!("{name} waits for replication"));
+        builder.push_exchange(applied_at, format!("{name} waits for replication"));
         builder.push(
-            responded_ns,
+            responded_at,
             SpanKind::Processing,
             format!("{name} processes the request"),
         );
     } else {
-        builder.push_exchange(responded_ns, format!("{name} waits for confirmation from other nodes"));
+        builder.push_exchange(responded_at, format!("{name} waits for confirmation from other nodes"));
     }
 }
 
 /// Builds a sequence of contiguous spans.
 struct SpanBuilder {
-    at_ns: u64,
+    at: ScenarioTime,
     /// The longest expected exchange between nodes without message loss: two round trips over the slowest link.
-    longest_ns: u64,
+    longest: Duration,
     spans: Vec<RequestSpan>,
 }
 
 impl SpanBuilder {
-    /// Adds an exchange between nodes that ends at `until_ns`. Time beyond `longest_ns` is attributed to lost or
+    /// Adds an exchange between nodes that ends at `until`. Time beyond `longest` is attributed to lost or
     /// delayed messages.
-    fn push_exchange(&mut self, until_ns: u64, label: String) {
-        if until_ns.saturating_sub(self.at_ns) > self.longest_ns {
+    fn push_exchange(&mut self, until: ScenarioTime, label: String) {
+        if until - self.at > self.longest {
             let lost_label = format!("{label} (response lost or delayed)");
-            self.push(until_ns - self.longest_ns, SpanKind::Lost, lost_label);
+            self.push(until - self.longest, SpanKind::Lost, lost_label);
         }
-        self.push(until_ns, SpanKind::Distance, label);
+        self.push(until, SpanKind::Distance, label);
     }
 
-    /// Adds a span that ends at `until_ns`, unless it would be empty.
-    fn push(&mut self, until_ns: u64, kind: SpanKind, label: String) {
-        if until_ns > self.at_ns {
+    /// Adds a span that ends at `until`, unless it would be empty.
+    fn push(&mut self, until: ScenarioTime, kind: SpanKind, label: String) {
+        if until > self.at {
             self.spans.push(RequestSpan {
                 kind,
                 label: label.into(),
-                from_ns: self.at_ns,
-                until_ns,
+                from: self.at,
+                until,
             });
-            self.at_ns = until_ns;
+            self.at = until;
         }
     }
 }

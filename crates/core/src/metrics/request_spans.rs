@@ -1,8 +1,10 @@
 //! The phases of a request in simulated time, from when it is offered until it completes or is abandoned. The spans are
 //! contiguous, so their durations add up to the request's latency.
 
+use crate::trace::time::ScenarioTime;
 use serde::Serialize;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The category of time spent in a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, strum::VariantArray, strum::IntoStaticStr)]
@@ -30,19 +32,23 @@ pub struct RequestSpan {
     pub kind: SpanKind,
     /// A description, such as `request to n1`. Many spans share one.
     pub label: Arc<str>,
-    /// The start time, in simulated nanoseconds.
-    pub from_ns: u64,
-    /// The end time, in simulated nanoseconds. Equal to the start time for an instantaneous event such as a cache hit.
-    pub until_ns: u64,
+    /// The start time.
+    #[serde(rename = "from_ns")]
+    pub from: ScenarioTime,
+    /// The end time. Equal to the start time for an instantaneous event such as a cache hit.
+    #[serde(rename = "until_ns")]
+    pub until: ScenarioTime,
 }
 
 /// The timeline of a request, divided into contiguous spans.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct RequestTimeline {
-    /// The time at which the request was offered, in simulated nanoseconds.
-    pub at_ns: u64,
+    /// The time at which the request was offered.
+    #[serde(rename = "at_ns")]
+    pub at: ScenarioTime,
     /// The time at which the request completed or was abandoned, or `None` if the run ended first.
-    pub ended_ns: Option<u64>,
+    #[serde(rename = "ended_ns")]
+    pub ended: Option<ScenarioTime>,
     /// Whether the request was served, or `None` if this is not recorded.
     pub served: Option<bool>,
     /// The spans, each starting where the previous one ends.
@@ -51,18 +57,23 @@ pub struct RequestTimeline {
 
 impl RequestTimeline {
     /// Creates a timeline from spans that the caller has computed.
-    pub fn new(at_ns: u64, ended_ns: Option<u64>, served: bool, spans: Vec<RequestSpan>) -> RequestTimeline {
+    pub fn new(
+        at: ScenarioTime,
+        ended: Option<ScenarioTime>,
+        served: bool,
+        spans: Vec<RequestSpan>,
+    ) -> RequestTimeline {
         RequestTimeline {
-            at_ns,
-            ended_ns,
+            at,
+            ended,
             served: Some(served),
             spans,
         }
     }
 
-    /// Returns the latency in nanoseconds. An unfinished request is measured up to the end of its last span.
-    pub fn latency_ns(&self) -> u64 {
-        let known_ns = self.spans.last().map_or(self.at_ns, |span| span.until_ns);
-        self.ended_ns.unwrap_or(known_ns) - self.at_ns
+    /// Returns the latency. An unfinished request is measured up to the end of its last span.
+    pub fn latency(&self) -> Duration {
+        let known_until = self.spans.last().map_or(self.at, |span| span.until);
+        self.ended.unwrap_or(known_until) - self.at
     }
 }

@@ -11,8 +11,10 @@ use super::fault_spans::fault_spans;
 use crate::fault::schedule::{FaultSchedule, Origin};
 use crate::history::History;
 use crate::trace::Trace;
+use crate::trace::time::{DurationExt, ScenarioTime};
 use crate::verdict::outcome::WriteOutage;
 use std::ops::Range;
+use std::time::Duration;
 
 /// Returns the outage for each fault that started, in schedule order.
 pub(crate) fn measure_outages(schedule: &FaultSchedule, trace: &Trace, history: &History) -> Vec<WriteOutage> {
@@ -27,74 +29,77 @@ pub(crate) fn measure_outages(schedule: &FaultSchedule, trace: &Trace, history: 
             continue;
         }
 
-        let next_ns = spans
+        let next_start = spans
             .values()
-            .map(|next| next.from_ns)
-            .filter(|next_ns| *next_ns >= span.until_ns)
-            .min();
+            .map(|other| other.from)
+            .filter(|start| *start >= span.until)
+            .min()
+            .unwrap_or(ScenarioTime::NEVER);
         outages.push(WriteOutage {
             fault: fault.kind.id(),
-            from_ms: span.from_ns / 1_000_000,
-            during_ms: writes.longest_outage_ns(span.from_ns, span.until_ns) / 1_000_000,
-            after_ms: writes.longest_outage_ns(span.until_ns, next_ns.unwrap_or(u64::MAX)) / 1_000_000,
+            from_ms: span.from.as_millis(),
+            during_ms: writes.longest_outage(span.from, span.until).whole_millis(),
+            after_ms: writes.longest_outage(span.until, next_start).whole_millis(),
         });
     }
     outages
 }
 
-/// The invocation and acknowledgement times of writes, in nanoseconds.
+/// The invocation and acknowledgement times of writes.
 struct WriteTimes {
     /// The start and end time of each write.
-    waits: Vec<Range<u64>>,
+    waits: Vec<Range<ScenarioTime>>,
     /// The acknowledgement times, in ascending order.
-    acks: Vec<u64>,
+    acks: Vec<ScenarioTime>,
 }
 
 impl WriteTimes {
     fn from_history(history: &History) -> WriteTimes {
         let writes = || history.operations.iter().filter(|operation| operation.op.is_write());
         let acknowledged = writes().filter(|operation| operation.outcome().is_some());
-        let mut acks: Vec<u64> = acknowledged.map(|operation| operation.end_ns).collect();
+        let mut acks: Vec<ScenarioTime> = acknowledged.map(|operation| operation.end).collect();
         acks.sort_unstable();
         WriteTimes {
-            waits: writes().map(|operation| operation.start_ns..operation.end_ns).collect(),
+            waits: writes().map(|operation| operation.start..operation.end).collect(),
             acks,
         }
     }
 
-    /// Returns the longest interval in `from_ns..until_ns` during which a client was waiting and no write was
+    /// Returns the longest interval in `from..until` during which a client was waiting and no write was
     /// acknowledged.
-    fn longest_outage_ns(&self, from_ns: u64, until_ns: u64) -> u64 {
+    fn longest_outage(&self, from: ScenarioTime, until: ScenarioTime) -> Duration {
         // A client may have been waiting from the last acknowledgement until the end of the run.
-        let until_ns = until_ns.min(self.last_known_ns());
-        let within = self
-            .acks
-            .iter()
-            .copied()
-            .filter(|ack_ns| (from_ns..until_ns).contains(ack_ns));
+        let until = until.min(self.last_known_time());
+        let within = self.acks.iter().copied().filter(|ack| (from..until).contains(ack));
 
-        let mut longest_ns = 0;
-        let mut since_ns = from_ns;
-        for ack_ns in within.chain([until_ns]) {
-            let may_be_longest = ack_ns.saturating_sub(since_ns) > longest_ns;
-            if may_be_longest && let Some(waiting_ns) = self.first_waiting_ns(since_ns) {
-                longest_ns = longest_ns.max(ack_ns.saturating_sub(waiting_ns));
+        let mut longest = Duration::ZERO;
+        let mut since = from;
+        for ack in within.chain([until]) {
+            let may_be_longest = ack - since > longest;
+            if may_be_longest && let Some(waiting_from) = self.first_waiting_time(since) {
+                longest = longest.max(ack - waiting_from);
             }
-            since_ns = ack_ns;
+            since = ack;
         }
-        longest_ns
+        longest
     }
 
     /// Returns the last time at which a write started or ended.
-    fn last_known_ns(&self) -> u64 {
-        let last_ns = |wait: &Range<u64>| if wait.end == u64::MAX { wait.start } else { wait.end };
-        self.waits.iter().map(last_ns).max().unwrap_or(0)
+    fn last_known_time(&self) -> ScenarioTime {
+        let last = |wait: &Range<ScenarioTime>| {
+            if wait.end == ScenarioTime::NEVER {
+                wait.start
+            } else {
+                wait.end
+            }
+        };
+        self.waits.iter().map(last).max().unwrap_or(ScenarioTime::ZERO)
     }
 
-    /// Returns the first time from `since_ns` on at which a client was waiting for a write.
-    fn first_waiting_ns(&self, since_ns: u64) -> Option<u64> {
-        let unfinished = self.waits.iter().filter(|wait| wait.end > since_ns);
-        unfinished.map(|wait| wait.start.max(since_ns)).min()
+    /// Returns the first time from `since` on at which a client was waiting for a write.
+    fn first_waiting_time(&self, since: ScenarioTime) -> Option<ScenarioTime> {
+        let unfinished = self.waits.iter().filter(|wait| wait.end > since);
+        unfinished.map(|wait| wait.start.max(since)).min()
     }
 }
 
@@ -106,8 +111,6 @@ mod tests {
     use crate::history::{Operation, OperationStatus};
     use crate::kv::{Key, Op, Response};
     use crate::trace::{Event, EventKind, HostId};
-
-    const MS: u64 = 1_000_000;
 
     /// Returns an acknowledged write with the given start and end times.
     fn acked(start_ms: u64, end_ms: u64) -> Operation {
@@ -127,7 +130,8 @@ mod tests {
             key: Key(1),
             value: start_ms,
         };
-        Operation::new(0, op, start_ms * MS..end_ms * MS, OperationStatus::Info)
+        let interval = ScenarioTime::from_millis(start_ms)..ScenarioTime::from_millis(end_ms);
+        Operation::new(0, op, interval, OperationStatus::Info)
     }
 
     /// Returns the outage during and after each fault. Faults are given as (start, end) in milliseconds.
@@ -146,7 +150,7 @@ mod tests {
                 (*end_ms, EventKind::FaultEnd { fault }),
             ];
             trace.events.extend(events.map(|(ms, event_kind)| Event {
-                t_ns: ms * MS,
+                time: ScenarioTime::from_millis(ms),
                 host: HostId::WORLD,
                 seq: 0,
                 kind: event_kind,

@@ -5,9 +5,11 @@ use crate::run::{RunError, RunOptions, System};
 use crate::runner::{Capture, InProcessRunner, Runner};
 use crate::scenario::{DeclaredSystem, Generator, Measurement, RunInput, RunSpec};
 use crate::systems::{Cluster, PromisedAvailability};
+use crate::trace::time::DurationExt;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
 /// The longest failover of a system that uses the timeouts of the scenario, in election timeouts.
 const USUAL_FAILOVER_ELECTIONS: u64 = 4;
@@ -17,7 +19,7 @@ pub fn declared_system(cluster: &dyn Cluster) -> DeclaredSystem {
     let properties = cluster.properties();
     DeclaredSystem {
         assumptions: cluster.assumptions(),
-        election_ms: properties.election_timeout.map(|timeout| timeout.as_millis() as u64),
+        election_ms: properties.election_timeout.map(Duration::whole_millis),
         promises_failover: properties.availability == PromisedAvailability::WithMajority,
         has_disks: properties.capabilities.disks,
     }

@@ -1,11 +1,13 @@
 //! Extracts the times and features of a system from one of its measurements.
 
 use crate::check::leader_tenures;
-use crate::fault::schedule::{Fault, FaultKind};
+use crate::fault::schedule::FaultKind;
 use crate::history::Operation;
 use crate::scenario::{Measurement, SystemProfile};
+use crate::trace::time::{DurationExt, ScenarioTime};
 use crate::trace::{EventKind, HostId, KeyScope, Role};
 use crate::verdict::outcome::CompletedRun;
+use std::time::Duration;
 
 impl From<&CompletedRun> for Measurement {
     fn from(run: &CompletedRun) -> Measurement {
@@ -21,12 +23,12 @@ impl From<&CompletedRun> for Measurement {
 
 fn measure_profile(run: &CompletedRun) -> SystemProfile {
     let has_event = |is_wanted: fn(&EventKind) -> bool| run.trace.events.iter().any(|event| is_wanted(&event.kind));
-    let write_latency_ms = median_latency_ms(served(run).filter(|operation| operation.op.is_write()));
-    let read_latency_ms = median_latency_ms(served(run).filter(|operation| !operation.op.is_write()));
+    let write_latency = median_latency(served(run).filter(|operation| operation.op.is_write()));
+    let read_latency = median_latency(served(run).filter(|operation| !operation.op.is_write()));
 
     let mut profile = SystemProfile {
-        latency_ms: write_latency_ms.max(read_latency_ms),
-        restart_ms: restart_ms(run),
+        latency_ms: write_latency.max(read_latency).map(ceil_ms),
+        restart_ms: restart_time(run).map(ceil_ms),
         syncs: has_event(|kind| matches!(kind, EventKind::Sync { .. })),
         records_log: has_event(|kind| matches!(kind, EventKind::ApplyEntry { .. })),
         commands: run.outcome.commands.keys().cloned().collect(),
@@ -35,10 +37,10 @@ fn measure_profile(run: &CompletedRun) -> SystemProfile {
     };
 
     if let Some(isolation) = LeaderIsolation::find(run)
-        && let Some(failover_ms) = isolation.failover_ms()
+        && let Some(failover) = isolation.failover_time()
     {
-        profile.failover_ms = Some(failover_ms);
-        profile.lease_ms = isolation.lease_ms();
+        profile.failover_ms = Some(ceil_ms(failover));
+        profile.lease_ms = isolation.lease_time().map(ceil_ms);
     }
     profile
 }
@@ -50,96 +52,96 @@ fn served(run: &CompletedRun) -> impl Iterator<Item = &Operation> {
         .filter(|operation| operation.outcome().is_some())
 }
 
-fn ceil_ms(ns: u64) -> u64 {
-    ns.div_ceil(1_000_000)
+/// Rounds `span` up to the unit of a profile.
+fn ceil_ms(span: Duration) -> u64 {
+    span.whole_nanos().div_ceil(Duration::from_millis(1).whole_nanos())
 }
 
-fn end_ns(fault: &Fault) -> Option<u64> {
-    fault.end_ms().map(|ms| ms * 1_000_000)
-}
-
-/// Returns the median latency of those `operations` that needed only one attempt. It is at least 1.
-fn median_latency_ms<'a>(operations: impl Iterator<Item = &'a Operation>) -> Option<u64> {
+/// Returns the median latency of those `operations` that needed only one attempt. It is at least 1 ms.
+fn median_latency<'a>(operations: impl Iterator<Item = &'a Operation>) -> Option<Duration> {
     // The operations of a warm-up take no scenario time.
-    let timed = operations.filter(|operation| operation.attempts == 1 && operation.end_ns > 0);
-    let mut latencies_ns: Vec<u64> = timed.map(|operation| operation.end_ns - operation.start_ns).collect();
-    latencies_ns.sort_unstable();
+    let timed = operations.filter(|operation| operation.attempts == 1 && operation.end > ScenarioTime::ZERO);
+    let mut latencies: Vec<Duration> = timed.map(|operation| operation.end - operation.start).collect();
+    latencies.sort_unstable();
 
-    let median_ns = *latencies_ns.get(latencies_ns.len() / 2)?;
-    Some(ceil_ms(median_ns).max(1))
+    let median = *latencies.get(latencies.len() / 2)?;
+    Some(median.max(Duration::from_millis(1)))
 }
 
 /// Returns the time from the restart of the nodes until a request is served, if the last fault is a crash.
-fn restart_ms(run: &CompletedRun) -> Option<u64> {
+fn restart_time(run: &CompletedRun) -> Option<Duration> {
     let last_fault = run.plan.faults().last()?;
     if !matches!(last_fault.kind, FaultKind::Crash(_)) {
         return None;
     }
 
-    let restart_ns = end_ns(last_fault)?;
-    let delays_ns = served(run).filter_map(|operation| operation.end_ns.checked_sub(restart_ns));
-    delays_ns.min().map(ceil_ms)
+    let restarted_at = last_fault.end()?;
+    let first_served_at = served(run)
+        .map(|operation| operation.end)
+        .filter(|end| *end >= restarted_at)
+        .min()?;
+    Some(first_served_at - restarted_at)
 }
 
 /// The period of a measurement in which the leader is isolated.
 struct LeaderIsolation<'a> {
     run: &'a CompletedRun,
     leader: HostId,
-    from_ns: u64,
-    until_ns: u64,
+    from: ScenarioTime,
+    until: ScenarioTime,
 }
 
 /// A claim of leadership by another node during the isolation.
 struct Election {
-    t_ns: u64,
+    time: ScenarioTime,
     node: HostId,
     scope: KeyScope,
 }
 
 impl<'a> LeaderIsolation<'a> {
     fn find(run: &'a CompletedRun) -> Option<LeaderIsolation<'a>> {
-        let (leader, from_ns) = run.trace.events.iter().find_map(|event| match event.kind {
-            EventKind::FaultStart { resolved, .. } => Some((resolved?, event.t_ns)),
+        let (leader, from) = run.trace.events.iter().find_map(|event| match event.kind {
+            EventKind::FaultStart { resolved, .. } => Some((resolved?, event.time)),
             _ => None,
         })?;
-        let until_ns = end_ns(run.plan.faults().first()?)?;
+        let until = run.plan.faults().first()?.end()?;
         Some(LeaderIsolation {
             run,
             leader,
-            from_ns,
-            until_ns,
+            from,
+            until,
         })
     }
 
     /// Returns the time until another node takes over.
-    fn failover_ms(&self) -> Option<u64> {
+    fn failover_time(&self) -> Option<Duration> {
         let elections = self.elections();
 
         // The leaders of other shards keep acknowledging writes, so only a promotion shows a failover.
-        let promotion_ns = self.first_promotion_ns(&elections);
-        let write_ns = self
+        let first_promotion = self.first_promotion(&elections);
+        let first_write = self
             .served()
             .filter(|operation| operation.op.is_write() && !self.is_by_old_leader(operation))
-            .map(|write| write.end_ns)
+            .map(|write| write.end)
             .min();
         // Clients that the old leader still serves may never turn to the new one.
-        let election_ns = elections.iter().map(|election| election.t_ns).min();
+        let first_election = elections.iter().map(|election| election.time).min();
 
-        let failover_ns = promotion_ns.or(write_ns).or(election_ns)?;
-        Some(ceil_ms(failover_ns - self.from_ns))
+        let taken_over_at = first_promotion.or(first_write).or(first_election)?;
+        Some(taken_over_at - self.from)
     }
 
     /// Returns the time for which the isolated leader still serves reads.
-    fn lease_ms(&self) -> Option<u64> {
+    fn lease_time(&self) -> Option<Duration> {
         let reads = self
             .served()
             .filter(|operation| !operation.op.is_write() && self.is_by_old_leader(operation));
-        reads.map(|read| ceil_ms(read.end_ns - self.from_ns)).max()
+        reads.map(|read| read.end - self.from).max()
     }
 
     /// Returns the operations that were both sent and served during the isolation.
     fn served(&self) -> impl Iterator<Item = &'a Operation> {
-        served(self.run).filter(|operation| operation.start_ns > self.from_ns && operation.end_ns < self.until_ns)
+        served(self.run).filter(|operation| operation.start > self.from && operation.end < self.until)
     }
 
     fn is_by_old_leader(&self, operation: &Operation) -> bool {
@@ -152,10 +154,10 @@ impl<'a> LeaderIsolation<'a> {
             if let EventKind::Role { role, scope, .. } = event.kind
                 && role == Role::Leader
                 && event.host != self.leader
-                && (self.from_ns..self.until_ns).contains(&event.t_ns)
+                && (self.from..self.until).contains(&event.time)
             {
                 elections.push(Election {
-                    t_ns: event.t_ns,
+                    time: event.time,
                     node: event.host,
                     scope,
                 });
@@ -165,15 +167,15 @@ impl<'a> LeaderIsolation<'a> {
     }
 
     /// Returns the first time at which a node that led nothing when the isolation began became the leader of a shard.
-    fn first_promotion_ns(&self, elections: &[Election]) -> Option<u64> {
+    fn first_promotion(&self, elections: &[Election]) -> Option<ScenarioTime> {
         let mut tenures = leader_tenures::tenures(&self.run.trace);
-        tenures.retain(|tenure| (tenure.from_ns..tenure.until_ns).contains(&self.from_ns));
+        tenures.retain(|tenure| (tenure.from..tenure.until).contains(&self.from));
         let was_leader = |node| tenures.iter().any(|tenure| tenure.node == node);
 
         elections
             .iter()
             .filter(|election| matches!(election.scope, KeyScope::Shard(_)) && !was_leader(election.node))
-            .map(|election| election.t_ns)
+            .map(|election| election.time)
             .min()
     }
 }

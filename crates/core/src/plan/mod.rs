@@ -10,13 +10,14 @@ use crate::fault::schedule::{Fault, FaultSchedule};
 use crate::history::Operation;
 use crate::scenario::RunSpec;
 use crate::sim::SimulationSpec;
+use crate::trace::time::DurationExt;
 use std::time::Duration;
 
 /// The recovery deadline after the last fault, as a multiple of the maximum election timeout.
-pub(crate) const RECOVERY_ELECTION_TIMEOUTS: u64 = 10;
+pub(crate) const RECOVERY_ELECTION_TIMEOUTS: u32 = 10;
 
 /// The attempts by which that deadline is extended if the scenario gives a failover time.
-const RECOVERY_ATTEMPTS: u64 = 4;
+const RECOVERY_ATTEMPTS: u32 = 4;
 
 /// A [`RunSpec`] in the form that the simulator and the clients take.
 #[derive(Debug, Clone)]
@@ -48,8 +49,8 @@ impl RunPlan {
 
     /// Extends the recovery deadline if the system's own `election_timeout` is longer than the scenario's.
     pub fn extend_recovery(&mut self, election_timeout: Option<Duration>) {
-        let election_ms = election_timeout.unwrap_or_default().as_millis() as u64;
-        self.load.recovery_ms = self.load.recovery_ms.max(RECOVERY_ELECTION_TIMEOUTS * election_ms);
+        let rounded_timeout = Duration::from_millis(election_timeout.unwrap_or_default().whole_millis());
+        self.load.recovery = self.load.recovery.max(RECOVERY_ELECTION_TIMEOUTS * rounded_timeout);
     }
 }
 
@@ -60,11 +61,9 @@ fn simulation_spec(spec: &RunSpec) -> SimulationSpec {
     SimulationSpec {
         seed: spec.seed,
         simulator: settings.simulator(),
-        tick_ms: settings.timing.tick_ms,
-        duration_ms: settings.timing.duration_ms,
-        latency_ns: SimulationSpec::latency_matrix(&topology, |from, to| {
-            settings.one_way_latency_ns(&topology, from, to)
-        }),
+        tick: settings.timing.tick(),
+        duration: settings.timing.duration(),
+        latency: SimulationSpec::latency_matrix(&topology, |from, to| settings.one_way_latency(&topology, from, to)),
         baseline: settings.messages,
         crash_model: settings.crash_model.unwrap_or_default(),
         schedule: FaultSchedule {
@@ -78,13 +77,13 @@ fn simulation_spec(spec: &RunSpec) -> SimulationSpec {
 
 fn client_load(spec: &RunSpec) -> ClientLoadConfig {
     let timing = &spec.settings.timing;
-    let election_ms = timing.election_max_ms.max(timing.failover_ms.unwrap_or(0));
+    let election_time = timing.election_max().max(timing.failover().unwrap_or_default());
 
     // Clients that wait for longer than a failover need a few attempts to find the new leader.
-    let attempts_ms = if timing.failover_ms.is_some() {
-        RECOVERY_ATTEMPTS * timing.attempt_timeout_ms
+    let search_time = if timing.failover().is_some() {
+        RECOVERY_ATTEMPTS * timing.attempt_timeout()
     } else {
-        0
+        Duration::ZERO
     };
 
     ClientLoadConfig {
@@ -92,11 +91,11 @@ fn client_load(spec: &RunSpec) -> ClientLoadConfig {
         script: spec.script.clone(),
         keys: spec.workload.keys,
         is_ticket_sale: spec.workload.sale,
-        attempt_timeout_ms: timing.attempt_timeout_ms,
-        operation_timeout_ms: timing.operation_timeout_ms,
-        late_refusal_ms: timing.late_refusal_ms,
-        leader_read_interval_ms: spec.workload.reads_at_leaders.then_some(timing.heartbeat_ms),
-        failover_ms: timing.failover_ms,
-        recovery_ms: RECOVERY_ELECTION_TIMEOUTS * election_ms + attempts_ms,
+        attempt_timeout: timing.attempt_timeout(),
+        operation_timeout: timing.operation_timeout(),
+        late_refusal: timing.late_refusal(),
+        leader_read_interval: spec.workload.reads_at_leaders.then_some(timing.heartbeat()),
+        failover: timing.failover(),
+        recovery: RECOVERY_ELECTION_TIMEOUTS * election_time + search_time,
     }
 }

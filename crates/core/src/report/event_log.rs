@@ -5,6 +5,7 @@ use crate::history::Operation;
 use crate::history::text_escaping::escape_control_chars;
 use crate::run::CompletedRun;
 use crate::systems::client_protocol::ClientReply;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId};
 use schism_viewer::event_format::describe_event;
 use serde::Serialize;
@@ -31,8 +32,9 @@ pub enum LogKind {
 /// An entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LogEntry {
-    /// The scenario time, in nanoseconds. It is 0 throughout the warm-up.
-    pub t_ns: u64,
+    /// The time, which is zero throughout the warm-up.
+    #[serde(rename = "t_ns")]
+    pub time: ScenarioTime,
     /// The kind of entry.
     pub kind: LogKind,
     /// The host that the entry concerns, or `None` if it concerns all.
@@ -57,14 +59,19 @@ pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
     add_violations(run, &mut log);
 
     // A fault at time 0 starts after the warm-up.
-    log.sort_by_key(|entry| (entry.t_ns, entry.t_ns == 0 && entry.kind == LogKind::Fault));
+    log.sort_by_key(|entry| {
+        (
+            entry.time,
+            entry.time == ScenarioTime::ZERO && entry.kind == LogKind::Fault,
+        )
+    });
     log
 }
 
 fn add_lost_data(run: &CompletedRun, log: &mut Vec<LogEntry>) {
-    for (t_ns, host, description) in &run.program_output.lost_data {
+    for (time, host, description) in &run.program_output.lost_data {
         log.push(LogEntry {
-            t_ns: *t_ns,
+            time: *time,
             kind: LogKind::Node,
             host: Some(*host),
             source: run.trace.name(*host).to_owned(),
@@ -81,7 +88,7 @@ fn add_output(run: &CompletedRun, log: &mut Vec<LogEntry>) {
     {
         let text = format!("{} earlier lines of output were dropped", output.dropped_lines);
         log.push(LogEntry {
-            t_ns: first.t_ns,
+            time: first.time,
             kind: LogKind::Output,
             host: None,
             source: "schism".into(),
@@ -91,7 +98,7 @@ fn add_output(run: &CompletedRun, log: &mut Vec<LogEntry>) {
 
     for line in output.lines.iter().filter(|line| line.client.is_none()) {
         log.push(LogEntry {
-            t_ns: line.t_ns,
+            time: line.time,
             kind: LogKind::Output,
             host: Some(line.host),
             source: run.trace.name(line.host).to_owned(),
@@ -101,10 +108,10 @@ fn add_output(run: &CompletedRun, log: &mut Vec<LogEntry>) {
 }
 
 fn add_violations(run: &CompletedRun, log: &mut Vec<LogEntry>) {
-    let end_ns = (run.outcome.simulated_s * 1e9) as u64;
+    let end = ScenarioTime::from_nanos((run.outcome.simulated_s * 1e9) as u64);
     for violation in &run.outcome.violations {
         log.push(LogEntry {
-            t_ns: violation.certificate.at_ns.unwrap_or(end_ns),
+            time: violation.certificate.at.unwrap_or(end),
             kind: LogKind::Violation,
             host: None,
             source: "violation".into(),
@@ -134,7 +141,7 @@ fn describe(run: &CompletedRun, event: &Event) -> Option<LogEntry> {
     let host = (kind == LogKind::Node).then_some(event.host);
     let source = host.map_or("fault", |host| run.trace.name(host)).to_owned();
     Some(LogEntry {
-        t_ns: event.t_ns,
+        time: event.time,
         kind,
         host,
         source,
@@ -160,7 +167,7 @@ fn add_attempts(run: &CompletedRun, log: &mut Vec<LogEntry>) {
 
 /// Returns `true` if `attempt` ended in the warm-up, throughout which the time is 0.
 fn is_warm_up(attempt: &AttemptRecord) -> bool {
-    matches!(attempt.reply, Some((_, 0)))
+    matches!(attempt.reply, Some((_, ScenarioTime::ZERO)))
 }
 
 /// Turns the attempts of a run into entries.
@@ -169,7 +176,7 @@ struct AttemptFormatter<'a> {
     /// The IDs of the operations in the certificates.
     cited: BTreeSet<u32>,
     /// The error that each client reported at each time.
-    errors: BTreeMap<(u32, u64), &'a String>,
+    errors: BTreeMap<(u32, ScenarioTime), &'a String>,
 }
 
 impl<'a> AttemptFormatter<'a> {
@@ -182,7 +189,7 @@ impl<'a> AttemptFormatter<'a> {
 
         let lines = run.program_output.lines.iter();
         let errors = lines
-            .filter_map(|line| Some(((line.client?, line.t_ns), &line.text)))
+            .filter_map(|line| Some(((line.client?, line.time), &line.text)))
             .collect();
         AttemptFormatter { run, cited, errors }
     }
@@ -205,26 +212,26 @@ impl<'a> AttemptFormatter<'a> {
         } else {
             format!("client {}", operation.client)
         };
-        let entry = |t_ns, text| LogEntry {
-            t_ns,
+        let entry = |time, text| LogEntry {
+            time,
             kind,
             host: Some(node),
             source: source.clone(),
             text,
         };
 
-        log.push(entry(attempt.start_ns, format!("{request} -> {node}")));
-        if let Some((end_ns, reply)) = self.describe_reply(attempt, operation) {
-            log.push(entry(end_ns, format!("{request} <- {node}: {reply}")));
+        log.push(entry(attempt.start, format!("{request} -> {node}")));
+        if let Some((end, reply)) = self.describe_reply(attempt, operation) {
+            log.push(entry(end, format!("{request} <- {node}: {reply}")));
         }
     }
 
     /// Returns the time and the description of the reply to `attempt`, unless the run ended first.
-    fn describe_reply(&self, attempt: &AttemptRecord, operation: &Operation) -> Option<(u64, String)> {
-        let (reply, end_ns) = attempt.reply?;
+    fn describe_reply(&self, attempt: &AttemptRecord, operation: &Operation) -> Option<(ScenarioTime, String)> {
+        let (reply, end) = attempt.reply?;
         let text = attempt.describe_reply()?;
 
-        let text = match (reply, self.errors.get(&(operation.client, end_ns))) {
+        let text = match (reply, self.errors.get(&(operation.client, end))) {
             (ClientReply::Ok { acknowledged_by, .. }, _) => match self.run.describe_model_response(operation) {
                 Some(response) => response.to_owned(),
                 None if acknowledged_by != attempt.node => format!("{text}, from {acknowledged_by}"),
@@ -234,6 +241,6 @@ impl<'a> AttemptFormatter<'a> {
             (_, Some(error)) if !is_warm_up(attempt) => format!("{text}: {error}"),
             _ => text,
         };
-        Some((end_ns, text))
+        Some((end, text))
     }
 }

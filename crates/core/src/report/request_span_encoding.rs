@@ -2,6 +2,7 @@
 //! durations are stored.
 
 use crate::metrics::request_spans::{RequestTimeline, SpanKind};
+use crate::trace::time::ScenarioTime;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -36,7 +37,7 @@ impl RequestSpanTable {
                 }
 
                 // Round the endpoints, not the durations, so that the spans add up to the rounded latency.
-                row.extend([index, to_micros(span.until_ns) - to_micros(span.from_ns)]);
+                row.extend([index, to_micros(span.until) - to_micros(span.from)]);
             }
             rows.push(row);
         }
@@ -44,14 +45,14 @@ impl RequestSpanTable {
     }
 }
 
-fn to_micros(ns: u64) -> i64 {
-    (ns / 1000) as i64
+fn to_micros(time: ScenarioTime) -> i64 {
+    time.as_micros() as i64
 }
 
 fn row_header(request: &RequestTimeline) -> [i64; 3] {
     [
-        to_micros(request.at_ns),
-        request.ended_ns.map_or(-1, to_micros),
+        to_micros(request.at),
+        request.ended.map_or(-1, to_micros),
         request.served.map_or(-1, i64::from),
     ]
 }
@@ -63,21 +64,22 @@ mod tests {
 
     #[test]
     fn rounded_spans_add_up_to_the_rounded_latency() {
-        let span = |kind, label: &str, from_ns, until_ns| RequestSpan {
+        let nanos = ScenarioTime::from_nanos;
+        let span = |kind, label: &str, from, until| RequestSpan {
             kind,
             label: label.into(),
-            from_ns,
-            until_ns,
+            from,
+            until,
         };
         let spans = vec![
-            span(SpanKind::Distance, "there", 1_500, 3_900),
-            span(SpanKind::Queueing, "queue", 3_900, 7_100),
-            span(SpanKind::Distance, "there", 7_100, 9_999),
+            span(SpanKind::Distance, "there", nanos(1_500), nanos(3_900)),
+            span(SpanKind::Queueing, "queue", nanos(3_900), nanos(7_100)),
+            span(SpanKind::Distance, "there", nanos(7_100), nanos(9_999)),
         ];
 
         let table = RequestSpanTable::from_requests(&[
-            RequestTimeline::new(1_500, Some(9_999), true, spans),
-            RequestTimeline::new(12_000, None, false, Vec::new()),
+            RequestTimeline::new(nanos(1_500), Some(nanos(9_999)), true, spans),
+            RequestTimeline::new(nanos(12_000), None, false, Vec::new()),
         ]);
 
         assert_eq!(

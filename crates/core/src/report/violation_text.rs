@@ -3,7 +3,7 @@
 use crate::compare::{CompletionStatus, ObservedResult};
 use crate::kv;
 use crate::run::{OperationDifference, PropertyStatus, PropertyTable, RunOutcome, Verdict};
-use schism_viewer::terminal_style::{format_seconds, pluralize};
+use schism_viewer::terminal_style::{format_time, pluralize};
 
 /// The number of certificates per check that reports show by default.
 pub const MAX_CERTIFICATES_SHOWN: usize = 3;
@@ -82,7 +82,7 @@ pub fn describe_system_difference(difference: &OperationDifference) -> String {
 
     let OperationDifference { operation, client, .. } = difference;
     let request = if same { format!(", {}", ops[0]) } else { String::new() };
-    let at = format_seconds(difference.planned_ns);
+    let at = format_time(difference.planned);
     format!(
         "#{operation} of client {client}{request} at {at}: {}",
         results.join(", ")

@@ -98,7 +98,7 @@ fn list_probes(run: &CompletedRun) -> Vec<ScriptedOp> {
     let to_scripted = |probe: &Operation| ScriptedOp {
         id: probe.id,
         client: probe.client,
-        at_us: probe.start_ns / 1000,
+        at_us: probe.start.as_micros(),
         op: probe.op,
         fixed_expectation: matches!(probe.op, Op::Cas { .. }),
         node: first_nodes.get(&probe.id).copied(),

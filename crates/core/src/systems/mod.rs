@@ -21,6 +21,7 @@ use crate::host::Host;
 use crate::kv::{Command, Key, Op, Response, Value};
 use crate::network::rpc_transport::RpcError;
 use crate::scenario::RunSettings;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{AttemptId, HostId, HostSet, MessageKind, postcard_encoding};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -94,11 +95,11 @@ pub trait Cluster: SystemUnderTest {
     fn record_final_read(&self, _operation: u32, _node: HostId) {}
 
     /// Checks the system's own invariants. Called between the steps of the simulator.
-    fn check_invariants(&self, _now_ns: u64) {}
+    fn check_invariants(&self, _now: ScenarioTime) {}
 
     /// Checks the system's own assertions on its final state. Returns `false` if the run should continue, because they
     /// do not hold yet.
-    fn check_final_state(&self, _now_ns: u64) -> bool {
+    fn check_final_state(&self, _now: ScenarioTime) -> bool {
         true
     }
 
@@ -295,7 +296,6 @@ pub struct SiteNodes {
 impl Deployment {
     /// Returns the sites and timing parameters in `settings`.
     pub fn new(settings: &RunSettings) -> Deployment {
-        let millis = Duration::from_millis;
         let timing = &settings.timing;
         let sites = settings
             .topology()
@@ -311,9 +311,9 @@ impl Deployment {
 
         Deployment {
             sites: sites.collect(),
-            heartbeat: millis(timing.heartbeat_ms),
-            election_timeout: (millis(timing.election_min_ms), millis(timing.election_max_ms)),
-            takeover_after: millis(settings.takeover_timeout_ms()),
+            heartbeat: timing.heartbeat(),
+            election_timeout: (timing.election_min(), timing.election_max()),
+            takeover_after: settings.takeover_timeout(),
             snapshot_entries: settings.snapshot_entries,
             retained_entries: settings.retained_entries,
             entries_per_message: settings.entries_per_message,

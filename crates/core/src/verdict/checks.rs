@@ -22,8 +22,10 @@ use crate::scenario::{CoveragePoint, RunSpec};
 use crate::sim::{SimOutput, SimulatorKind};
 use crate::systems::Cluster;
 use crate::systems::target_and_checker::{ModelCheckResult, RunOptions, RunTarget};
+use crate::trace::time::{DurationExt, ScenarioTime};
 use crate::trace::{EventKind, Trace, digest};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Runs all checks on the output of a simulation and returns the checked run.
 ///
@@ -39,7 +41,8 @@ pub fn check_run(
     options: &RunOptions,
 ) -> Result<CompletedRun, RunError> {
     // A long warm-up has extended the time to recover.
-    plan.load.recovery_ms = plan.load.recovery_ms.max(clients.recovery_ns / 1_000_000);
+    let rounded_recovery = Duration::from_millis(clients.recovery.whole_millis());
+    plan.load.recovery = plan.load.recovery.max(rounded_recovery);
     let spec = as_executed(spec, &plan, &output);
 
     let input = CheckInput {
@@ -239,7 +242,7 @@ impl CheckInput<'_> {
         if self.properties.has_unique_terms {
             violations.extend(check::one_leader_per_term::check(trace));
         }
-        violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault_ns()));
+        violations.extend(check::lease_exclusivity::check(trace, self.first_clock_fault()));
         violations.extend(check::majority_durability::check(trace));
     }
 
@@ -265,7 +268,7 @@ impl CheckInput<'_> {
 
         if let Some(panic) = self.target.cluster.failed_assertion() {
             // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
-            let is_consequence = node_panics.iter().any(|node_panic| node_panic.t_ns <= panic.t_ns);
+            let is_consequence = node_panics.iter().any(|node_panic| node_panic.time <= panic.time);
             let position = if is_consequence { violations.len() } else { 0 };
             violations.insert(position, assertion_violation(&panic, self.history));
         }
@@ -274,14 +277,14 @@ impl CheckInput<'_> {
     /// Returns a violation for the first response that no correct system gives.
     fn check_valid_response(&self) -> Option<Violation> {
         let invalid = self.clients.invalid_response.as_ref()?;
-        let is_in_warm_up = invalid.t_ns == 0;
+        let is_in_warm_up = invalid.time == ScenarioTime::ZERO;
         let exchange = if is_in_warm_up {
             self.clients.warm_up_exchanges.last()
         } else {
             None
         };
         let finding = InvalidResponse {
-            time: Seconds(invalid.t_ns),
+            time: Seconds(invalid.time),
             message: invalid.message.clone(),
             exchanges: warm_up_trial::Exchanges::new(exchange),
         };
@@ -301,7 +304,7 @@ impl CheckInput<'_> {
         violations.retain(|violation| violation.check.is_safety());
 
         // Without the final reads, a write may only seem to be lost.
-        let has_final_reads = self.output.ended_ns > self.plan.spec.quiet_period_start_ns();
+        let has_final_reads = self.output.ended > self.plan.spec.quiet_period_start();
         if !has_final_reads {
             violations.retain(|violation| violation.check != CheckName::LostWrite);
         }
@@ -313,7 +316,7 @@ impl CheckInput<'_> {
         let trace = &self.output.trace;
 
         let mut coverage = coverage_counts::count_coverage_points(spec, trace, self.history);
-        let own_stops = process_failures::count_own_stops(self.output, spec.tick_ms * 1_000_000);
+        let own_stops = process_failures::count_own_stops(self.output, spec.tick);
         coverage.insert(CoveragePoint::NodeStopped, own_stops);
 
         let records_log = trace
@@ -332,17 +335,17 @@ impl CheckInput<'_> {
             spec: &self.plan.spec,
             history: self.history,
             absences: &self.clients.absences,
-            recovery_ns: self.plan.load.recovery_ms * 1_000_000,
+            recovery: self.plan.load.recovery,
         }
     }
 
-    /// Returns the start time of the first clock fault, or `u64::MAX` if there is none.
-    fn first_clock_fault_ns(&self) -> u64 {
+    /// Returns the start time of the first clock fault, or `ScenarioTime::NEVER` if there is none.
+    fn first_clock_fault(&self) -> ScenarioTime {
         let faults = &self.plan.spec.schedule.faults;
         let is_clock = |fault: u32| matches!(faults[fault as usize].kind, FaultKind::Clock(_));
         let mut events = self.output.trace.events.iter();
         let first = events.find(|event| matches!(event.kind, EventKind::FaultStart { fault, .. } if is_clock(fault)));
-        first.map_or(u64::MAX, |event| event.t_ns)
+        first.map_or(ScenarioTime::NEVER, |event| event.time)
     }
 
     /// Computes the verdict and the metrics.
@@ -363,7 +366,7 @@ impl CheckInput<'_> {
         // A node that stops by itself also records a crash.
         counters.crashes = counters.crashes.saturating_sub(coverage[&CoveragePoint::NodeStopped]);
 
-        let ended_early_ns = self.clients.has_ended_early.then_some(self.output.ended_ns);
+        let early_end = self.clients.has_ended_early.then_some(self.output.ended);
         let scripted = self.scripted_history();
         let count = |predicate: fn(&OperationStatus) -> bool| {
             scripted
@@ -392,7 +395,7 @@ impl CheckInput<'_> {
             ended_early: self.clients.has_ended_early,
             exits: self
                 .explained_exits()
-                .map(|exit| format!("{} at {}: {}", exit.host, check::format_seconds(exit.t_ns), exit.reason))
+                .map(|exit| format!("{} at {}: {}", exit.host, check::format_seconds(exit.time), exit.reason))
                 .collect(),
             refused_calls: self.output.limits.refused_names(),
             hardware_randomness: self.output.limits.has_hardware_randomness,
@@ -408,14 +411,14 @@ impl CheckInput<'_> {
             conflicting_acks: check::split_brain::count_conflicting_acks(&violations),
             violations,
             leader_changes: check::leader_tenures::count_leader_changes(trace),
-            leader_overlap_s: check::leader_tenures::total_duration_ns(&overlaps) as f64 / 1e9,
-            two_writers_s: check::leader_tenures::concurrent_writers_ns(&overlaps, history) as f64 / 1e9,
+            leader_overlap_s: check::leader_tenures::total_duration(&overlaps).decimal_secs(),
+            two_writers_s: check::leader_tenures::concurrent_writers(&overlaps, history).decimal_secs(),
             acks_by_node: check::leader_tenures::acks_by_node(&scripted, trace),
-            availability: metrics::availability(&self.spec.settings, self.plan, history, ended_early_ns),
-            recovered_ms: results.recovery.recovered_ms,
+            availability: metrics::availability(&self.spec.settings, self.plan, history, early_end),
+            recovered_ms: results.recovery.recovered_after.map(Duration::whole_millis),
             outages: write_outages::measure_outages(&spec.schedule, trace, history),
-            simulated_s: self.output.ended_ns as f64 / 1e9,
-            tick_ms: spec.tick_ms,
+            simulated_s: self.output.ended.as_secs_f64(),
+            tick_ms: spec.tick.whole_millis(),
             nodes: spec.topology.node_count,
             hosts: spec.topology.host_count() - 1,
             counters,
@@ -486,7 +489,7 @@ fn linearizability_violation(witness: &linearizability::Witness, history: &Histo
         certificate: Certificate {
             finding: NonLinearizable::new(witness, history).into(),
             operations: witness.operations.clone(),
-            at_ns: Some(witness.at_ns),
+            at: Some(witness.at),
             ..Certificate::default()
         },
     }
@@ -499,17 +502,17 @@ fn assertion_violation(panic: &NodePanic, history: &History) -> Violation {
         .operations
         .iter()
         .rev()
-        .filter(|operation| operation.start_ns <= panic.t_ns + 1);
+        .filter(|operation| operation.start <= panic.time + Duration::from_nanos(1));
     let operations = earlier.take(2).map(|operation| operation.id).collect();
 
     let finding = FailedAssertion {
-        time: Seconds(panic.t_ns),
+        time: Seconds(panic.time),
         message: panic.message.clone(),
     };
     let certificate = Certificate {
         finding: finding.into(),
         operations,
-        at_ns: Some(panic.t_ns),
+        at: Some(panic.time),
         ..Certificate::default()
     };
     Violation {

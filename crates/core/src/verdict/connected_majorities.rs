@@ -16,15 +16,17 @@ use crate::fault::schedule::Fault;
 use crate::fault::topology::TargetRole;
 use crate::metrics::fault_spans::{fault_spans, role_holders};
 use crate::sim::SimulationSpec;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{EventKind, HostId, HostSet, MessageKind, Trace};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The maximum number of node sets examined per search. A seven-node cluster needs only a few. A cluster with dozens of
 /// nodes and random partitions may exceed the limit, in which case the run is inconclusive.
 const MAX_SETS_EXAMINED: u32 = 1_000;
 
 /// A delay is negligible if it is less than the shortest timeout divided by this value.
-pub(crate) const NEGLIGIBLE_DELAY_DIVISOR: u64 = 20;
+pub(crate) const NEGLIGIBLE_DELAY_DIVISOR: u32 = 20;
 /// The largest negligible clock drift, message loss or duplication rate, in parts per million.
 const NEGLIGIBLE_PPM: u32 = 1_000;
 
@@ -35,7 +37,7 @@ pub(crate) struct SearchLimitReached;
 /// The healthy nodes and links during an interval in which the active faults do not change.
 #[derive(Debug, Clone)]
 struct Connectivity {
-    from_ns: u64,
+    from: ScenarioTime,
     /// For each healthy node, the healthy nodes that it is connected to, including itself. Indexed by [`HostId`].
     links: Vec<HostSet>,
     /// The nodes that each client host can reach. The set is empty if the host cannot reach a leader.
@@ -52,43 +54,43 @@ struct Majority {
     clients: HostSet,
 }
 
-/// Returns the majorities that stayed connected for longer than `min_ns`. The search covers the period from the start
+/// Returns the majorities that stayed connected for longer than `min_duration`. The search covers the period from the start
 /// of the first fault to the end of the last fault or of the workload.
 ///
-/// If several majorities are connected at the same time, only one is returned. Delays of up to `slack_ns` are ignored.
+/// If several majorities are connected at the same time, only one is returned. Delays of up to `slack` are ignored.
 pub(crate) fn find_connected_majorities(
     spec: &SimulationSpec,
     trace: &Trace,
-    min_ns: u64,
-    slack_ns: u64,
+    min_duration: Duration,
+    slack: Duration,
 ) -> Result<Vec<ConnectedMajority>, SearchLimitReached> {
     let timeline = spec.timeline();
-    let last_ns = match timeline.last_end_ns() {
-        Some(end_ns) if spec.schedule.all_faults_end() => end_ns,
-        _ => spec.duration_ms * 1_000_000,
+    let search_end = match timeline.last_end() {
+        Some(last_end) if spec.schedule.all_faults_end() => last_end,
+        _ => spec.end(),
     };
     let is_long_enough = timeline
-        .first_start_ns()
-        .is_some_and(|first_ns| first_ns + min_ns < last_ns);
+        .first_start()
+        .is_some_and(|start| start + min_duration < search_end);
     if !is_long_enough {
         return Ok(Vec::new());
     }
 
-    let intervals = connectivity_intervals(spec, trace, slack_ns);
+    let intervals = connectivity_intervals(spec, trace, slack);
     let mut majorities = Vec::new();
     let mut first = 0;
     while first < intervals.len() {
         let (majority, end) = longest_lasting_majority(&intervals, first)?;
-        let from_ns = intervals[first].from_ns;
-        let until_ns = intervals.get(end).map_or(last_ns, |next| next.from_ns.min(last_ns));
+        let from = intervals[first].from;
+        let until = intervals.get(end).map_or(search_end, |next| next.from.min(search_end));
         if let Some(Majority { nodes, clients }) = majority
-            && until_ns > from_ns + min_ns
+            && until > from + min_duration
         {
             majorities.push(ConnectedMajority {
                 nodes,
                 clients,
-                from_ns,
-                until_ns,
+                from,
+                until,
             });
         }
 
@@ -141,15 +143,15 @@ fn earliest_start(intervals: &[Connectivity], last: usize) -> Result<usize, Sear
 pub(crate) fn find_final_clients(
     spec: &SimulationSpec,
     trace: &Trace,
-    slack_ns: u64,
+    slack: Duration,
 ) -> Result<Option<HostSet>, SearchLimitReached> {
-    let intervals = connectivity_intervals(spec, trace, slack_ns);
+    let intervals = connectivity_intervals(spec, trace, slack);
     let Some(last) = intervals.last() else { return Ok(None) };
     Ok(last.find_majority()?.map(|majority| majority.clients))
 }
 
 /// Returns the connectivity of each interval between fault changes, starting at the first fault.
-fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -> Vec<Connectivity> {
+fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack: Duration) -> Vec<Connectivity> {
     let Ok(mut active) = spec.initial_fault_state() else {
         return Vec::new();
     };
@@ -163,46 +165,43 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack_ns: u64) -
     let mut transitions = timeline.transitions.iter().peekable();
     let mut intervals = Vec::new();
 
-    let mut next_ns = transitions.peek().map(|transition| transition.t_ns);
-    while let Some(now_ns) = next_ns {
-        while let Some(transition) = transitions.next_if(|transition| transition.t_ns == now_ns) {
+    let mut next_change = transitions.peek().map(|transition| transition.time);
+    while let Some(now) = next_change {
+        while let Some(transition) = transitions.next_if(|transition| transition.time == now) {
             active.apply(transition, role_holders(&spans, transition.fault as usize));
         }
         voters.request(active.members().voters);
-        writes.update(&active, now_ns);
+        writes.update(&active, now);
 
-        let next_transition_ns = transitions.peek().map(|transition| transition.t_ns);
-        let until_ns = next_transition_ns.unwrap_or(u64::MAX);
-        let leaders = leaders_during(&tenures, now_ns, until_ns);
+        let next_transition = transitions.peek().map(|transition| transition.time);
+        let until = next_transition.unwrap_or(ScenarioTime::NEVER);
+        let leaders = leaders_during(&tenures, now, until);
         let health = Health {
             active: &active,
             writes: &writes,
-            lost: lost_before(&losses, until_ns),
-            now_ns,
-            slack_ns,
+            lost: lost_before(&losses, until),
+            now,
+            slack,
         };
         intervals.push(Connectivity::new(&health, &voters.possible, leaders));
 
         // An interval also ends when the last slow write of a node completes.
-        next_ns = [next_transition_ns, writes.next_end_ns(now_ns)]
-            .into_iter()
-            .flatten()
-            .min();
+        next_change = [next_transition, writes.next_end(now)].into_iter().flatten().min();
     }
     intervals
 }
 
-fn leaders_during(tenures: &[LeaderTenure], from_ns: u64, until_ns: u64) -> HostSet {
+fn leaders_during(tenures: &[LeaderTenure], from: ScenarioTime, until: ScenarioTime) -> HostSet {
     let during = tenures
         .iter()
-        .filter(|tenure| tenure.from_ns < until_ns && tenure.until_ns >= from_ns);
+        .filter(|tenure| tenure.from < until && tenure.until >= from);
     during.map(|tenure| tenure.node).collect()
 }
 
-fn lost_before(losses: &[(u64, HostId)], until_ns: u64) -> HostSet {
+fn lost_before(losses: &[(ScenarioTime, HostId)], until: ScenarioTime) -> HostSet {
     losses
         .iter()
-        .filter(|(lost_ns, _)| *lost_ns < until_ns)
+        .filter(|(lost_at, _)| *lost_at < until)
         .map(|(_, node)| *node)
         .collect()
 }
@@ -249,16 +248,16 @@ impl VoterSets {
     }
 }
 
-/// Returns a description of the node, if any, that had a disk fault and was leader throughout `from_ns..until_ns`.
+/// Returns a description of the node, if any, that had a disk fault and was leader throughout `from..until`.
 pub(crate) fn describe_faulty_leader(
     spec: &SimulationSpec,
     trace: &Trace,
-    from_ns: u64,
-    until_ns: u64,
+    from: ScenarioTime,
+    until: ScenarioTime,
 ) -> Option<String> {
     let leader = tenures(trace)
         .into_iter()
-        .find(|tenure| tenure.from_ns <= from_ns && tenure.until_ns >= until_ns)?
+        .find(|tenure| tenure.from <= from && tenure.until >= until)?
         .node;
 
     let topology = &spec.topology;
@@ -269,8 +268,8 @@ pub(crate) fn describe_faulty_leader(
             role_holders: role_holders(&spans, *index),
         };
         fault.kind.is_disk_fault()
-            && fault.at_ms * 1_000_000 <= from_ns
-            && fault.end_ms().is_none_or(|ends_ms| ends_ms * 1_000_000 >= until_ns)
+            && fault.start() <= from
+            && fault.end().is_none_or(|end| end >= until)
             && fault.kind.effect(&resolver).nodes().contains(leader)
     };
     let (_, fault) = spec.schedule.faults.iter().enumerate().find(affects_leader_disk)?;
@@ -287,32 +286,32 @@ pub(crate) fn describe_faulty_leader(
 #[derive(Default)]
 struct SlowWrites {
     /// The extra latency of a write started now, by node.
-    extra_ns: BTreeMap<HostId, u64>,
+    extra: BTreeMap<HostId, Duration>,
     /// For each node, the time by which all writes that started before its disk became faster will have completed.
-    end_ns: BTreeMap<HostId, u64>,
+    end: BTreeMap<HostId, ScenarioTime>,
 }
 
 impl SlowWrites {
-    fn update(&mut self, active: &ActiveFaults, now_ns: u64) {
+    fn update(&mut self, active: &ActiveFaults, now: ScenarioTime) {
         for node in active.topology().node_ids() {
-            let extra_ns = active.disk_state(node).extra_ns;
-            let before_ns = self.extra_ns.insert(node, extra_ns).unwrap_or(0);
+            let extra = active.disk_state(node).extra;
+            let previous_extra = self.extra.insert(node, extra).unwrap_or_default();
             if active.process_state(node).is_down() {
-                self.end_ns.remove(&node);
-            } else if before_ns > extra_ns {
-                let end_ns = self.end_ns.entry(node).or_default();
-                *end_ns = (now_ns + before_ns).max(*end_ns);
+                self.end.remove(&node);
+            } else if previous_extra > extra {
+                let end = self.end.entry(node).or_default();
+                *end = (now + previous_extra).max(*end);
             }
         }
     }
 
-    fn next_end_ns(&self, after_ns: u64) -> Option<u64> {
-        self.end_ns.values().copied().filter(|end_ns| *end_ns > after_ns).min()
+    fn next_end(&self, after: ScenarioTime) -> Option<ScenarioTime> {
+        self.end.values().copied().filter(|end| *end > after).min()
     }
 
-    /// Returns `true` if a slow write on `node` may complete more than `slack_ns` after `now_ns`.
-    fn is_delayed(&self, node: HostId, now_ns: u64, slack_ns: u64) -> bool {
-        self.end_ns.get(&node).is_some_and(|end_ns| *end_ns > now_ns + slack_ns)
+    /// Returns `true` if a slow write on `node` may complete more than `slack` after `now`.
+    fn is_delayed(&self, node: HostId, now: ScenarioTime, slack: Duration) -> bool {
+        self.end.get(&node).is_some_and(|end| *end > now + slack)
     }
 }
 
@@ -330,10 +329,10 @@ fn is_majority(nodes: HostSet, voters: &[HostSet]) -> bool {
 }
 
 /// Returns `true` if `chaos` is at most negligibly worse than `baseline`.
-fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack_ns: u64) -> bool {
+fn is_negligibly_worse(chaos: MessageChaos, baseline: MessageChaos, slack: Duration) -> bool {
     let delay_ms = |chaos: MessageChaos| chaos.jitter_ms + if chaos.reorder_ppm > 0 { chaos.reorder_ms } else { 0 };
     let is_rare = |ppm: u32, baseline_ppm: u32| ppm <= baseline_ppm + NEGLIGIBLE_PPM;
-    let is_short = |ms: u64, baseline_ms: u64| ms.saturating_sub(baseline_ms) * 1_000_000 <= slack_ns;
+    let is_short = |ms: u64, baseline_ms: u64| Duration::from_millis(ms.saturating_sub(baseline_ms)) <= slack;
 
     is_rare(chaos.loss_ppm, baseline.loss_ppm)
         && is_rare(chaos.duplicate_ppm, baseline.duplicate_ppm)
@@ -347,9 +346,9 @@ struct Health<'a> {
     writes: &'a SlowWrites,
     /// The nodes that have lost data.
     lost: HostSet,
-    now_ns: u64,
+    now: ScenarioTime,
     /// The longest delay that is negligible.
-    slack_ns: u64,
+    slack: Duration,
 }
 
 impl Health<'_> {
@@ -366,26 +365,32 @@ impl Health<'_> {
             && self.active.named_process_states(node).is_empty();
 
         let disk = self.active.disk_state(node);
-        let is_disk_fast = disk.extra_ns <= self.slack_ns && !self.writes.is_delayed(node, self.now_ns, self.slack_ns);
-        let is_disk_intact = DiskState { extra_ns: 0, ..disk } == DiskState::default() && !self.lost.contains(node);
+        let is_disk_fast = disk.extra <= self.slack && !self.writes.is_delayed(node, self.now, self.slack);
+        let disk_without_delay = DiskState {
+            extra: Duration::ZERO,
+            ..disk
+        };
+        let is_disk_intact = disk_without_delay == DiskState::default() && !self.lost.contains(node);
 
         let clock = self.active.clock_state(node);
-        let is_clock_right = clock.offset_ns.unsigned_abs() <= self.slack_ns
-            && clock.drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM);
+        let clock_error = Duration::from_nanos(clock.offset_ns.unsigned_abs());
+        let is_clock_right = clock_error <= self.slack && clock.drift_ppm.unsigned_abs() <= u64::from(NEGLIGIBLE_PPM);
 
         is_running && is_disk_fast && is_disk_intact && is_clock_right
     }
 
     fn is_link_healthy(&self, from: HostId, to: HostId) -> bool {
-        let Health { active, slack_ns, .. } = *self;
+        let Health { active, slack, .. } = *self;
         let is_baseline = |kind: &MessageKind| {
-            is_negligibly_worse(active.message_chaos(from, to, *kind), active.baseline_chaos(), slack_ns)
+            is_negligibly_worse(active.message_chaos(from, to, *kind), active.baseline_chaos(), slack)
         };
 
         let link = active.link_state(from, to);
-        link.extra_ns <= slack_ns
-            && LinkState { extra_ns: 0, ..link } == LinkState::default()
-            && MessageKind::ALL.iter().all(is_baseline)
+        let link_without_delay = LinkState {
+            extra: Duration::ZERO,
+            ..link
+        };
+        link.extra <= slack && link_without_delay == LinkState::default() && MessageKind::ALL.iter().all(is_baseline)
     }
 
     fn is_link_open(&self, from: HostId, to: HostId) -> bool {
@@ -425,7 +430,7 @@ impl Connectivity {
         }
 
         Connectivity {
-            from_ns: health.now_ns,
+            from: health.now,
             links,
             clients,
             voters: voters.to_vec(),
@@ -445,9 +450,9 @@ impl Connectivity {
             .map(|((client, own), (_, other))| (*client, own.intersection(*other)))
             .collect();
 
-        let later = if self.from_ns > other.from_ns { self } else { other };
+        let later = if self.from > other.from { self } else { other };
         Connectivity {
-            from_ns: later.from_ns,
+            from: later.from,
             links,
             clients,
             voters: later.voters.clone(),
@@ -554,11 +559,11 @@ faults = [{faults}]"#
         );
         let spec = simulation_spec(&text);
 
-        let all = find_connected_majorities(&spec, &trace_with(event), min_ms * 1_000_000, 25_000_000).unwrap();
-        let ms = |ns: u64| ns / 1_000_000;
+        let slack = Duration::from_millis(25);
+        let all = find_connected_majorities(&spec, &trace_with(event), Duration::from_millis(min_ms), slack).unwrap();
         all.iter()
             .map(|majority| Found {
-                span_ms: ms(majority.from_ns)..ms(majority.until_ns),
+                span_ms: majority.from.as_millis()..majority.until.as_millis(),
                 nodes: majority.nodes.to_string(),
                 client_hosts: majority.clients.len(),
             })
@@ -573,13 +578,13 @@ faults = [{faults}]"#
     /// Returns a trace of 30 s that starts with an event on a node, if one is given.
     fn trace_with(event: Option<(u16, EventKind)>) -> Trace {
         let first = event.map(|(node, kind)| Event {
-            t_ns: 0,
+            time: ScenarioTime::ZERO,
             host: HostId(node),
             seq: 0,
             kind,
         });
         let end = Event {
-            t_ns: 30_000_000_000,
+            time: ScenarioTime::from_secs(30),
             host: HostId::WORLD,
             seq: 0,
             kind: EventKind::FaultEnd { fault: 0 },
@@ -742,7 +747,8 @@ title = "Cuts"
 sites = [{{ name = "east", nodes = {nodes}, clients = 1 }}]
 faults = [{faults}]"#
             );
-            find_connected_majorities(&simulation_spec(&text), &Trace::default(), 1_000_000_000, 0).is_err()
+            let spec = simulation_spec(&text);
+            find_connected_majorities(&spec, &Trace::default(), Duration::from_secs(1), Duration::ZERO).is_err()
         };
 
         assert!(!is_limited(9));

@@ -6,6 +6,7 @@
 use super::process_failures::{start_times, targets};
 use crate::fault::kinds::FaultKind;
 use crate::sim::{SimOutput, SimulationSpec};
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId, HostSet, LogPosition, Trace};
 
 /// The loss of data that remains at the end of a run.
@@ -51,15 +52,15 @@ fn damaged_nodes(spec: &SimulationSpec, trace: &Trace) -> HostSet {
 
 /// Returns whether the last process of `node` has exited.
 fn has_exited(output: &SimOutput, node: HostId) -> bool {
-    let last_start_ns = start_times(output, node).next().unwrap_or(0);
+    let last_start = start_times(output, node).next().unwrap_or(ScenarioTime::ZERO);
     output
         .exits
         .iter()
-        .any(|exit| exit.host == node && exit.t_ns >= last_start_ns)
+        .any(|exit| exit.host == node && exit.time >= last_start)
 }
 
-/// Returns each time, in nanoseconds, from which a node may be out of the cluster, with that node.
-pub(super) fn loss_times(spec: &SimulationSpec, trace: &Trace) -> Vec<(u64, HostId)> {
+/// Returns each time from which a node may be out of the cluster, with that node.
+pub(super) fn loss_times(spec: &SimulationSpec, trace: &Trace) -> Vec<(ScenarioTime, HostId)> {
     // In other systems, a node with a new disk keeps its place.
     let has_configurations = trace
         .events
@@ -69,9 +70,9 @@ pub(super) fn loss_times(spec: &SimulationSpec, trace: &Trace) -> Vec<(u64, Host
     let mut losses = Vec::new();
     for event in &trace.events {
         match event.kind {
-            EventKind::Wipe if has_configurations => losses.push((event.t_ns, event.host)),
+            EventKind::Wipe if has_configurations => losses.push((event.time, event.host)),
             EventKind::FaultStart { .. } => {
-                losses.extend(damaged_by(spec, event).iter().map(|node| (event.t_ns, node)))
+                losses.extend(damaged_by(spec, event).iter().map(|node| (event.time, node)))
             }
             _ => {}
         }

@@ -1,14 +1,16 @@
 //! Decides whether a fault explains the exit of a process. A fault does so only for as long as its effect can last.
 
-use super::process_failures::{STARTUP_WINDOW_NS, follows_disk_error, start_times, targets};
+use super::process_failures::{STARTUP_WINDOW, follows_disk_error, start_times, targets};
 use crate::clients::MemberAbsence;
 use crate::executor::process_table::NodeExit;
 use crate::fault::kinds::FaultKind;
 use crate::history::{History, Operation};
 use crate::metrics::fault_spans::fault_spans;
 use crate::sim::{SimOutput, SimulationSpec};
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind};
 use std::ops::Range;
+use std::time::Duration;
 
 /// The records of a run that can explain an exit.
 pub(crate) struct ExitCauses<'a> {
@@ -17,14 +19,14 @@ pub(crate) struct ExitCauses<'a> {
     pub history: &'a History,
     pub absences: &'a [MemberAbsence],
     /// The time within which a node must serve again after the faults.
-    pub recovery_ns: u64,
+    pub recovery: Duration,
 }
 
 impl ExitCauses<'_> {
     /// Returns `true` if the system intended `exit`, or if a fault explains it.
     pub(crate) fn is_explained(&self, exit: &NodeExit) -> bool {
         exit.is_intended
-            || follows_disk_error(self.output, exit.host, self.process_start_ns(exit), exit.t_ns)
+            || follows_disk_error(self.output, exit.host, self.process_start(exit), exit.time)
             || self.follows_removal(exit)
             || self.follows_wipe(exit)
             || self.has_damaged_disk(exit)
@@ -32,78 +34,74 @@ impl ExitCauses<'_> {
 
     /// Returns whether the node has been removed from the cluster, and may not have finished joining it again.
     fn follows_removal(&self, exit: &NodeExit) -> bool {
-        let mut earlier = self.absences.iter().filter(|absence| absence.from_ns <= exit.t_ns);
+        let mut earlier = self.absences.iter().filter(|absence| absence.from <= exit.time);
         let Some(absence) = earlier.rfind(|absence| absence.node == exit.host) else {
             return false;
         };
-        if self.acknowledged_since(absence.until_ns, exit).next().is_some() {
+        if self.acknowledged_since(absence.until, exit).next().is_some() {
             return false;
         }
 
         // A follower may never acknowledge a request, so it has joined once it keeps running among stable members. That
         // takes longer if it must first recover from another fault.
-        let joining = absence.from_ns..absence.until_ns.saturating_add(STARTUP_WINDOW_NS);
+        let joining = absence.from..absence.until + STARTUP_WINDOW;
         let faults = self.fault_periods();
         let was_interrupted = faults
             .iter()
             .any(|fault| fault.start <= joining.end && joining.start <= fault.end);
-        let required_ns = if was_interrupted {
-            self.recovery_ns
-        } else {
-            STARTUP_WINDOW_NS
-        };
+        let required = if was_interrupted { self.recovery } else { STARTUP_WINDOW };
 
-        self.longest_stable_ns(absence.from_ns, exit) < required_ns
+        self.longest_stable_period(absence.from, exit) < required
     }
 
     /// Returns whether the node has lost its disk, and may only now have learned that from its peers.
     fn follows_wipe(&self, exit: &NodeExit) -> bool {
-        let Some(wipe_ns) = self.last_wipe_ns(exit) else {
+        let Some(wiped_at) = self.last_wipe(exit) else {
             return false;
         };
 
         let is_part_of_removal = self
             .absences
             .iter()
-            .any(|absence| absence.node == exit.host && (absence.from_ns..absence.until_ns).contains(&wipe_ns));
+            .any(|absence| absence.node == exit.host && (absence.from..absence.until).contains(&wiped_at));
         if is_part_of_removal {
             return false;
         }
 
         let has_acknowledged = self
-            .acknowledged_since(wipe_ns, exit)
+            .acknowledged_since(wiped_at, exit)
             .any(Operation::is_acknowledged_write);
-        !has_acknowledged && self.longest_stable_ns(wipe_ns, exit) < self.recovery_ns
+        !has_acknowledged && self.longest_stable_period(wiped_at, exit) < self.recovery
     }
 
-    /// Returns the length of the longest period between `from_ns` and `exit` in which its node ran, no fault was active,
+    /// Returns the length of the longest period between `from` and `exit` in which its node ran, no fault was active,
     /// and the members did not change.
-    fn longest_stable_ns(&self, from_ns: u64, exit: &NodeExit) -> u64 {
+    fn longest_stable_period(&self, from: ScenarioTime, exit: &NodeExit) -> Duration {
         let mut unstable = self.fault_periods();
-        unstable.extend(self.absences.iter().map(|absence| absence.from_ns..absence.until_ns));
+        unstable.extend(self.absences.iter().map(|absence| absence.from..absence.until));
         unstable.extend(self.downtimes(exit));
 
-        longest_gap(from_ns..exit.t_ns, unstable)
+        longest_gap(from..exit.time, unstable)
     }
 
     /// Returns the periods in which faults were active. For membership changes, the absences are more exact.
-    fn fault_periods(&self) -> Vec<Range<u64>> {
+    fn fault_periods(&self) -> Vec<Range<ScenarioTime>> {
         let mut spans = fault_spans(&self.output.trace);
         spans.retain(|index, _| !matches!(self.spec.schedule.faults[*index].kind, FaultKind::Membership(_)));
-        spans.values().map(|span| span.from_ns..span.until_ns).collect()
+        spans.values().map(|span| span.from..span.until).collect()
     }
 
     /// Returns the periods before `exit` in which its node had no process.
-    fn downtimes(&self, exit: &NodeExit) -> Vec<Range<u64>> {
+    fn downtimes(&self, exit: &NodeExit) -> Vec<Range<ScenarioTime>> {
         let mut downtimes = Vec::new();
-        let mut down_from_ns = None;
+        let mut down_from = None;
 
         for event in self.events_until(exit).filter(|event| event.host == exit.host) {
             match event.kind {
-                EventKind::Crash => down_from_ns = down_from_ns.or(Some(event.t_ns)),
+                EventKind::Crash => down_from = down_from.or(Some(event.time)),
                 EventKind::Start => {
-                    let from_ns = down_from_ns.take().unwrap_or(event.t_ns);
-                    downtimes.push(from_ns..event.t_ns);
+                    let from = down_from.take().unwrap_or(event.time);
+                    downtimes.push(from..event.time);
                 }
                 _ => {}
             }
@@ -114,12 +112,12 @@ impl ExitCauses<'_> {
     /// Returns whether the node's current disk has a damaged file, or has lost power after it ignored a sync. A process
     /// can find such damage at any later time.
     fn has_damaged_disk(&self, exit: &NodeExit) -> bool {
-        let disk_from_ns = self.last_wipe_ns(exit).unwrap_or(0);
+        let disk_from = self.last_wipe(exit).unwrap_or(ScenarioTime::ZERO);
         let spans = fault_spans(&self.output.trace);
         let mut has_ignored_sync = false;
 
         for event in self.events_until(exit) {
-            let is_current_disk = event.t_ns >= disk_from_ns;
+            let is_current_disk = event.time >= disk_from;
             match event.kind {
                 EventKind::FaultStart { fault, .. } => {
                     let damaged = targets(self.spec, event, |kind| matches!(kind, FaultKind::CorruptFile(_)));
@@ -128,8 +126,8 @@ impl ExitCauses<'_> {
                     }
 
                     let unsynced = targets(self.spec, event, |kind| matches!(kind, FaultKind::LostSync(_)));
-                    let until_ns = spans[&(fault as usize)].until_ns;
-                    has_ignored_sync |= unsynced.contains(exit.host) && until_ns > disk_from_ns;
+                    let until = spans[&(fault as usize)].until;
+                    has_ignored_sync |= unsynced.contains(exit.host) && until > disk_from;
                 }
                 EventKind::PowerOff { .. } if event.host == exit.host && is_current_disk && has_ignored_sync => {
                     return true;
@@ -140,25 +138,25 @@ impl ExitCauses<'_> {
         false
     }
 
-    /// Returns the operations between `from_ns` and `exit` that its node has acknowledged.
-    fn acknowledged_since(&self, from_ns: u64, exit: &NodeExit) -> impl Iterator<Item = &Operation> {
+    /// Returns the operations between `from` and `exit` that its node has acknowledged.
+    fn acknowledged_since(&self, from: ScenarioTime, exit: &NodeExit) -> impl Iterator<Item = &Operation> {
         self.history.operations.iter().filter(move |operation| {
-            let is_between = from_ns < operation.start_ns && operation.end_ns <= exit.t_ns;
+            let is_between = from < operation.start && operation.end <= exit.time;
             is_between && operation.acknowledger().is_some_and(|by| by.node == exit.host)
         })
     }
 
-    fn process_start_ns(&self, exit: &NodeExit) -> u64 {
+    fn process_start(&self, exit: &NodeExit) -> ScenarioTime {
         start_times(self.output, exit.host)
-            .find(|start_ns| *start_ns <= exit.t_ns)
-            .unwrap_or(0)
+            .find(|start| *start <= exit.time)
+            .unwrap_or(ScenarioTime::ZERO)
     }
 
-    fn last_wipe_ns(&self, exit: &NodeExit) -> Option<u64> {
+    fn last_wipe(&self, exit: &NodeExit) -> Option<ScenarioTime> {
         let wipes = self
             .events_until(exit)
             .filter(|event| event.kind == EventKind::Wipe && event.host == exit.host);
-        wipes.map(|event| event.t_ns).max()
+        wipes.map(|event| event.time).max()
     }
 
     fn events_until(&self, exit: &NodeExit) -> impl Iterator<Item = &Event> {
@@ -166,40 +164,42 @@ impl ExitCauses<'_> {
             .trace
             .events
             .iter()
-            .take_while(|event| event.t_ns <= exit.t_ns)
+            .take_while(|event| event.time <= exit.time)
     }
 }
 
 /// Returns the length of the longest part of `window` that none of `periods` covers or divides.
-fn longest_gap(window: Range<u64>, mut periods: Vec<Range<u64>>) -> u64 {
+fn longest_gap(window: Range<ScenarioTime>, mut periods: Vec<Range<ScenarioTime>>) -> Duration {
     periods.retain(|period| period.start < window.end);
     periods.sort_by_key(|period| period.start);
 
-    let mut longest = 0;
+    let mut longest = Duration::ZERO;
     let mut gap_start = window.start;
     for period in periods {
-        longest = longest.max(period.start.saturating_sub(gap_start));
+        longest = longest.max(period.start - gap_start);
         gap_start = gap_start.max(period.end);
     }
-    longest.max(window.end.saturating_sub(gap_start))
+    longest.max(window.end - gap_start)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::longest_gap;
+    use super::*;
 
     #[test]
     fn gap_lies_within_the_window_and_outside_every_period() {
+        let at = ScenarioTime::from_secs;
         let cases = [
             (vec![], 90),
-            (vec![0..5, 200..300], 90),
-            (vec![60..70, 0..20], 40),
-            (vec![20..80, 30..40], 20),
-            (vec![50..50, 90..u64::MAX], 40),
-            (vec![0..50, 50..u64::MAX], 0),
+            (vec![at(0)..at(5), at(200)..at(300)], 90),
+            (vec![at(60)..at(70), at(0)..at(20)], 40),
+            (vec![at(20)..at(80), at(30)..at(40)], 20),
+            (vec![at(50)..at(50), at(90)..ScenarioTime::NEVER], 40),
+            (vec![at(0)..at(50), at(50)..ScenarioTime::NEVER], 0),
         ];
-        for (periods, expected) in cases {
-            assert_eq!(longest_gap(10..100, periods.clone()), expected, "{periods:?}");
+        for (periods, expected_s) in cases {
+            let gap = longest_gap(at(10)..at(100), periods.clone());
+            assert_eq!(gap, Duration::from_secs(expected_s), "{periods:?}");
         }
     }
 }

@@ -7,8 +7,10 @@ use crate::executor::process_table::{NodeExit, NodePanic, PanicOrigin};
 use crate::history::History;
 use crate::host::program_output::wording;
 use crate::trace::HostId;
+use crate::trace::time::DurationExt;
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 /// The panics of the nodes in a run.
 pub(super) struct ProcessPanic {
@@ -25,7 +27,7 @@ impl fmt::Display for ProcessPanic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let NodePanic {
             host,
-            t_ns,
+            time,
             message,
             origin,
         } = &self.first;
@@ -34,7 +36,7 @@ impl fmt::Display for ProcessPanic {
         } else {
             host.to_string()
         };
-        write!(f, "{subject} panicked at {}", Seconds(*t_ns))?;
+        write!(f, "{subject} panicked at {}", Seconds(*time))?;
 
         let locations: String = self
             .other_locations
@@ -72,7 +74,7 @@ impl Finding for ProcessPanic {
 #[error(
     "{} exited at {}, and no fault explains it ({}list intended exit codes in `expected_exits`): {}",
     .first.host,
-    Seconds(.first.t_ns),
+    Seconds(.first.time),
     if *.total > 1 { format!("{total} such exits in total; ") } else { String::new() },
     .first.reason
 )]
@@ -89,7 +91,7 @@ impl Finding for UnexplainedExit {
 
 /// A node that repeatedly exits while it starts.
 #[derive(Debug, thiserror::Error)]
-#[error("{} cannot start: {} ({attempts} attempts, the last at {})", .last.host, .last.reason, Seconds(.last.t_ns))]
+#[error("{} cannot start: {} ({attempts} attempts, the last at {})", .last.host, .last.reason, Seconds(.last.time))]
 pub(super) struct FailedStart {
     pub last: NodeExit,
     pub attempts: usize,
@@ -103,10 +105,10 @@ impl Finding for FailedStart {
 
 /// A node that does not recover, although the cluster does.
 #[derive(Debug, thiserror::Error)]
-#[error("{node} does not serve {:.1} s after the faults: {problem}", *.recovery_ms as f64 / 1e3)]
+#[error("{node} does not serve {:.1} s after the faults: {problem}", .recovery.decimal_secs())]
 pub(super) struct UnservingNode {
     pub node: HostId,
-    pub recovery_ms: u64,
+    pub recovery: Duration,
     pub problem: String,
 }
 

@@ -16,6 +16,7 @@ use crate::scenario::size_limits::MAX_MESSAGE_FAULTS;
 use crate::scenario::{CoveragePoint, RecordedLeaders, RecordedVerdict, Recording, RunSpec, ScriptedOp};
 use crate::sim::SimulatorKind;
 use crate::trace::digest::Digest;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{HostId, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,13 +109,13 @@ impl CompletedRun {
         let RunOutcome { system, violations, .. } = &self.outcome;
         let times = violations
             .iter()
-            .map(|violation| violation.certificate.at_ns.unwrap_or(u64::MAX));
-        let Some(until_ns) = times.min() else {
+            .map(|violation| violation.certificate.at.unwrap_or(ScenarioTime::NEVER));
+        let Some(until) = times.min() else {
             let required = self.spec.requirements.recorded_leaders.clone();
             return required.filter(|leaders| leaders.system == *system);
         };
 
-        let nodes = reported_leaders(&self.spec.faults, &self.trace, until_ns);
+        let nodes = reported_leaders(&self.spec.faults, &self.trace, until);
         let has_leader = nodes.iter().any(|node| !node.is_empty());
         has_leader.then(|| RecordedLeaders {
             system: system.clone(),

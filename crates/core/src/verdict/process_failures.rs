@@ -10,60 +10,60 @@ use crate::fault::kinds::FaultKind;
 use crate::history::History;
 use crate::metrics::fault_spans::fault_spans;
 use crate::sim::{SimOutput, SimulationSpec};
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId, HostSet};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The time after an injected disk error within which a panic is the process's reaction to that error.
 ///
 /// Stopping is the only safe reaction to a failed sync, because the kernel may have discarded the data (Rebello et al.,
 /// "Can Applications Recover from fsync Failures?", USENIX ATC 2020). PostgreSQL does the same.
-const FAIL_STOP_WINDOW_NS: u64 = 100_000_000;
+const FAIL_STOP_WINDOW: Duration = Duration::from_millis(100);
 /// The time after its start within which a process that ends has failed to start.
-pub(super) const STARTUP_WINDOW_NS: u64 = 1_000_000_000;
+pub(super) const STARTUP_WINDOW: Duration = Duration::from_secs(1);
 
 /// Returns the times at which the processes of `node` started, latest first.
-pub(super) fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = u64> {
+pub(super) fn start_times(output: &SimOutput, node: HostId) -> impl Iterator<Item = ScenarioTime> {
     let events = output.trace.events.iter().rev();
     events
         .filter(move |event| event.host == node && event.kind == EventKind::Start)
-        .map(|event| event.t_ns)
+        .map(|event| event.time)
 }
 
-/// Returns whether the disk of `node` returned an injected error between `from_ns` and the end of its process at `end_ns`.
-pub(super) fn follows_disk_error(output: &SimOutput, node: HostId, from_ns: u64, end_ns: u64) -> bool {
+/// Returns whether the disk of `node` returned an injected error between `from` and the end of its process at `end`.
+pub(super) fn follows_disk_error(output: &SimOutput, node: HostId, from: ScenarioTime, end: ScenarioTime) -> bool {
     // The errors of a data directory are recorded after the step in which they occur, which precedes any restart.
-    let restart_ns = start_times(output, node)
-        .take_while(|start_ns| *start_ns > end_ns)
-        .last();
-    let until_ns = restart_ns.unwrap_or(u64::MAX);
+    let restart = start_times(output, node).take_while(|start| *start > end).last();
+    let until = restart.unwrap_or(ScenarioTime::NEVER);
     output
         .disk_failures
         .iter()
-        .any(|(t_ns, host)| *host == node && (from_ns..until_ns).contains(t_ns))
+        .any(|(time, host)| *host == node && (from..until).contains(time))
 }
 
 /// Converts the first of the nodes' `panics` into a violation that also lists the locations of the others. Panics that
 /// stop a process on an injected disk error are not violations.
 pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<Violation> {
     let is_fail_stop = |panic: &NodePanic| {
-        let from_ns = panic.t_ns.saturating_sub(FAIL_STOP_WINDOW_NS);
-        follows_disk_error(output, panic.host, from_ns, panic.t_ns)
+        let from = panic.time - FAIL_STOP_WINDOW;
+        follows_disk_error(output, panic.host, from, panic.time)
     };
     let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
     let first = *panics.first()?;
 
-    let mut starts_latest_first = start_times(output, first.host).filter(|start_ns| *start_ns <= first.t_ns);
-    let start_ns = starts_latest_first.next().unwrap_or(0);
+    let mut starts_latest_first = start_times(output, first.host).filter(|start| *start <= first.time);
+    let start = starts_latest_first.next().unwrap_or(ScenarioTime::ZERO);
     let is_restart = starts_latest_first.next().is_some();
 
     let finding = ProcessPanic {
         first: first.clone(),
         total: panics.len(),
         other_locations: other_locations(first, &panics),
-        prevents_restart: is_restart && start_ns == first.t_ns,
-        follows_disk_error: follows_disk_error(output, first.host, start_ns, first.t_ns),
+        prevents_restart: is_restart && start == first.time,
+        follows_disk_error: follows_disk_error(output, first.host, start, first.time),
     };
-    Some(node_violation(CheckName::Panic, first.host, first.t_ns, finding))
+    Some(node_violation(CheckName::Panic, first.host, first.time, finding))
 }
 
 /// Returns the source locations of `panics`, without that of `first`.
@@ -77,11 +77,11 @@ fn other_locations(first: &NodePanic, panics: &[&NodePanic]) -> BTreeSet<String>
 }
 
 /// Returns a violation of `check` by a single node.
-pub(super) fn node_violation(check: CheckName, node: HostId, t_ns: u64, finding: impl Finding) -> Violation {
+pub(super) fn node_violation(check: CheckName, node: HostId, time: ScenarioTime, finding: impl Finding) -> Violation {
     let certificate = Certificate {
         finding: finding.into(),
         nodes: vec![node],
-        at_ns: Some(t_ns),
+        at: Some(time),
         ..Certificate::default()
     };
     Violation { check, certificate }
@@ -118,18 +118,18 @@ pub(crate) fn check_exits(causes: &ExitCauses<'_>) -> Option<Violation> {
         first: first.clone(),
         total: exits.len(),
     };
-    Some(node_violation(CheckName::Panic, first.host, first.t_ns, finding))
+    Some(node_violation(CheckName::Panic, first.host, first.time, finding))
 }
 
-/// Counts the processes that a panic or an exit ended, at most `tick_ns` later.
-pub(super) fn count_own_stops(output: &SimOutput, tick_ns: u64) -> u64 {
-    let exits = output.exits.iter().map(|exit| (exit.host, exit.t_ns));
-    let panics = output.panics.iter().map(|panic| (panic.host, panic.t_ns));
-    let stops: Vec<(HostId, u64)> = exits.chain(panics).collect();
+/// Counts the processes that a panic or an exit ended, at most `tick` later.
+pub(super) fn count_own_stops(output: &SimOutput, tick: Duration) -> u64 {
+    let exits = output.exits.iter().map(|exit| (exit.host, exit.time));
+    let panics = output.panics.iter().map(|panic| (panic.host, panic.time));
+    let stops: Vec<(HostId, ScenarioTime)> = exits.chain(panics).collect();
     let follows_stop = |crash: &Event| {
         stops
             .iter()
-            .any(|(host, t_ns)| *host == crash.host && (*t_ns..=t_ns + tick_ns).contains(&crash.t_ns))
+            .any(|&(host, time)| host == crash.host && (time..=time + tick).contains(&crash.time))
     };
 
     let events = output.trace.events.iter();
@@ -162,13 +162,12 @@ fn has_served_after(call: &RefusedCall, output: &SimOutput, history: &History) -
         .events
         .iter()
         .filter(|event| event.host == call.host && event.kind == EventKind::Crash);
-    let until_ns = crashes
-        .find(|crash| crash.t_ns >= call.t_ns)
-        .map_or(u64::MAX, |crash| crash.t_ns);
+    let until = crashes
+        .find(|crash| crash.time >= call.time)
+        .map_or(ScenarioTime::NEVER, |crash| crash.time);
 
     history.operations.iter().any(|operation| {
-        operation.acknowledger().is_some_and(|by| by.node == call.host)
-            && (call.t_ns..until_ns).contains(&operation.start_ns)
+        operation.acknowledger().is_some_and(|by| by.node == call.host) && (call.time..until).contains(&operation.start)
     })
 }
 
@@ -220,54 +219,53 @@ pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) 
             last: last.exit.clone(),
             attempts: failures.len(),
         };
-        return Some(node_violation(CheckName::Liveness, node, last.exit.t_ns, finding));
+        return Some(node_violation(CheckName::Liveness, node, last.exit.time, finding));
     }
     None
 }
 
-/// A process that exited within [`STARTUP_WINDOW_NS`].
+/// A process that exited within [`STARTUP_WINDOW`].
 struct StartFailure<'a> {
-    start_ns: u64,
+    start: ScenarioTime,
     exit: &'a NodeExit,
     /// The start of the next process of the node, if there is one.
-    next_start_ns: Option<u64>,
+    next_start: Option<ScenarioTime>,
 }
 
 impl StartFailure<'_> {
     /// Returns `true` if the run went on for longer after the next start than this process had lasted.
     fn is_outlasted(&self, output: &SimOutput) -> bool {
-        let lifetime_ns = self.exit.t_ns - self.start_ns;
-        self.next_start_ns
-            .is_some_and(|since_ns| output.ended_ns - since_ns > lifetime_ns)
+        let lifetime = self.exit.time - self.start;
+        self.next_start.is_some_and(|since| output.ended - since > lifetime)
     }
 
     fn overlaps_fault(&self, output: &SimOutput) -> bool {
         let spans = fault_spans(&output.trace);
         spans
             .values()
-            .any(|span| span.from_ns <= self.exit.t_ns && self.start_ns < span.until_ns)
+            .any(|span| span.from <= self.exit.time && self.start < span.until)
     }
 }
 
 /// Returns the last starts of `node` that have failed in a row, latest first.
 fn final_failed_starts(output: &SimOutput, node: HostId) -> Vec<StartFailure<'_>> {
     let mut failures = Vec::new();
-    let mut next_start_ns = None;
+    let mut next_start = None;
 
-    for start_ns in start_times(output, node) {
-        let startup = start_ns..start_ns + STARTUP_WINDOW_NS;
+    for start in start_times(output, node) {
+        let startup = start..start + STARTUP_WINDOW;
         let mut exits = output.exits.iter();
-        match exits.find(|exit| exit.host == node && startup.contains(&exit.t_ns)) {
+        match exits.find(|exit| exit.host == node && startup.contains(&exit.time)) {
             Some(exit) => failures.push(StartFailure {
-                start_ns,
+                start,
                 exit,
-                next_start_ns,
+                next_start,
             }),
             // The run may have ended before the very last process could fail.
-            None if next_start_ns.is_none() => {}
+            None if next_start.is_none() => {}
             None => break,
         }
-        next_start_ns = Some(start_ns);
+        next_start = Some(start);
     }
     failures
 }
@@ -286,11 +284,12 @@ mod tests {
             };
             let first = NodeExit {
                 host: HostId(1),
-                t_ns: 0,
+                time: ScenarioTime::ZERO,
                 reason,
                 is_intended: false,
             };
-            node_violation(CheckName::Panic, HostId(1), 0, UnexplainedExit { first, total: 1 }).symptom()
+            let finding = UnexplainedExit { first, total: 1 };
+            node_violation(CheckName::Panic, HostId(1), ScenarioTime::ZERO, finding).symptom()
         };
 
         assert_eq!(symptom("12:01 record 7 is invalid"), "panic: record is invalid");

@@ -367,11 +367,11 @@ impl TableBuilder<'_> {
     /// Counts the replicas whose final state was recorded or, if those are more, that served a final read.
     fn count_observed_replicas(&self) -> usize {
         let CheckInput { plan, history, .. } = *self.input;
-        let quiet_from_ns = plan.spec.quiet_period_start_ns();
+        let quiet_from = plan.spec.quiet_period_start();
         let final_reads = history
             .operations
             .iter()
-            .filter(|read| !read.op.is_write() && read.start_ns >= quiet_from_ns);
+            .filter(|read| !read.op.is_write() && read.start >= quiet_from);
         let responders: HostSet = final_reads.filter_map(|read| Some(read.acknowledger()?.node)).collect();
 
         let recorded = self.count_events(|kind| matches!(kind, EventKind::Final { .. }));

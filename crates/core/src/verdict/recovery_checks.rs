@@ -16,12 +16,14 @@ use crate::fault::kinds::FaultKind;
 use crate::history::History;
 use crate::plan::RunPlan;
 use crate::systems::PromisedAvailability;
+use crate::trace::time::{DurationExt, ScenarioTime};
 use crate::trace::{EventKind, HostId};
 use std::borrow::Cow;
+use std::time::Duration;
 
 /// The time in which a cluster must have a stable leader after a membership change, as a multiple of the maximum
 /// election timeout. It allows for the lease of a removed leader, and for a split vote.
-const RECONFIGURATION_ELECTION_TIMEOUTS: u64 = 4;
+const RECONFIGURATION_ELECTION_TIMEOUTS: u32 = 4;
 
 /// The results of these checks, apart from their violations.
 pub(super) struct RecoveryResults {
@@ -29,7 +31,7 @@ pub(super) struct RecoveryResults {
     pub is_majority_checked: bool,
     pub evidence: RecoveryEvidence,
     pub liveness: LivenessResult,
-    pub recovered_ms: Option<u64>,
+    pub recovered_after: Option<Duration>,
 }
 
 impl RecoveryResults {
@@ -46,7 +48,7 @@ impl RecoveryResults {
             is_majority_checked: true,
             evidence,
             liveness: LivenessResult::NotRequired,
-            recovered_ms: None,
+            recovered_after: None,
         }
     }
 }
@@ -56,7 +58,7 @@ struct LivenessFindings {
     result: LivenessResult,
     /// See [`RecoveryEvidence::served_clients`].
     served_clients: Result<usize, &'static str>,
-    recovered_ms: Option<u64>,
+    recovered_after: Option<Duration>,
 }
 
 impl CheckInput<'_> {
@@ -88,7 +90,7 @@ impl CheckInput<'_> {
             is_majority_checked,
             evidence,
             liveness: liveness.result,
-            recovered_ms: liveness.recovered_ms,
+            recovered_after: liveness.recovered_after,
         }
     }
 
@@ -96,8 +98,8 @@ impl CheckInput<'_> {
     fn check_catch_up(&self, loss: &DataLoss, violations: &mut Vec<Violation>) -> bool {
         let RunPlan { spec, load } = self.plan;
         let params = CatchUpParams {
-            last_fault_end_ns: spec.timeline().last_end_ns().unwrap_or(0),
-            limit_ns: load.recovery_ms * 1_000_000,
+            last_fault_end: spec.timeline().last_end().unwrap_or(ScenarioTime::ZERO),
+            limit: load.recovery,
             // External programs do not report which entries they have applied.
             required: spec.schedule.all_faults_end() && loss.has_intact_quorum && !self.uses_node_protocol(),
             excused: loss.stopped,
@@ -121,18 +123,15 @@ impl CheckInput<'_> {
             .faults()
             .iter()
             .filter(|fault| !matches!(fault.kind, FaultKind::Membership(_)));
-        let healthy_until_ms = other_faults
-            .map(|fault| fault.at_ms)
-            .min()
-            .unwrap_or(timing.duration_ms);
+        let first_other_fault = other_faults.map(|fault| fault.start()).min();
 
         let params = ReconfigurationParams {
-            settle_ns: RECONFIGURATION_ELECTION_TIMEOUTS * timing.election_max_ms * 1_000_000,
+            settle: RECONFIGURATION_ELECTION_TIMEOUTS * timing.election_max(),
             // Lost or late messages can also depose a leader.
-            healthy_until_ns: if self.output.message_faults.is_empty() {
-                healthy_until_ms * 1_000_000
+            healthy_until: if self.output.message_faults.is_empty() {
+                first_other_fault.unwrap_or(timing.end())
             } else {
-                0
+                ScenarioTime::ZERO
             },
         };
 
@@ -143,11 +142,10 @@ impl CheckInput<'_> {
         report.settled_changes
     }
 
-    /// Returns the largest delay that does not make a link or a node unhealthy, in nanoseconds.
-    fn negligible_delay_ns(&self) -> u64 {
+    /// Returns the largest delay that does not make a link or a node unhealthy.
+    fn negligible_delay(&self) -> Duration {
         let timing = &self.spec.settings.timing;
-        timing.election_min_ms.min(timing.attempt_timeout_ms) * 1_000_000
-            / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR
+        timing.election_min().min(timing.attempt_timeout()) / connected_majorities::NEGLIGIBLE_DELAY_DIVISOR
     }
 
     /// Returns the host of each client.
@@ -164,25 +162,22 @@ impl CheckInput<'_> {
             return Ok(0);
         }
 
-        let election_ms = self
-            .properties
-            .election_timeout
-            .map(|timeout| timeout.as_millis() as u64);
-        let limit_ns = self.spec.settings.majority_limit_ms(election_ms) * 1_000_000;
-        let slack_ns = self.negligible_delay_ns();
+        let election_timeout = self.properties.election_timeout;
+        let rounded_timeout = election_timeout.map(|timeout| Duration::from_millis(timeout.whole_millis()));
+        let limit = self.spec.settings.majority_limit(rounded_timeout);
+        let slack = self.negligible_delay();
         let trace = &self.output.trace;
 
-        let mut majorities =
-            connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit_ns, slack_ns)?;
+        let mut majorities = connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit, slack)?;
         for majority in &mut majorities {
-            majority.from_ns = self.ready_ns(majority);
+            majority.from = self.ready_time(majority);
         }
-        majorities.retain(|majority| majority.until_ns > majority.from_ns + limit_ns);
+        majorities.retain(|majority| majority.until > majority.from + limit);
 
         let params = ConnectedMajorityParams {
             majorities: &majorities,
             client_hosts: &self.client_hosts(),
-            limit_ns,
+            limit,
         };
         if let Some(mut violation) = majority_availability::check(self.history, trace, &params) {
             self.explain_outage(&mut violation.certificate);
@@ -193,24 +188,23 @@ impl CheckInput<'_> {
 
     /// Returns the time from which all nodes of `majority` can be expected to serve. A node that has just restarted may
     /// need as long as at its first start.
-    fn ready_ns(&self, majority: &ConnectedMajority) -> u64 {
-        let mut ready_ns = majority.from_ns;
+    fn ready_time(&self, majority: &ConnectedMajority) -> ScenarioTime {
+        let mut ready_time = majority.from;
         for event in &self.output.trace.events {
-            let is_restart = event.kind == EventKind::Start && event.t_ns > 0;
-            if is_restart && majority.nodes.contains(event.host) && event.t_ns <= majority.from_ns {
-                ready_ns = ready_ns.max(event.t_ns + self.clients.warm_up_ns);
+            let is_restart = event.kind == EventKind::Start && event.time > ScenarioTime::ZERO;
+            if is_restart && majority.nodes.contains(event.host) && event.time <= majority.from {
+                ready_time = ready_time.max(event.time + self.clients.warm_up);
             }
         }
-        ready_ns
+        ready_time
     }
 
     /// Adds to the certificate of an outage that the leader had a disk fault throughout, if it did.
     fn explain_outage(&self, certificate: &mut Certificate) {
-        let Some(from_ns) = certificate.since_ns else { return };
-        let Some(until_ns) = certificate.at_ns else { return };
+        let Some(from) = certificate.since else { return };
+        let Some(until) = certificate.at else { return };
 
-        let cause =
-            connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from_ns, until_ns);
+        let cause = connected_majorities::describe_faulty_leader(&self.plan.spec, &self.output.trace, from, until);
         if let Some(cause) = cause {
             let outage = certificate.finding.clone();
             certificate.finding = ExplainedOutage { outage, cause }.into();
@@ -225,7 +219,7 @@ impl CheckInput<'_> {
             return Ok(None);
         }
 
-        let hosts = connected_majorities::find_final_clients(spec, &self.output.trace, self.negligible_delay_ns())?;
+        let hosts = connected_majorities::find_final_clients(spec, &self.output.trace, self.negligible_delay())?;
         let Some(hosts) = hosts else { return Ok(None) };
 
         let clients = (0..).zip(self.client_hosts()).filter(|(_, host)| hosts.contains(*host));
@@ -286,7 +280,7 @@ impl CheckInput<'_> {
         LivenessFindings {
             result,
             served_clients,
-            recovered_ms: report.recovered_ns.map(|ns| ns / 1_000_000),
+            recovered_after: report.recovered,
         }
     }
 
@@ -296,8 +290,8 @@ impl CheckInput<'_> {
         let can_recover = heals_completely || majority_clients.is_some();
 
         LivenessParams {
-            last_fault_end_ns: spec.quiet_period_start_ns(),
-            limit_ns: load.recovery_ms * 1_000_000,
+            last_fault_end: spec.quiet_period_start(),
+            limit: load.recovery,
             clients: majority_clients.map_or(load.client_count(), |clients| clients.len() as u32),
             required: self.expected_liveness().unwrap_or(can_recover),
             has_permanent_fault: majority_clients.is_some(),
@@ -341,11 +335,11 @@ impl CheckInput<'_> {
         let (node, problem) = unserving.find(|(node, _)| !excused.contains(*node))?;
         let finding = UnservingNode {
             node: *node,
-            recovery_ms: self.plan.load.recovery_ms,
+            recovery: self.plan.load.recovery,
             problem: problem.clone(),
         };
-        let deadline_ns = params.last_fault_end_ns + params.limit_ns;
-        Some(node_violation(CheckName::Liveness, *node, deadline_ns, finding))
+        let deadline = params.last_fault_end + params.limit;
+        Some(node_violation(CheckName::Liveness, *node, deadline, finding))
     }
 
     fn explain_unrequired_liveness(&self, loss: &DataLoss) -> &'static str {

@@ -5,7 +5,9 @@ use super::inconclusive::{InconclusiveReason, UnmetRequirement};
 use crate::check::{Certificate, CheckName, Finding, SearchBudget, Violation, linearizability};
 use crate::history::{History, Operation, OperationStatus};
 use crate::kv::RequestId;
+use crate::trace::time::ScenarioTime;
 use std::fmt;
+use std::time::Duration;
 
 /// The number of exchanges that an explanation shows.
 const MAX_EXCHANGES: usize = 8;
@@ -28,7 +30,7 @@ pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget
     let certificate = Certificate {
         finding: finding.into(),
         operations,
-        at_ns: Some(0),
+        at: Some(ScenarioTime::ZERO),
         ..Certificate::default()
     };
     Some(Violation {
@@ -46,15 +48,15 @@ fn sequential_history(history: &History, exchanges: &[(RequestId, String)]) -> H
             continue;
         };
 
-        let start_ns = 2 * position as u64;
-        let end_ns = if operation.status == OperationStatus::Info {
-            u64::MAX
+        let start = ScenarioTime::from_nanos(2 * position as u64);
+        let end = if operation.status == OperationStatus::Info {
+            ScenarioTime::NEVER
         } else {
-            start_ns + 1
+            start + Duration::from_nanos(1)
         };
         trial.operations.push(Operation {
-            start_ns,
-            end_ns,
+            start,
+            end,
             ..*operation
         });
     }

@@ -10,6 +10,7 @@ use schism_core::run::{LivenessResult, RunOutcome, System, SystemComparison, Ver
 use schism_core::run::{OperationCounts, SiteAvailability};
 use schism_core::scenario::{ExpectedSafety, Scenario, SweepTolerance, SystemExpectation, load};
 use schism_kv::{DUAL_PRIMARY, RAFT};
+use std::time::Duration;
 
 /// Compares a passing run with a copy in which operations 115, 167 and 190 have an unknown outcome.
 fn compare_with_unknown_outcomes(violations: Vec<Violation>) -> SystemComparison {
@@ -56,7 +57,7 @@ fn first_differences_have_the_lowest_ids() {
 fn latency_is_not_a_difference() {
     let mut slower = passing_run();
     for operation in &mut slower.history.operations {
-        operation.end_ns += 1;
+        operation.end += Duration::from_nanos(1);
     }
 
     let comparison = compare_runs(vec![passing_run(), slower]);

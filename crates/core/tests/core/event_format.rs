@@ -1,10 +1,12 @@
 //! Tests of the text format of trace events.
 
 use schism_core::kv::{Key, RequestId};
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::*;
 use schism_core::trace::{EventKind, KeyScope, LogPosition, MessageId, MessageKind, Role};
 use schism_viewer::columnar_encoding::split_variant;
 use schism_viewer::event_format::*;
+use std::time::Duration;
 
 /// Returns a trace of 200 events with five nodes and two client hosts.
 fn trace() -> Trace {
@@ -13,7 +15,7 @@ fn trace() -> Trace {
         .to_vec();
     let events = (0..200)
         .map(|seq| Event {
-            t_ns: seq.into(),
+            time: ScenarioTime::from_nanos(seq.into()),
             host: HostId(1),
             seq,
             kind: EventKind::Start,
@@ -78,7 +80,7 @@ fn divergence_in_a_payload_is_not_shown_as_two_equal_texts() {
 #[track_caller]
 fn assert_description(kind: EventKind, expected: &str) {
     let event = Event {
-        t_ns: 4_210_123_456,
+        time: ScenarioTime::from_nanos(4_210_123_456),
         host: HostId(2),
         seq: 0,
         kind,
@@ -105,7 +107,7 @@ fn message_descriptions_use_names_from_trace() {
     let delay = EventKind::Delay {
         to: HostId(7),
         message,
-        by_ns: 1_500_000,
+        by: Duration::from_micros(1500),
     };
     assert_description(delay, "delays m2.17 to east.clients by 0.001 s");
 }

@@ -5,6 +5,7 @@ use schism_core::fault::kinds::{DiskErrors, Membership};
 use schism_core::fault::schedule::{Fault, Target};
 use schism_core::run::{CompletedRun, RunOptions, Verdict, run};
 use schism_core::scenario::{CoveragePoint, Scenario, load};
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{EventKind, HostId, MessageId};
 use schism_engines::systems::PRIMARY_BACKUP_ASYNC;
 use schism_kv::RAFT;
@@ -33,12 +34,12 @@ for_ms = 1000
 groups = [["east"], ["west"]]
 "#;
 
-/// Returns, for each message that was held during `period_ns`, whether any of its copies arrived.
-fn held_messages(run: &CompletedRun, period_ns: std::ops::Range<u64>) -> BTreeMap<MessageId, bool> {
+/// Returns, for each message that was held during `period`, whether any of its copies arrived.
+fn held_messages(run: &CompletedRun, period: std::ops::Range<ScenarioTime>) -> BTreeMap<MessageId, bool> {
     let mut has_arrived = BTreeMap::new();
     for event in &run.trace.events {
         if let EventKind::Hold { message, .. } = event.kind
-            && period_ns.contains(&event.t_ns)
+            && period.contains(&event.time)
         {
             has_arrived.insert(message, false);
         }
@@ -60,16 +61,16 @@ fn partition_overrides_hold() {
     let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
     assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);
 
-    let before = held_messages(&run, 1_000_000_000..2_000_000_000);
+    let before = held_messages(&run, ScenarioTime::from_secs(1)..ScenarioTime::from_secs(2));
     assert!(before.len() > 10, "messages should be held before the partition");
     for (message, has_arrived) in before {
         assert!(!has_arrived, "{message:?} should not survive the partition");
     }
 
-    let during = held_messages(&run, 2_000_000_000..3_000_000_000);
+    let during = held_messages(&run, ScenarioTime::from_secs(2)..ScenarioTime::from_secs(3));
     assert_eq!(during.len(), 0, "messages should be dropped instead of held");
 
-    let after = held_messages(&run, 3_000_000_000..4_000_000_000);
+    let after = held_messages(&run, ScenarioTime::from_secs(3)..ScenarioTime::from_secs(4));
     assert!(
         after.values().any(|has_arrived| *has_arrived),
         "messages held after the partition should eventually arrive"
@@ -223,7 +224,7 @@ fn assert_only_follower_is_unreachable(faults: &[&str]) {
         .trace
         .events
         .iter()
-        .filter(|event| (5_050_000_000..6_000_000_000).contains(&event.t_ns));
+        .filter(|event| (ScenarioTime::from_millis(5050)..ScenarioTime::from_secs(6)).contains(&event.time));
     let receivers: BTreeSet<&str> = during
         .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if run.trace.name(from) == leader))
         .map(|event| run.trace.name(event.host))

@@ -8,6 +8,7 @@ use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::run::{RunOptions, RunPlan, Verdict};
 use schism_core::scenario::Scenario;
 use schism_core::sim::{SimulatorKind, simulate};
+use schism_core::trace::time::TrueTime;
 use schism_core::trace::{HostId, MessageKind};
 use schism_kv::RAFT;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +42,7 @@ impl Arrivals {
     fn record(&self, host: &Host, transport: Transport, number: u8) {
         let mut arrivals = self.0.lock().unwrap();
         let times = arrivals.entry(transport).or_default().entry(number).or_default();
-        times.push(host.now_ns() / 1_000_000);
+        times.push(host.now().as_millis());
     }
 
     fn times(&self, transport: Transport, number: u8) -> Vec<u64> {
@@ -96,9 +97,8 @@ async fn send(host: Host, simulator: SimulatorKind) {
     let socket = host.bind_datagram_socket(None).unwrap();
 
     for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
-        let at_ns = u64::from(number) * SEND_INTERVAL_MS * 1_000_000;
-        let wait_ns = at_ns.saturating_sub(host.now_ns());
-        host.sleep(Duration::from_nanos(wait_ns)).await;
+        let due = TrueTime::from_millis(u64::from(number) * SEND_INTERVAL_MS);
+        host.sleep(due - host.now()).await;
 
         let transport = host.transport();
         host.spawn(async move {

@@ -5,6 +5,7 @@ use schism_core::fault::active_faults::{SiteSpec, Topology};
 use schism_core::fault::schedule::{FaultSchedule, MessageChaos};
 use schism_core::host::Host;
 use schism_core::sim::{SimulationError, SimulationSpec, simulate};
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{EventKind, HostId};
 use std::rc::Rc;
 use std::time::Duration;
@@ -32,9 +33,9 @@ fn sim_config(duration_ms: u64) -> SimulationSpec {
     SimulationSpec {
         simulator: schism_core::sim::SimulatorKind::Turmoil,
         seed: 1,
-        tick_ms: 1,
-        duration_ms,
-        latency_ns: vec![1_000_000; topology.host_count() * topology.host_count()],
+        tick: Duration::from_millis(1),
+        duration: Duration::from_millis(duration_ms),
+        latency: vec![Duration::from_millis(1); topology.host_count() * topology.host_count()],
         baseline: MessageChaos::default(),
         crash_model: Default::default(),
         schedule: FaultSchedule { faults: Vec::new() },
@@ -55,7 +56,7 @@ fn livelocked_node_panics() {
 
     let panic = &output.panics[0];
     assert_eq!(panic.host, HostId(1));
-    assert_eq!(panic.t_ns, 0);
+    assert_eq!(panic.time, ScenarioTime::ZERO);
     assert!(
         panic
             .message
@@ -63,7 +64,11 @@ fn livelocked_node_panics() {
         "{}",
         panic.message
     );
-    assert_eq!(output.ended_ns, 100_000_000, "the other nodes should keep running");
+    assert_eq!(
+        output.ended,
+        ScenarioTime::from_millis(100),
+        "the other nodes should keep running"
+    );
 }
 
 /// A process that exceeds the event limit even though time advances.

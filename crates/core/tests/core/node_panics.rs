@@ -8,6 +8,7 @@ use schism_core::run::{RunOptions, RunTarget, Verdict, execute_target};
 use schism_core::scenario::Scenario;
 use schism_core::systems::{Cluster, ProcessFuture, SystemProperties, SystemUnderTest};
 use schism_core::trace::HostId;
+use schism_core::trace::time::LocalTime;
 use schism_kv::RAFT;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ impl Cluster for PanickingCluster {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        if self.panics && host.id() == HostId(5) && host.local_ns() < 1_000_000_000 {
+        if self.panics && host.id() == HostId(5) && host.local_time() < LocalTime::from_secs(1) {
             let task_host = host.clone();
             host.spawn(async move {
                 task_host.sleep(Duration::from_secs(1)).await;

@@ -21,8 +21,10 @@ use schism_core::scenario::{
 };
 use schism_core::sim::SimulatorKind;
 use schism_core::trace::digest::Digest;
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{HostId, MessageKind};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The scenarios that have no expectation for `dual-primary`. They either compare other replication designs or test
 /// features that `dual-primary` lacks (data on disk, cheaper leader reads).
@@ -155,7 +157,7 @@ fn materialization_is_deterministic_and_fits_topology() {
             let duration_ms = scenario.settings.timing.duration_ms;
             let mut active = ActiveFaults::new(&topology, &schedule, scenario.settings.messages, duration_ms).unwrap();
             let idle = active.clone();
-            for edge in &FaultTimeline::from_schedule(&schedule, duration_ms).transitions {
+            for edge in &FaultTimeline::from_schedule(&schedule, ScenarioTime::from_millis(duration_ms)).transitions {
                 active.apply(edge, Some(HostId(1)));
             }
             assert_eq!(active, idle, "{name} should be healthy after its last fault");
@@ -176,9 +178,9 @@ fn partitions_in_main_scenarios_outlast_takeover() {
             .faults
             .iter()
             .filter(|fault| fault.kind.is_partition())
-            .filter_map(|fault| fault.for_ms)
+            .filter_map(|fault| fault.duration())
             .max();
-        assert!(longest.unwrap() > 3 * scenario.settings.takeover_timeout_ms(), "{name}");
+        assert!(longest.unwrap() > 3 * scenario.settings.takeover_timeout(), "{name}");
     }
 }
 
@@ -226,18 +228,18 @@ fn large_recording_is_readable_and_round_trips() {
 fn latency_lookup_is_by_site_and_symmetric() {
     let scenario = load("five-data-centres").unwrap();
     let topology = scenario.settings.topology();
-    let latency_ns = |a: &str, b: &str| {
-        scenario.settings.one_way_latency_ns(
+    let latency = |a: &str, b: &str| {
+        scenario.settings.one_way_latency(
             &topology,
             topology.host_by_name(a).unwrap(),
             topology.host_by_name(b).unwrap(),
         )
     };
 
-    assert_eq!(latency_ns("n1", "n5"), 115_000_000);
-    assert_eq!(latency_ns("n5", "n1"), 115_000_000);
-    assert_eq!(latency_ns("n5", "frankfurt.clients"), 115_000_000);
-    assert_eq!(latency_ns("n1", "frankfurt.clients"), 5_000_000);
+    assert_eq!(latency("n1", "n5"), Duration::from_millis(115));
+    assert_eq!(latency("n5", "n1"), Duration::from_millis(115));
+    assert_eq!(latency("n5", "frankfurt.clients"), Duration::from_millis(115));
+    assert_eq!(latency("n1", "frankfurt.clients"), Duration::from_millis(5));
     assert_eq!(load("chaos").unwrap().settings.latency.one_way_ms("west", "east"), 10);
 }
 

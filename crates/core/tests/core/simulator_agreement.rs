@@ -10,9 +10,11 @@ use schism_core::compare::unmet_expectations;
 use schism_core::rng::seed_range::SeedRange;
 use schism_core::run::{CompletedRun, OperationCounts, RunOptions, RunOutcome, SimulatorKind, System, run};
 use schism_core::scenario::{ExpectedSafety, Scenario, built_in_scenarios, load};
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{DropReason, EventKind, HostId};
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 const SIMULATORS: [SimulatorKind; 2] = [SimulatorKind::Turmoil, SimulatorKind::Fast];
 
@@ -138,23 +140,23 @@ fn dual_primary_meets_expectations_on_both_simulators() {
 fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
     let scenario = load("split-brain").unwrap();
     let partition = &scenario.faults[0];
-    let from_ns = partition.at_ms * 1_000_000;
-    let until_ns = partition.end_ms().unwrap() * 1_000_000;
+    let from = partition.start();
+    let until = partition.end().unwrap();
 
     for simulator in SIMULATORS {
         let raft = run_on(simulator, &scenario, RAFT, 7);
-        let site_sizes_of_leaders = |t_ns: u64| -> Vec<u16> {
+        let site_sizes_of_leaders = |time: ScenarioTime| -> Vec<u16> {
             let leaders = tenures(&raft.trace)
                 .into_iter()
-                .filter(|tenure| (tenure.from_ns..tenure.until_ns).contains(&t_ns));
+                .filter(|tenure| (tenure.from..tenure.until).contains(&time));
             leaders
                 .map(|tenure| scenario.settings.sites[raft.plan.spec.topology.site_index(tenure.node).unwrap()].nodes)
                 .collect()
         };
 
-        assert_eq!(site_sizes_of_leaders(from_ns), [2]);
+        assert_eq!(site_sizes_of_leaders(from), [2]);
         assert_eq!(
-            site_sizes_of_leaders(until_ns - 1),
+            site_sizes_of_leaders(until - Duration::from_nanos(1)),
             [2, 3],
             "expected a stale leader and a new one"
         );
@@ -186,7 +188,7 @@ fn two_sites(faults: &str) -> Scenario {
 fn turmoil_delivers_each_message_after_exactly_its_latency() {
     let scenario = two_sites("");
     let run = run_on(SimulatorKind::Turmoil, &scenario, RAFT, 1);
-    let mut sent_ns = BTreeMap::new();
+    let mut sent_at = BTreeMap::new();
     let mut delivered = 0;
 
     // Earlier messages also wait for their connection.
@@ -194,17 +196,17 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
         .trace
         .events
         .iter()
-        .filter(|event| (3_000_000_000..6_000_000_000).contains(&event.t_ns))
+        .filter(|event| (ScenarioTime::from_secs(3)..ScenarioTime::from_secs(6)).contains(&event.time))
     {
         match event.kind {
             EventKind::Send { message, .. } => {
-                sent_ns.insert(message, event.t_ns);
+                sent_at.insert(message, event.time);
             }
-            EventKind::Deliver { from, message, .. } if sent_ns.contains_key(&message) => {
-                let latency_ns = scenario
+            EventKind::Deliver { from, message, .. } if sent_at.contains_key(&message) => {
+                let latency = scenario
                     .settings
-                    .one_way_latency_ns(&run.plan.spec.topology, from, event.host);
-                assert_eq!(event.t_ns - sent_ns[&message], latency_ns, "{event:?}");
+                    .one_way_latency(&run.plan.spec.topology, from, event.host);
+                assert_eq!(event.time - sent_at[&message], latency, "{event:?}");
                 delivered += 1;
             }
             EventKind::Drop { .. } => panic!("no message should be dropped without faults: {event:?}"),
@@ -219,7 +221,7 @@ fn turmoil_delivers_each_message_after_exactly_its_latency() {
 fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
     let n1 = HostId(1);
     let n3 = HostId(3);
-    let is_during = |t_ns: u64| (2_000_000_000..4_000_000_000).contains(&t_ns);
+    let is_during = |time: ScenarioTime| (ScenarioTime::from_secs(2)..ScenarioTime::from_secs(4)).contains(&time);
 
     for (from, to) in [(n1, n3), (n3, n1)] {
         let fault = format!(
@@ -232,7 +234,7 @@ fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
         for event in &run.trace.events {
             match event.kind {
                 EventKind::Deliver { from: sender, .. } | EventKind::Discard { from: sender, .. }
-                    if is_during(event.t_ns) =>
+                    if is_during(event.time) =>
                 {
                     assert_ne!((sender, event.host), (from, to), "{event:?}");
                 }

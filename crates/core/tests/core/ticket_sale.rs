@@ -10,11 +10,11 @@ use schism_core::kv::{Key, Response};
 use schism_core::rng;
 use schism_core::run::{CompletedRun, RunHooks, RunOptions, System, execute_with_hooks};
 use schism_core::scenario::find_built_in;
+use schism_core::trace::time::ScenarioTime;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 
 /// A simulated class, derived from a seed. For ten seconds the students buy seats, sometimes simultaneously, while the
 /// teacher injects faults.
@@ -52,8 +52,8 @@ fn teacher_faults() -> [TeacherFault; 3] {
 }
 
 impl InteractiveCustomers for SimulatedClass {
-    fn poll_purchases(&self, now: Duration, sim_state: &SimState) -> Vec<(u32, Key)> {
-        let now_ms = now.as_millis() as u64;
+    fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
+        let now_ms = now.as_millis();
         for (index, fault) in teacher_faults().into_iter().enumerate() {
             let mut active_faults = self.active_faults.borrow_mut();
             if fault.period_ms.contains(&now_ms) {

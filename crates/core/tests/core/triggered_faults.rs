@@ -101,10 +101,10 @@ fn assert_faults_are_fixed(run: &CompletedRun, tick_ms: u64) {
         .iter()
         .find(|event| TriggerEvent::LeaderElected.firing_host(event).is_some())
         .unwrap()
-        .t_ns;
+        .time;
     assert_eq!(
         fired[0].at_ms,
-        (elected / 1_000_000 + 1).next_multiple_of(tick_ms),
+        (elected.as_millis() + 1).next_multiple_of(tick_ms),
         "{fired:?}"
     );
 

@@ -8,6 +8,7 @@ use schism_core::history::Operation;
 use schism_core::kv::Response;
 use schism_core::report::html::viewer_data::{encode_runs, runs_to_json};
 use schism_core::trace::EventKind;
+use schism_core::trace::time::ScenarioTime;
 use schism_viewer::columnar_encoding::split_variant;
 use schism_viewer::event_templates::event_template;
 use serde_json::Value;
@@ -48,11 +49,11 @@ fn all_trace_events_are_embedded() {
         let unit = embedded["unit_ns"].as_i64().unwrap();
         let times: Vec<_> = delta_decode(&embedded["t"])
             .into_iter()
-            .map(|t| (t.unwrap() * unit) as u64)
+            .map(|t| ScenarioTime::from_nanos((t.unwrap() * unit) as u64))
             .collect();
         assert_eq!(
             times,
-            run.trace.events.iter().map(|event| event.t_ns).collect::<Vec<_>>()
+            run.trace.events.iter().map(|event| event.time).collect::<Vec<_>>()
         );
 
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
@@ -83,10 +84,10 @@ fn all_trace_events_are_embedded() {
 #[test]
 fn unfinished_operation_has_no_end_time() {
     let mut runs = [fixtures::passing_run()];
-    runs[0].history.operations[1].end_ns = u64::MAX;
+    runs[0].history.operations[1].end = ScenarioTime::NEVER;
     let ends = delta_decode(&runs_to_json(&runs, None)["systems"][0]["operations"]["columns"]["end_ns"]["numbers"]);
 
-    assert_eq!(ends[0], Some(runs[0].history.operations[0].end_ns as i64));
+    assert_eq!(ends[0], Some(runs[0].history.operations[0].end.as_nanos() as i64));
     assert_eq!(ends[1], None);
 }
 
@@ -102,7 +103,10 @@ fn all_history_operations_are_embedded() {
         let embedded = |name: &str| delta_decode(&columns[name]["numbers"]);
 
         assert_eq!(embedded("id"), recorded(|operation| Some(i64::from(operation.id))));
-        assert_eq!(embedded("end_ns"), recorded(|operation| Some(operation.end_ns as i64)));
+        assert_eq!(
+            embedded("end_ns"),
+            recorded(|operation| Some(operation.end.as_nanos() as i64))
+        );
 
         let found = recorded(|operation| match operation.outcome()? {
             Response::Value(found) | Response::Mismatch { found } => found.map(|found| found as i64),
@@ -136,8 +140,8 @@ fn spans_of_each_operation_add_up_to_its_latency() {
             let [start_us, end_us, _, spans @ ..] = row.as_slice() else {
                 panic!("{row:?} is too short");
             };
-            assert_eq!(*start_us, operation.planned_ns / 1000);
-            assert_eq!(*end_us, operation.end_ns / 1000);
+            assert_eq!(*start_us, operation.planned.as_micros());
+            assert_eq!(*end_us, operation.end.as_micros());
 
             // Each span is a kind, followed by a duration.
             let total_us: u64 = spans.chunks(2).map(|span| span[1]).sum();

@@ -19,6 +19,7 @@ use schism_viewer::terminal_style::{format_seconds, pluralize};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::slice::from_ref;
+use std::time::Duration;
 
 /// The number of runs between two lines of progress, if no progress bar can be shown.
 const PROGRESS_RUNS: u64 = 20;
@@ -169,6 +170,6 @@ fn format_size(size: &RunSize) -> String {
         pluralize(size.faults as u64, "fault"),
         pluralize(size.message_faults as u64, "message fault"),
         pluralize(size.operations as u64, "operation"),
-        format_seconds(size.duration_ms * 1_000_000)
+        format_seconds(Duration::from_millis(size.duration_ms))
     )
 }

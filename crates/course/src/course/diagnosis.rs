@@ -4,6 +4,7 @@ use super::limits::Limits;
 use schism::check::{Certificate, CheckName, Violation};
 use schism::run::{CompletedRun, ErrorClass, RunError, UnmetRequirement};
 use schism::trace::{EventKind, Role};
+use schism_core::trace::time::ScenarioTime;
 use schism_node_protocol::abbreviate;
 use serde::{Deserialize, Serialize};
 
@@ -188,7 +189,7 @@ fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Opti
         is_outage || matches!(check, Linearizability | LostWrite | SplitBrain | Service)
     };
     let internal = violations.iter().filter(|violation| !is_symptom(violation));
-    let cause = internal.min_by_key(|cause| cause.certificate.at_ns.unwrap_or(u64::MAX));
+    let cause = internal.min_by_key(|cause| cause.certificate.at.unwrap_or(ScenarioTime::NEVER));
 
     // Whether a wrong result also proves a lost write depends on the seed, and a trial's hint must not.
     let is_nonlinearizable = violations.iter().any(|violation| violation.check == Linearizability);
@@ -201,7 +202,7 @@ fn find_cause_and_symptom(violations: &[Violation]) -> (Option<&Violation>, Opti
 /// Explains a run in which clients gave up on operations, and none was acknowledged.
 fn diagnose_unserved(run: &CompletedRun) -> Option<Diagnosis> {
     let operations = &run.history.operations;
-    let are_all_pending = operations.iter().all(|op| op.end_ns == u64::MAX);
+    let are_all_pending = operations.iter().all(|op| op.end == ScenarioTime::NEVER);
     let is_any_acknowledged = operations.iter().any(|op| op.outcome().is_some());
     if are_all_pending || is_any_acknowledged {
         return None;
@@ -250,18 +251,18 @@ fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
 }
 
 fn format_fragment(run: &CompletedRun, certificate: &Certificate) -> Option<String> {
-    let at_ns = certificate.at_ns?;
+    let at = certificate.at?;
 
     // Several nodes may act at the same instant.
     let mut hosts = run
         .trace
         .events
         .iter()
-        .filter(|event| event.t_ns == at_ns)
+        .filter(|event| event.time == at)
         .map(|event| event.host);
     let node = hosts.rfind(|host| certificate.nodes.contains(host));
     let node = node.map_or(String::new(), |node| format!("&node={node}"));
-    Some(format!("#view=raft&t={}{node}", at_ns as f64 / 1e9))
+    Some(format!("#view=raft&t={}{node}", at.as_secs_f64()))
 }
 
 #[cfg(test)]
@@ -271,10 +272,10 @@ mod tests {
     use schism_core::sim::SimulationError;
 
     fn find(violations: &[(CheckName, u64)]) -> (Option<CheckName>, Option<CheckName>) {
-        let violation = |&(check, at_ns): &(CheckName, u64)| Violation {
+        let violation = |&(check, second): &(CheckName, u64)| Violation {
             check,
             certificate: Certificate {
-                at_ns: Some(at_ns),
+                at: Some(ScenarioTime::from_secs(second)),
                 ..Certificate::default()
             },
         };

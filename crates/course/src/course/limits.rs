@@ -1,8 +1,10 @@
 //! The limits of a trial on what a program may use in one run. They do not depend on the machine.
 
 use schism::trace::{EventKind, HostId, Role, Trace};
+use schism_core::trace::time::{DurationExt, ScenarioTime};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The limits of a trial that sets no others. They end a run whose messages multiply or grow without bound.
 const DEFAULT_LIMITS: [(Resource, u64); 2] = [(Resource::Messages, 50_000), (Resource::Bytes, 64_000_000)];
@@ -41,7 +43,7 @@ struct Usage {
     bytes: u64,
     client_requests: u64,
     operations: u64,
-    longest_outage_ns: u64,
+    longest_outage: Duration,
 }
 
 impl Usage {
@@ -51,12 +53,12 @@ impl Usage {
             bytes: bytes_between_nodes,
             ..Usage::default()
         };
-        let mut last_served_ns = 0;
+        let mut last_served = ScenarioTime::ZERO;
 
         for event in &trace.events {
-            usage.longest_outage_ns = usage.longest_outage_ns.max(event.t_ns - last_served_ns);
+            usage.longest_outage = usage.longest_outage.max(event.time - last_served);
             match event.kind {
-                EventKind::Ok { .. } => last_served_ns = event.t_ns,
+                EventKind::Ok { .. } => last_served = event.time,
                 EventKind::Role {
                     role: Role::Leader,
                     term,
@@ -81,7 +83,7 @@ impl Usage {
             Resource::Messages => self.messages,
             Resource::Bytes => self.bytes,
             Resource::Retries => self.client_requests.saturating_sub(self.operations),
-            Resource::OutageMs => self.longest_outage_ns / 1_000_000,
+            Resource::OutageMs => self.longest_outage.whole_millis(),
         }
     }
 }
@@ -101,7 +103,7 @@ impl Limits {
 
         let count = usage.amount(resource);
         let unit = resource.unit();
-        let elapsed = schism::check::format_seconds(trace.events.last()?.t_ns);
+        let elapsed = schism::check::format_seconds(trace.events.last()?.time);
         Some(format!(
             "the run had {count} {unit} after {elapsed}, but the trial allows {limit}"
         ))

@@ -8,6 +8,7 @@ use schism::scenario::RunSpec;
 use schism::scenario::shrink::Failure;
 use schism::shrink::{self, ShrinkLimits, ShrinkOracle, TRIAL_CAPTURE, TrialResult, to_trial};
 use schism_core::runner::RunSummary;
+use schism_core::trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -132,11 +133,11 @@ fn count_events_until(run: &CompletedRun, check: CheckName) -> usize {
         .violations
         .iter()
         .filter(|violation| violation.check == check);
-    let at_ns = violations
-        .filter_map(|violation| violation.certificate.at_ns)
+    let at = violations
+        .filter_map(|violation| violation.certificate.at)
         .min()
-        .unwrap_or(u64::MAX);
-    run.trace.events.partition_point(|event| event.t_ns <= at_ns)
+        .unwrap_or(ScenarioTime::NEVER);
+    run.trace.events.partition_point(|event| event.time <= at)
 }
 
 /// An oracle under which a candidate fails only if its diagnosis has the original cause.

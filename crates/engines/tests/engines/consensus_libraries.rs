@@ -4,6 +4,7 @@ use crate::runs::{assert_passes, new_role, run_seed};
 use schism_core::check::CheckName;
 use schism_core::run::{CompletedRun, RunOptions, System, run};
 use schism_core::scenario::{CoveragePoint, Scenario, load};
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{EventKind, HostId, MessageKind, Role};
 use schism_engines::systems;
 use schism_kv::RAFT;
@@ -137,7 +138,7 @@ fn raft_paper_passes_under_faults_and_votes_once_per_term() {
         "there should have been a second election"
     );
 
-    assert_has_event!(run, EventKind::ElectionTimer { after_ns: Some(_) });
+    assert_has_event!(run, EventKind::ElectionTimer { after: Some(_) });
     assert_has_event!(run, EventKind::Progress { match_index: 1.., .. });
 }
 
@@ -212,8 +213,9 @@ fn election_timeout_starts_an_election() {
 
         let mut at_n2 = run.trace.events.iter().filter(|event| event.host == HostId(2));
         let campaign = at_n2.find(|event| new_role(event.kind) == Some(Role::Candidate));
-        let campaign_ns = campaign.expect("n2 should start an election").t_ns;
-        assert!((2_000_000_000..2_100_000_000).contains(&campaign_ns), "{system}");
+        let campaign_time = campaign.expect("n2 should start an election").time;
+        let soon_after_timeout = ScenarioTime::from_millis(2000)..ScenarioTime::from_millis(2100);
+        assert!(soon_after_timeout.contains(&campaign_time), "{system}");
     }
 }
 

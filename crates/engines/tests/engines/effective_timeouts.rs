@@ -3,9 +3,11 @@
 use crate::runs::{assert_passes, new_role, run_seed};
 use schism_core::run::{CompletedRun, System};
 use schism_core::scenario::{Scenario, load};
+use schism_core::trace::time::ScenarioTime;
 use schism_core::trace::{EventKind, HostId, MessageKind, Role};
 use schism_engines::systems::{OMNIPAXOS, RAFT_RS};
 use schism_kv::RAFT;
+use std::time::Duration;
 
 /// A cluster that is idle until its leader crashes at 4 s. A follower's timeout is 1800 to 2400 ms.
 const SCENARIO: &str = r#"
@@ -20,7 +22,7 @@ const SCENARIO: &str = r#"
     faults = [{ fault = "crash", target = "n1", at_ms = 4000, for_ms = 5000 }]
 "#;
 
-const CRASH_NS: u64 = 4_000_000_000;
+const CRASH_TIME: ScenarioTime = ScenarioTime::from_secs(4);
 
 fn run_crash(system: System, seed: u64) -> CompletedRun {
     let scenario = Scenario::parse("crash", SCENARIO).unwrap();
@@ -30,30 +32,30 @@ fn run_crash(system: System, seed: u64) -> CompletedRun {
 }
 
 /// Returns the time from the leader's crash until a follower starts an election.
-fn detection_ms(system: System, seed: u64) -> u64 {
+fn detection_delay(system: System, seed: u64) -> Duration {
     let events = run_crash(system, seed).trace.events;
     let election = events
         .iter()
-        .filter(|event| event.host != HostId(1) && event.t_ns > CRASH_NS)
+        .filter(|event| event.host != HostId(1) && event.time > CRASH_TIME)
         .find(|event| matches!(new_role(event.kind), Some(Role::Candidate | Role::Leader)))
         .expect("a follower should start an election");
-    (election.t_ns - CRASH_NS) / 1_000_000
+    election.time - CRASH_TIME
 }
 
-fn mean_detection_ms(system: System) -> u64 {
+fn mean_detection_delay(system: System) -> Duration {
     let seeds = 8;
-    let total_ms: u64 = (0..seeds).map(|seed| detection_ms(system, seed)).sum();
-    total_ms / seeds
+    let total: Duration = (0..seeds).map(|seed| detection_delay(system, seed)).sum();
+    total / seeds as u32
 }
 
 #[test]
 fn engines_detect_a_crashed_leader_after_the_same_time() {
-    let expected_ms = mean_detection_ms(RAFT);
+    let expected = mean_detection_delay(RAFT);
     for system in [RAFT_RS, OMNIPAXOS] {
-        let actual_ms = mean_detection_ms(system);
+        let actual = mean_detection_delay(system);
         assert!(
-            actual_ms.abs_diff(expected_ms) <= expected_ms / 8,
-            "{system}: {actual_ms}, not {expected_ms}"
+            actual.abs_diff(expected) <= expected / 8,
+            "{system}: {actual:?}, not {expected:?}"
         );
     }
 }
@@ -64,7 +66,7 @@ fn raft_engines_send_heartbeats_at_the_same_rate() {
         let events = run_crash(system, 0).trace.events;
         let idle = events
             .iter()
-            .filter(|event| (1_000_000_000..CRASH_NS).contains(&event.t_ns));
+            .filter(|event| (ScenarioTime::from_secs(1)..CRASH_TIME).contains(&event.time));
         let heartbeats = idle.filter(|event| match event.kind {
             EventKind::Send {
                 to: HostId(2), class, ..

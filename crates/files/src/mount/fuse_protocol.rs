@@ -8,6 +8,7 @@
 
 use crate::file_system::{DirEntry, FileStat, InodeId};
 use schism_disk::sparse_content::PAGE_SIZE;
+use schism_disk::time::DiskTime;
 
 /// The size of a request header, in bytes.
 const REQUEST_HEADER_LEN: usize = 40;
@@ -210,14 +211,14 @@ impl FuseReply {
     /// Appends a `fuse_attr`.
     fn push_attributes(&mut self, stat: &FileStat) {
         let meta = &stat.meta;
-        let times_ns = [meta.accessed, meta.modified, meta.changed];
+        let times = [meta.accessed, meta.modified, meta.changed].map(DiskTime::since_epoch);
         let blocks = stat.pages * PAGE_SIZE / STAT_BLOCK_SIZE;
         let block_size = PAGE_SIZE as u32;
         let flags = 0;
 
         self.push_u64s(&[stat.id, stat.length, blocks]);
-        self.push_u64s(&times_ns.map(|time_ns| time_ns / 1_000_000_000));
-        self.push_u32s(&times_ns.map(|time_ns| (time_ns % 1_000_000_000) as u32));
+        self.push_u64s(&times.map(|time| time.as_secs()));
+        self.push_u32s(&times.map(|time| time.subsec_nanos()));
         self.push_u32s(&[meta.mode, stat.links, meta.user, meta.group]);
         self.push_u32s(&[meta.device, block_size, flags]);
     }

@@ -5,7 +5,9 @@ use crate::file_system::{DirEntry, EntryKind, FileAttributes, InodeId, MAX_NAME_
 use nix::errno::Errno;
 use nix::libc::{FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, S_IFDIR, S_IFREG};
 use schism_disk::sparse_content::PAGE_SIZE;
+use schism_disk::time::DiskTime;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The maximum size of one write, in bytes.
 pub(crate) const MAX_WRITE_BYTES: u32 = 1 << 20;
@@ -327,11 +329,11 @@ impl AttributeUpdate {
 
         // The seconds of all three times precede their nanoseconds.
         let mut values = FileAttributes::default();
-        for time_ns in [&mut values.accessed, &mut values.modified, &mut values.changed] {
-            *time_ns = request.read_u64().saturating_mul(1_000_000_000);
+        for time in [&mut values.accessed, &mut values.modified, &mut values.changed] {
+            *time = DiskTime::after_epoch(Duration::from_secs(request.read_u64()));
         }
-        for time_ns in [&mut values.accessed, &mut values.modified, &mut values.changed] {
-            *time_ns = time_ns.saturating_add(request.read_u32().into());
+        for time in [&mut values.accessed, &mut values.modified, &mut values.changed] {
+            *time = *time + Duration::from_nanos(request.read_u32().into());
         }
 
         values.mode = request.read_u32();
@@ -350,7 +352,7 @@ impl AttributeUpdate {
     }
 
     /// Copies the selected attributes to `meta`.
-    fn apply(&self, meta: &mut FileAttributes, now: u64) {
+    fn apply(&self, meta: &mut FileAttributes, now: DiskTime) {
         if self.selects(FATTR_MODE) {
             meta.mode = self.values.mode;
         }

@@ -173,7 +173,7 @@ impl<'a> SimulationServer<'a> {
         let mut rest = &deferred[..];
         while let Some(length) = rest.first_chunk().map(|length| u32::from_ne_bytes(*length) as usize) {
             let mut files = lock(&self.shared.files);
-            files.set_time(0);
+            files.advance_time();
             self.reply_buffer.reset();
             // The write was already acknowledged, so an error cannot be reported.
             let _ = self.server.serve(
@@ -196,7 +196,7 @@ impl<'a> SimulationServer<'a> {
         // Give each modification its own timestamp. Reads do not advance the time, because their number depends on the
         // kernel's caches.
         if request.operation.may_modify() {
-            files.set_time(0);
+            files.advance_time();
         }
         let served = self.server.serve(&mut files, &mut request, &mut self.reply_buffer);
         drop(files);

@@ -3,13 +3,15 @@
 
 use schism_files::crash_model::CrashModel;
 use schism_files::mount::{DiskClient, MountedDisk};
+use schism_files::time::DiskTime;
 use std::process::{Command, Output};
+use std::time::Duration;
 
 /// The environment variable that marks a test process that may mount file systems.
 const INSIDE_VAR: &str = "SCHISM_TEST_CAN_MOUNT";
 const CAPACITY_BYTES: u64 = 1 << 30;
-/// The time of the disk's clock, which stands almost still, so that nothing becomes durable by age.
-const NOW_NS: u64 = 1_000_000_000_000;
+/// The disk's clock stands almost still at this time after the epoch, so that nothing becomes durable by age.
+const SINCE_EPOCH: Duration = Duration::from_secs(1000);
 
 /// Runs `command` and returns its standard output.
 fn stdout_of(command: &mut Command) -> String {
@@ -49,7 +51,7 @@ fn across_power_loss(crash_model: CrashModel, before: &str, after: &str) -> Stri
     };
 
     let mut disk = MountedDisk::new(dir.path(), crash_model, CAPACITY_BYTES, DiskClient::current_thread()).unwrap();
-    disk.file_system().set_time(NOW_NS);
+    disk.file_system().set_time(DiskTime::after_epoch(SINCE_EPOCH));
     shell(before);
 
     disk.flush();

@@ -5,6 +5,7 @@ use super::output_parser::LineError;
 use super::raft_report::ReportError;
 use super::stderr_capture::ProcessExit;
 use schism_process::ProcessError;
+use std::time::Duration;
 use std::{fmt, io};
 
 /// The reason why a node process can no longer be used.
@@ -37,15 +38,17 @@ pub(crate) enum EnvironmentError {
     #[error("`{command}` {exit}")]
     ExitAtStartup { command: String, exit: ProcessExit },
     #[error(
-        "`{command}` wrote nothing within {timeout_s} simulated seconds of `init`; check that it responds with \
-         `init_ok` and flushes standard output"
+        "`{command}` wrote nothing within {} simulated seconds of `init`; check that it responds with \
+         `init_ok` and flushes standard output",
+        .timeout.as_secs()
     )]
-    SilentAtStartup { command: String, timeout_s: u64 },
+    SilentAtStartup { command: String, timeout: Duration },
     #[error(
-        "did not respond within {timeout_s} s of real time to {event}; check that it does not hang, omit `done` or \
-         close its output, or raise SCHISM_NODES_TIMEOUT (seconds) on a slow machine"
+        "did not respond within {} s of real time to {event}; check that it does not hang, omit `done` or \
+         close its output, or raise SCHISM_NODES_TIMEOUT (seconds) on a slow machine",
+        .timeout.as_secs()
     )]
-    Timeout { event: EventExcerpt, timeout_s: u64 },
+    Timeout { event: EventExcerpt, timeout: Duration },
 }
 
 fn simulation_advice(error: &ProcessError) -> &'static str {

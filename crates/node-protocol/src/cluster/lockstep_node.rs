@@ -9,6 +9,7 @@ use super::output_parser::{Envelope, NodeAction, NodeOutput};
 use super::raft_report::{RaftReport, ReportContext, ReportedState, parse_role};
 use schism::host::{Host, lock};
 use schism::systems::row_database::{Database, DatabaseOpenError, RowChange};
+use schism::trace::time::LocalTime;
 use schism::trace::{EventKind, KeyScope, Role};
 use schism_core::executor::host_task::RESTART_DELAY;
 use schism_core::network::sim_network::MessageMeta;
@@ -96,8 +97,7 @@ pub(crate) async fn run(
 /// The time at which a timer fires.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct TimerDeadline {
-    /// The time on the node's clock.
-    due_ns: u64,
+    due: LocalTime,
     /// Breaks ties in the order in which the timers were set.
     sequence: u64,
 }
@@ -165,12 +165,12 @@ impl RunningNode<'_> {
 
     /// Waits until a message arrives or a timer may be due.
     async fn wait(&self) {
-        let Some(TimerDeadline { due_ns, .. }) = self.timers.values().min() else {
+        let Some(TimerDeadline { due, .. }) = self.timers.values().min() else {
             return self.mailbox.wait_for_message().await;
         };
 
         // With clock drift, a very short sleep can round to zero and never advance time.
-        let remaining = Duration::from_nanos(due_ns.saturating_sub(self.host.local_ns())).max(MIN_SLEEP);
+        let remaining = (*due - self.host.local_time()).max(MIN_SLEEP);
         tokio::select! {
             biased;
             () = self.mailbox.wait_for_message() => {}
@@ -180,14 +180,14 @@ impl RunningNode<'_> {
 
     /// Returns the name of the expired timer with the earliest deadline.
     fn expired_timer(&self) -> Option<String> {
-        let now_ns = self.host.local_ns();
+        let now = self.host.local_time();
         let (name, earliest) = self.timers.iter().min_by_key(|(_, deadline)| **deadline)?;
-        (earliest.due_ns <= now_ns).then(|| name.clone())
+        (earliest.due <= now).then(|| name.clone())
     }
 
     /// Formats an event line. Every event includes the node's clock reading and a random number.
     fn format_event(&self, kind: &str, fields: &str) -> String {
-        let now_us = self.host.wall_ns() / 1000;
+        let now_us = self.host.wall_time().as_micros();
         // Use 53 bits so that every language can parse the number exactly.
         let random = self.host.random() >> 11;
         format!(
@@ -273,7 +273,7 @@ impl RunningNode<'_> {
                 };
                 outbox.send(message, meta)?;
             }
-            NodeAction::Timer { name, after_ms } => self.set_timer(name, after_ms),
+            NodeAction::Timer { name, after } => self.set_timer(name, after),
             NodeAction::Save { key, value } => self.save(key, value.map(|value| value.get().to_owned()))?,
             NodeAction::Sync => {
                 tokio::time::sleep(self.host.disk_latency()).await;
@@ -283,7 +283,7 @@ impl RunningNode<'_> {
             NodeAction::Role { .. } if self.raft.role.is_some() => {}
             NodeAction::Role { name, term } => self.record_role(&name, term),
             NodeAction::Log(text) => {
-                let t_ms = self.host.now_ns() / 1_000_000;
+                let t_ms = self.host.now().as_millis();
                 tracing::info!(target: "schism::nodes", "{} {t_ms} ms: {text}", self.host.name());
             }
         }
@@ -367,23 +367,21 @@ impl RunningNode<'_> {
         Ok(self.disk.write(vec![change])?)
     }
 
-    fn set_timer(&mut self, name: String, after_ms: Option<f64>) {
+    fn set_timer(&mut self, name: String, after: Option<Duration>) {
         if self.raft.election_timer.as_ref() == Some(&name) {
-            self.host.record(EventKind::ElectionTimer {
-                after_ns: after_ms.map(|ms| (ms * 1e6) as u64),
-            });
+            self.host.record(EventKind::ElectionTimer { after });
         }
-        let Some(after_ms) = after_ms else {
+        let Some(after) = after else {
             self.timers.remove(&name);
             return;
         };
 
         // A 0 ms timer fires in the next step. Otherwise, a node that keeps resetting such a timer would keep simulated
         // time from advancing.
-        let after_ns = ((after_ms * 1e6) as u64).max(1);
+        let delay = after.max(Duration::from_nanos(1));
         self.timers_set += 1;
         let deadline = TimerDeadline {
-            due_ns: self.host.local_ns() + after_ns,
+            due: self.host.local_time() + delay,
             sequence: self.timers_set,
         };
         self.timers.insert(name, deadline);

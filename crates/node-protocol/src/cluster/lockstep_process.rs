@@ -11,6 +11,7 @@ use super::output_parser::{self, NodeOutput};
 use super::process_group::ProcessGroup;
 use super::stderr_capture::{ProcessExit, StderrCapture};
 use schism::host::lock;
+use schism::trace::time::DurationExt;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{ChildStdin, ChildStdout};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -33,7 +34,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The environment variable that sets the response timeout, in seconds.
 const TIMEOUT_VAR: &str = "SCHISM_NODES_TIMEOUT";
-const DEFAULT_TIMEOUT_S: u64 = 60;
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the maximum wall-clock time that a process may take to respond to an event. If a process takes longer, the
 /// run ends without a verdict.
@@ -42,7 +43,7 @@ const DEFAULT_TIMEOUT_S: u64 = 60;
 /// Returns an error if `SCHISM_NODES_TIMEOUT` is set but is not an integer from 1 to 86400.
 pub fn response_timeout() -> Result<Duration, InvalidTimeoutError> {
     let Some(text) = std::env::var_os(TIMEOUT_VAR) else {
-        return Ok(Duration::from_secs(DEFAULT_TIMEOUT_S));
+        return Ok(DEFAULT_TIMEOUT);
     };
     match text.to_str().and_then(|text| text.parse().ok()) {
         Some(seconds @ 1..=86_400) => Ok(Duration::from_secs(seconds)),
@@ -115,7 +116,7 @@ impl LockstepChild {
         let deadline = self.started_at.elapsed() + self.timeout;
         self.watchdog
             .deadline_ms
-            .store(deadline.as_millis() as u64, Ordering::SeqCst);
+            .store(deadline.whole_millis(), Ordering::SeqCst);
 
         let output = self.exchange(event);
         self.watchdog.deadline_ms.store(0, Ordering::SeqCst);
@@ -123,7 +124,7 @@ impl LockstepChild {
         if self.watchdog.has_timed_out.load(Ordering::SeqCst) {
             return Err(NodeError::Environment(EnvironmentError::Timeout {
                 event: self.excerpt(event),
-                timeout_s: self.timeout.as_secs(),
+                timeout: self.timeout,
             }));
         }
         output.map_err(NodeError::Program)
@@ -216,7 +217,7 @@ fn run_watchdog(state: &WatchdogState, started_at: Instant) {
     while !state.is_dropped.load(Ordering::SeqCst) {
         let deadline_ms = state.deadline_ms.load(Ordering::SeqCst);
         let is_waiting = deadline_ms > 0;
-        let is_late = is_waiting && started_at.elapsed().as_millis() as u64 > deadline_ms;
+        let is_late = is_waiting && started_at.elapsed().whole_millis() > deadline_ms;
         if is_late {
             state.has_timed_out.store(true, Ordering::SeqCst);
         }

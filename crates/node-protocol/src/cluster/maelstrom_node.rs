@@ -15,6 +15,7 @@ use super::output_parser::{BodyHeader, Envelope, RawMessage};
 use super::stderr_capture::describe_simulated_exit;
 use super::{ClusterState, maelstrom_process};
 use schism::host::{Host, lock};
+use schism::trace::time::TrueTime;
 use schism_process::{PipeReader, PipeWriter};
 use serde::Deserialize;
 use serde_json::json;
@@ -22,6 +23,7 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 /// The sender of setup requests. In Maelstrom it is a client, and nodes may rely on the form of its name. The number is
@@ -57,7 +59,7 @@ pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
         biased;
         Err(error) = node.route_output(stdout) => error,
         status = child.wait() => {
-            let time = format!("{} ms", host.now_ns() / 1_000_000);
+            let time = format!("{} ms", host.now().as_millis());
             describe_simulated_exit(status, &time, &child.output()).into()
         }
         never = node.write_input(stdin) => never,
@@ -70,15 +72,16 @@ pub(super) async fn run(cluster: Arc<ClusterState>, host: Host) {
 /// The output of a process in one simulated second.
 #[derive(Default)]
 struct OutputRate {
-    second: u64,
+    /// The start of the second.
+    second: TrueTime,
     lines: usize,
     bytes: usize,
 }
 
 impl OutputRate {
     /// Counts a line, and fails if it exceeds a limit for the current second.
-    fn count(&mut self, now_ns: u64, line: &[u8]) -> Result<(), ProgramError> {
-        let second = now_ns / 1_000_000_000;
+    fn count(&mut self, now: TrueTime, line: &[u8]) -> Result<(), ProgramError> {
+        let second = now.round_down(Duration::from_secs(1));
         if second != self.second {
             *self = OutputRate {
                 second,
@@ -153,7 +156,7 @@ impl MaelstromNode<'_> {
             if read.is_err() || line.last() != Some(&b'\n') {
                 return Ok(());
             }
-            rate.count(self.host.now_ns(), &line)?;
+            rate.count(self.host.now(), &line)?;
 
             let line = String::from_utf8_lossy(&line);
             let message = parse_message(&line).map_err(|error| ProgramError::InvalidMessage {

@@ -9,12 +9,13 @@ use schism_core::sim::{SimulationError, SimulationSpec, SimulatorKind, simulate_
 use schism_process::{Child, Command, PipeReader, PipeWriter};
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// The environment variables that a program inherits. They select the interpreter of a script, and its packages.
 const INHERITED_VARS: [&str; 2] = ["PATH", "PYENV_VERSION"];
-/// The simulated time that the startup check waits for output, in seconds. Maelstrom waits as long for `init_ok`.
-const STARTUP_TIMEOUT_S: u64 = 10;
+/// The simulated time that the startup check waits for output. Maelstrom waits as long for `init_ok`.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The `init` message of a single-node cluster.
 const INIT_LINE: &str = concat!(
     r#"{"id":0,"src":"c0","dest":"n0","body":{"msg_id":1,"type":"init","node_id":"n0","node_ids":["n0"]}}"#,
@@ -74,7 +75,7 @@ pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentEr
         None if simulated.is_err() => Ok(()),
         None => Err(EnvironmentError::SilentAtStartup {
             command,
-            timeout_s: STARTUP_TIMEOUT_S,
+            timeout: STARTUP_TIMEOUT,
         }),
     }
 }
@@ -102,9 +103,9 @@ fn single_node_spec() -> SimulationSpec {
     SimulationSpec {
         seed: 0,
         simulator: SimulatorKind::Fast,
-        tick_ms: 1,
-        duration_ms: STARTUP_TIMEOUT_S * 1000,
-        latency_ns: SimulationSpec::latency_matrix(&topology, |_, _| 0),
+        tick: Duration::from_millis(1),
+        duration: STARTUP_TIMEOUT,
+        latency: SimulationSpec::latency_matrix(&topology, |_, _| Duration::ZERO),
         topology,
         baseline: Default::default(),
         crash_model: Default::default(),

@@ -4,6 +4,7 @@ use super::raft_report::RaftReport;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
+use std::time::Duration;
 
 /// The maximum timer duration, in milliseconds (about a month).
 const MAX_TIMER_MS: f64 = 3e9;
@@ -47,8 +48,8 @@ pub(crate) enum NodeAction {
     Timer {
         /// The name of the timer.
         name: String,
-        /// The delay in milliseconds on the node's clock, or `None` to cancel the timer.
-        after_ms: Option<f64>,
+        /// The delay on the node's clock, or `None` to cancel the timer.
+        after: Option<Duration>,
     },
     /// Writes or removes a key on the node's disk.
     Save {
@@ -185,7 +186,10 @@ impl OutputLine {
                 Some(after_ms) if !(0.0..=MAX_TIMER_MS).contains(&after_ms) => {
                     Err(LineError::TimerOutOfRange { after_ms })
                 }
-                after_ms => Ok(NodeAction::Timer { name, after_ms }),
+                after_ms => {
+                    let after = after_ms.map(|ms| Duration::from_nanos((ms * 1e6) as u64));
+                    Ok(NodeAction::Timer { name, after })
+                }
             };
         }
 
@@ -301,7 +305,7 @@ mod tests {
             }
         );
 
-        assert!(matches!(&output.actions[2], NodeAction::Timer { after_ms: None, .. }));
+        assert!(matches!(&output.actions[2], NodeAction::Timer { after: None, .. }));
         assert!(matches!(&output.actions[4], NodeAction::Save { value: None, .. }));
     }
 

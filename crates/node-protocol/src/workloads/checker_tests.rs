@@ -2,7 +2,9 @@
 
 use super::*;
 use schism::kv::{Key, Op, Response};
+use schism::trace::time::ScenarioTime;
 use serde_json::json;
+use std::time::Duration;
 
 const ACKNOWLEDGED: OperationStatus = OperationStatus::Ok {
     outcome: Response::Done,
@@ -24,14 +26,14 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
     let mut history = History::default();
     let mut exchanges = BTreeMap::new();
     for (id, (request, response)) in (0..).zip(calls) {
-        let start_ns = u64::from(id) * 1_000_000_000;
-        let (status, end_ns) = match response {
-            Some(_) => (ACKNOWLEDGED, start_ns + 500_000_000),
-            None => (OperationStatus::Info, u64::MAX),
+        let start = ScenarioTime::from_secs(id.into());
+        let (status, end) = match response {
+            Some(_) => (ACKNOWLEDGED, start + Duration::from_millis(500)),
+            None => (OperationStatus::Info, ScenarioTime::NEVER),
         };
         history.operations.push(Operation {
             id,
-            ..Operation::new(0, Op::Get { key: Key(0) }, start_ns..end_ns, status)
+            ..Operation::new(0, Op::Get { key: Key(0) }, start..end, status)
         });
 
         let exchange = RequestExchange {

@@ -19,6 +19,7 @@ use schism::check::{Certificate, CheckName, Invocation, SearchBudget, Violation,
 use schism::history::{History, Operation, OperationStatus};
 use schism::run::{ModelCheckResult, ModelChecker};
 use schism::trace::HostId;
+use schism::trace::time::ScenarioTime;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -148,7 +149,7 @@ impl RecordedCall<'_> {
         format!(
             "client {} at {}",
             self.operation.client,
-            format_seconds(self.operation.end_ns)
+            format_seconds(self.operation.end)
         )
     }
 }
@@ -156,14 +157,14 @@ impl RecordedCall<'_> {
 fn service_violation(message: String, calls: &[&RecordedCall]) -> Violation {
     let end_times = calls
         .iter()
-        .map(|call| call.operation.end_ns)
-        .filter(|end_ns| *end_ns < u64::MAX);
-    let at_ns = end_times.max();
+        .map(|call| call.operation.end)
+        .filter(|end| *end < ScenarioTime::NEVER);
+    let at = end_times.max();
     let operations = calls.iter().map(|call| call.operation.id).collect();
     let certificate = Certificate {
         finding: message.into(),
         operations,
-        at_ns,
+        at,
         ..Certificate::default()
     };
     Violation {
@@ -188,8 +189,8 @@ fn check_eventual_consistency<Op, Ret>(
         .map(|call| call.operation)
         .filter(|operation| context.final_reads.contains_key(&operation.id))
         .collect();
-    let reads_start_ns = reads.iter().map(|read| read.start_ns).min().unwrap_or(u64::MAX);
-    let reads_end_ns = reads.iter().map(|read| read.end_ns).max().unwrap_or(u64::MAX);
+    let reads_start = reads.iter().map(|read| read.start).min().unwrap_or(ScenarioTime::NEVER);
+    let reads_end = reads.iter().map(|read| read.end).max().unwrap_or(ScenarioTime::NEVER);
 
     let mut operations = Vec::new();
     let mut history = Vec::new();
@@ -201,10 +202,10 @@ fn check_eventual_consistency<Op, Ret>(
 
         if let Some(node) = context.final_reads.get(&call.operation.id) {
             final_reads.push((history.len(), node.clone()));
-        } else if call.operation.start_ns >= reads_end_ns {
+        } else if call.operation.start >= reads_end {
             // The requests of the liveness check follow the final reads.
             continue;
-        } else if call.operation.end_ns > reads_start_ns {
+        } else if call.operation.end > reads_start {
             // A final read need not show an update that was still in flight.
             ret = None;
         }

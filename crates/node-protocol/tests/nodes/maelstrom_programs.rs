@@ -47,7 +47,7 @@ fn pause_stops_every_thread() {
             .trace
             .events
             .iter()
-            .filter(|event| event.t_ns / 1_000_000_000 == second);
+            .filter(|event| event.time.since_start().as_secs() == second);
         events.any(|event| event.host == HostId(1) && matches!(event.kind, EventKind::Send { .. }))
     };
     assert!(sends_in_second(0));

@@ -2,11 +2,15 @@
 //!
 //! The simulator advances in ticks of one millisecond. Within a tick, each system call and each reading of a clock
 //! moves these clocks ahead of the host's. A thread waits when they are a whole tick ahead.
+//!
+//! As in a `struct timespec`, a *reading* is the span since the origin of a clock: the uptime for the monotonic clock,
+//! and the span since the Unix epoch for the wall clock.
 
 use super::raw::{CLOCK_CODE, PAGE_BYTES, SharedPage, WALL_CLOCKS};
 use schism_sim::clock::interpose;
 use schism_sim::host::Host;
 use schism_trace::rng;
+use schism_trace::time::{DurationExt, LocalTime};
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Write};
@@ -19,14 +23,13 @@ use tokio::task::AbortHandle;
 
 /// The path of the file that holds the code and the data of the clocks.
 pub(super) const CLOCK_FILE: &str = "/dev/shm/.clock";
-pub(super) const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// The range of the monotonic time at the start of a run, and at the first program after a reboot, in milliseconds.
 const FIRST_UPTIME_MS: Range<u64> = 1_000_000..1_000_000_000;
 const REBOOT_UPTIME_MS: Range<u64> = 5000..15_000;
 /// The key of the random choice of the uptime: "boot" in ASCII.
 const UPTIME_KEY: u64 = 0x626f_6f74;
 /// The resolution of the simulator's timers.
-const TICK_NS: u64 = 1_000_000;
+const TICK: Duration = Duration::from_millis(1);
 /// The number of readings after which a frozen clock advances again, because a thread is waiting for it in a loop.
 const MAX_FROZEN_READINGS: u64 = 10_000;
 
@@ -37,25 +40,25 @@ pub(super) fn is_wall_clock(clock_id: i32) -> bool {
         .is_some_and(|bits| bits & 1 == 1)
 }
 
-/// A time of the monotonic clock or of the wall clock, in nanoseconds.
+/// A future reading of the monotonic clock or of the wall clock.
 #[derive(Clone, Copy)]
 pub(super) struct Deadline {
-    pub ns: u64,
+    pub reading: Duration,
     pub is_wall_time: bool,
 }
 
 impl Deadline {
-    /// Returns the deadline at which the clock with this ID shows `ns`.
-    pub(super) fn on_clock(clock_id: i32, ns: u64) -> Deadline {
+    /// Returns the deadline at which the clock with this ID shows `reading`.
+    pub(super) fn on_clock(clock_id: i32, reading: Duration) -> Deadline {
         Deadline {
-            ns,
+            reading,
             is_wall_time: is_wall_clock(clock_id),
         }
     }
 }
 
 /// Returns the random monotonic time at which a host's first program after a boot starts.
-fn initial_uptime_ms(host: &Host) -> u64 {
+fn initial_uptime(host: &Host) -> Duration {
     let reboots = host.reboot_count();
     let Range { start, end } = if reboots == 0 {
         FIRST_UPTIME_MS
@@ -65,15 +68,16 @@ fn initial_uptime_ms(host: &Host) -> u64 {
 
     let keys = [UPTIME_KEY, host.id().0.into(), reboots.into()];
     let random = rng::hash(host.sim_state().seed(), &keys);
-    start + rng::scale_below(random, end - start)
+    Duration::from_millis(start + rng::scale_below(random, end - start))
 }
 
-/// The clocks of a host. All times are in nanoseconds.
+/// The clocks of a host.
 pub(super) struct Clock {
     host: Host,
     page: SharedPage,
-    /// The difference between the monotonic time and that of the host, modulo 2^64.
-    origin: u64,
+    created_at: LocalTime,
+    /// The uptime at `created_at`.
+    initial_uptime: Duration,
 }
 
 impl Clock {
@@ -83,54 +87,61 @@ impl Clock {
         file.write_all(&CLOCK_CODE)?;
         file.set_len(2 * PAGE_BYTES as u64)?;
 
-        let origin = (initial_uptime_ms(host) * 1_000_000).wrapping_sub(host.local_ns());
         Ok(Clock {
             host: host.clone(),
-            origin,
+            created_at: host.local_time(),
+            initial_uptime: initial_uptime(host),
             page: SharedPage::map(&file, PAGE_BYTES as i64)?,
         })
     }
 
-    fn tick_start(&self) -> u64 {
-        self.origin.wrapping_add(self.host.local_ns())
+    /// Returns the uptime at the start of the simulator's current tick.
+    fn tick_start(&self) -> Duration {
+        self.initial_uptime + (self.host.local_time() - self.created_at)
     }
 
-    /// Returns the monotonic time.
-    pub(super) fn now(&self) -> u64 {
-        self.page.clock().now_ns.load(Relaxed).max(self.tick_start())
+    /// Returns the reading of the monotonic clock.
+    pub(super) fn uptime(&self) -> Duration {
+        let shared = Duration::from_nanos(self.page.clock().now_ns.load(Relaxed));
+        shared.max(self.tick_start())
+    }
+
+    /// Returns the uptime in hundredths of a second (`USER_HZ`).
+    pub(super) fn uptime_centis(&self) -> u64 {
+        self.uptime().whole_millis() / 10
     }
 
     /// Returns the difference between the clock with this ID and the monotonic clock.
-    pub(super) fn offset(&self, clock_id: i32) -> u64 {
+    pub(super) fn offset(&self, clock_id: i32) -> Duration {
         if !is_wall_clock(clock_id) {
-            return 0;
+            return Duration::ZERO;
         }
 
-        // `Host::wall_ns` cannot be earlier than the start of the run.
+        // `Host::wall_time` cannot be earlier than the start of the run.
         let step_ns = self
             .host
             .sim_state()
             .with_active_faults(|active| active.clock_state(self.host.id()).offset_ns);
-        (interpose::simulated_start_time().as_nanos() as u64)
-            .wrapping_sub(self.origin)
-            .saturating_add_signed(step_ns)
+        let boot_since_epoch = interpose::simulated_start_time() + self.created_at.since_start() - self.initial_uptime;
+        Duration::from_nanos(boot_since_epoch.whole_nanos().saturating_add_signed(step_ns))
     }
 
-    fn wall_offset(&self) -> u64 {
+    fn wall_offset(&self) -> Duration {
         self.offset(nix::libc::CLOCK_REALTIME)
     }
 
-    /// Returns the time of the clock with this ID.
-    pub(super) fn read(&self, clock_id: i32) -> u64 {
-        self.now() + self.offset(clock_id)
+    /// Returns the reading of the clock with this ID.
+    pub(super) fn read(&self, clock_id: i32) -> Duration {
+        self.uptime() + self.offset(clock_id)
     }
 
     /// Updates the shared memory before a thread runs.
     pub(super) fn publish(&self) {
         let shared = self.page.clock();
-        shared.now_ns.store(self.now(), Relaxed);
-        shared.yield_at_ns.store(self.now() + TICK_NS, Relaxed);
-        shared.wall_offset_ns.store(self.wall_offset(), Relaxed);
+        let uptime = self.uptime();
+        shared.now_ns.store(uptime.whole_nanos(), Relaxed);
+        shared.yield_at_ns.store((uptime + TICK).whole_nanos(), Relaxed);
+        shared.wall_offset_ns.store(self.wall_offset().whole_nanos(), Relaxed);
     }
 
     /// Stops the clock until time is next spent. Python reads it in each import, and their number depends on the
@@ -140,37 +151,37 @@ impl Clock {
     }
 
     /// Accounts for time that a thread has spent running.
-    pub(super) async fn spend(&self, duration_ns: u64) {
-        let now = self.now() + duration_ns;
-        self.page.clock().now_ns.store(now, Relaxed);
+    pub(super) async fn spend(&self, duration: Duration) {
+        let uptime = self.uptime() + duration;
+        self.page.clock().now_ns.store(uptime.whole_nanos(), Relaxed);
         self.page.clock().frozen_readings.store(0, Relaxed);
 
-        while self.now() >= self.tick_start() + TICK_NS {
-            self.host.sleep(Duration::from_nanos(TICK_NS)).await;
+        while self.uptime() >= self.tick_start() + TICK {
+            self.host.sleep(TICK).await;
         }
     }
 
-    pub(super) fn after(&self, duration_ns: u64) -> Deadline {
+    pub(super) fn after(&self, duration: Duration) -> Deadline {
         Deadline {
-            ns: self.now() + duration_ns,
+            reading: self.uptime() + duration,
             is_wall_time: false,
         }
     }
 
-    /// Returns the monotonic time of a deadline, if the wall clock does not step.
-    pub(super) fn resolve(&self, Deadline { ns, is_wall_time }: Deadline) -> u64 {
+    /// Returns the uptime at a deadline, if the wall clock does not step.
+    pub(super) fn resolve(&self, Deadline { reading, is_wall_time }: Deadline) -> Duration {
         if is_wall_time {
-            ns.saturating_sub(self.wall_offset())
+            reading.saturating_sub(self.wall_offset())
         } else {
-            ns
+            reading
         }
     }
 
     pub(super) async fn sleep_until(&self, deadline: Deadline) {
-        while self.now() < self.resolve(deadline) {
+        while self.uptime() < self.resolve(deadline) {
             tokio::select! {
                 biased;
-                () = self.host.sleep(Duration::from_nanos(self.resolve(deadline) - self.tick_start())) => {}
+                () = self.host.sleep(self.resolve(deadline) - self.tick_start()) => {}
                 () = self.host.clock_step(), if deadline.is_wall_time => {}
             }
         }
@@ -180,7 +191,7 @@ impl Clock {
 /// An interval timer. Dropping it cancels it.
 pub(super) struct Timer {
     next: Rc<Cell<Option<Deadline>>>,
-    interval_ns: u64,
+    interval: Duration,
     tasks: Vec<AbortHandle>,
 }
 
@@ -190,7 +201,7 @@ impl Timer {
     pub(super) fn start(
         clock: &Rc<Clock>,
         deadline: Deadline,
-        interval_ns: u64,
+        interval: Duration,
         on_expiry: impl Fn(u64) + 'static,
     ) -> Timer {
         let next = Rc::new(Cell::new(Some(deadline)));
@@ -201,21 +212,23 @@ impl Timer {
             while let Some(deadline) = task_next.get() {
                 task_clock.sleep_until(deadline).await;
 
-                let lateness_ns = task_clock.now() - task_clock.resolve(deadline);
-                let missed = lateness_ns.checked_div(interval_ns).unwrap_or(0);
-                let expiries = 1 + missed;
-                let repeats = interval_ns > 0;
-                task_next.set(repeats.then(|| Deadline {
-                    ns: deadline.ns + expiries * interval_ns,
-                    ..deadline
-                }));
+                if interval.is_zero() {
+                    task_next.set(None);
+                    on_expiry(1);
+                    return;
+                }
+
+                let lateness = task_clock.uptime() - task_clock.resolve(deadline);
+                let expiries = 1 + lateness.whole_nanos() / interval.whole_nanos();
+                let reading = deadline.reading + Duration::from_nanos(expiries * interval.whole_nanos());
+                task_next.set(Some(Deadline { reading, ..deadline }));
                 on_expiry(expiries);
             }
         });
 
         Timer {
             next,
-            interval_ns,
+            interval,
             tasks: vec![task.abort_handle()],
         }
     }
@@ -238,15 +251,15 @@ impl Timer {
     }
 
     /// Returns the interval and the time until the next expiry, which is 0 only if there is none.
-    pub(super) fn setting(&self, clock: &Clock) -> [u64; 2] {
+    pub(super) fn setting(&self, clock: &Clock) -> [Duration; 2] {
         // A shorter time would become 0 in a `struct timeval`.
-        const MIN_REMAINING_NS: u64 = 1000;
+        const MIN_REMAINING: Duration = Duration::from_micros(1);
 
-        let remaining_ns = match self.next.get() {
-            Some(next) => clock.resolve(next).saturating_sub(clock.now()).max(MIN_REMAINING_NS),
-            None => 0,
+        let remaining = match self.next.get() {
+            Some(next) => clock.resolve(next).saturating_sub(clock.uptime()).max(MIN_REMAINING),
+            None => Duration::ZERO,
         };
-        [self.interval_ns, remaining_ns]
+        [self.interval, remaining]
     }
 }
 

@@ -1,12 +1,12 @@
 //! Replaces the parts of a file's status that differ between runs.
 
-use super::clock::NANOS_PER_SECOND;
 use super::process::Credentials;
 use nix::libc::{S_IFDIR, S_IFMT};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
+use std::time::Duration;
 
 /// A `struct stat`, and the indices of its words. Each time is followed by its nanoseconds.
 pub(super) type Stat = [u64; 18];
@@ -39,23 +39,23 @@ pub(super) struct FileTimes {
     disk_device: Cell<Option<u64>>,
     /// The real time at which the sandbox was created, in seconds and nanoseconds. Simulated times are years earlier.
     real_start: [u64; 2],
-    /// The time of directories and of files that no program has written, in nanoseconds.
-    initial_ns: u64,
+    /// The time of directories and of files that no program has written, since the Unix epoch.
+    initial: Duration,
     /// The times of the other files, by inode number.
-    modified_ns: RefCell<BTreeMap<u64, u64>>,
+    modified: RefCell<BTreeMap<u64, Duration>>,
     /// The numbers under which programs have seen other devices, by real number.
     devices: RefCell<BTreeMap<u64, u64>>,
 }
 
 impl FileTimes {
     /// Creates the table from the metadata of the sandbox's writable directory.
-    pub(super) fn new(root: &Metadata, initial_ns: u64) -> FileTimes {
+    pub(super) fn new(root: &Metadata, initial: Duration) -> FileTimes {
         FileTimes {
             device: root.dev(),
             disk_device: Cell::default(),
             real_start: [root.atime() as u64, root.atime_nsec() as u64],
-            initial_ns,
-            modified_ns: RefCell::default(),
+            initial,
+            modified: RefCell::default(),
             devices: RefCell::default(),
         }
     }
@@ -64,8 +64,8 @@ impl FileTimes {
         file.dev() == self.device
     }
 
-    pub(super) fn set_modified(&self, inode: u64, wall_ns: u64) {
-        self.modified_ns.borrow_mut().insert(inode, wall_ns);
+    pub(super) fn set_modified(&self, inode: u64, since_epoch: Duration) {
+        self.modified.borrow_mut().insert(inode, since_epoch);
     }
 
     /// Records a new mount of the simulated disk.
@@ -88,8 +88,8 @@ impl FileTimes {
         let is_machine_directory = mode & S_IFMT == S_IFDIR && !is_writable;
         let is_stamped_by_real_clock = modified >= self.real_start;
         if is_machine_directory || is_stamped_by_real_clock {
-            let wall_ns = self.written_ns(stat).unwrap_or(self.initial_ns);
-            modified = [wall_ns / NANOS_PER_SECOND, wall_ns % NANOS_PER_SECOND];
+            let since_epoch = self.last_write(stat).unwrap_or(self.initial);
+            modified = [since_epoch.as_secs(), since_epoch.subsec_nanos().into()];
         }
         for time in [ACCESSED, MODIFIED, CHANGED] {
             stat[time..time + 2].copy_from_slice(&modified);
@@ -99,11 +99,11 @@ impl FileTimes {
     }
 
     /// Returns the time at which a program last wrote a file in the sandbox's memory.
-    fn written_ns(&self, stat: &Stat) -> Option<u64> {
+    fn last_write(&self, stat: &Stat) -> Option<Duration> {
         if stat[DEVICE] != self.device {
             return None;
         }
-        self.modified_ns.borrow().get(&stat[INODE]).copied()
+        self.modified.borrow().get(&stat[INODE]).copied()
     }
 
     /// Returns the number under which programs see a device. The kernel assigns new numbers to each sandbox, and the

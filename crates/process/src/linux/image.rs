@@ -13,7 +13,9 @@ use crate::error::cannot;
 use elf::ElfBytes;
 use elf::endian::LittleEndian;
 use nix::libc::{self, user_regs_struct};
+use schism_trace::time::DurationExt;
 use std::io;
+use std::time::Duration;
 use syscalls::Sysno;
 
 /// The code segment of 64-bit programs.
@@ -111,8 +113,8 @@ pub(super) enum Instruction {
 }
 
 /// Emulates the instruction that caused a `SIGSEGV`, if it is one that the simulator has disabled. The time stamp
-/// counter runs at 1 GHz, and is at `now_ns`. Returns `None` if the signal has another cause.
-pub(super) fn emulate_instruction(tracee: Tracee, now_ns: u64) -> Result<Option<Instruction>, ProcessError> {
+/// counter runs at 1 GHz, and shows `uptime`. Returns `None` if the signal has another cause.
+pub(super) fn emulate_instruction(tracee: Tracee, uptime: Duration) -> Result<Option<Instruction>, ProcessError> {
     if tracee.signal_code()? != libc::SI_KERNEL {
         return Ok(None);
     }
@@ -122,11 +124,11 @@ pub(super) fn emulate_instruction(tracee: Tracee, now_ns: u64) -> Result<Option<
     };
 
     let instruction = if code.starts_with(&RDTSC) {
-        set_time_stamp(&mut registers, now_ns);
+        set_time_stamp(&mut registers, uptime);
         registers.rip += RDTSC.len() as u64;
         Instruction::Rdtsc
     } else if code == RDTSCP {
-        set_time_stamp(&mut registers, now_ns);
+        set_time_stamp(&mut registers, uptime);
         // The ID of the CPU.
         registers.rcx = 0;
         registers.rip += RDTSCP.len() as u64;
@@ -143,9 +145,10 @@ pub(super) fn emulate_instruction(tracee: Tracee, now_ns: u64) -> Result<Option<
     Ok(Some(instruction))
 }
 
-fn set_time_stamp(registers: &mut user_regs_struct, now_ns: u64) {
-    registers.rax = now_ns & 0xffff_ffff;
-    registers.rdx = now_ns >> 32;
+fn set_time_stamp(registers: &mut user_regs_struct, uptime: Duration) {
+    let cycles = uptime.whole_nanos();
+    registers.rax = cycles & 0xffff_ffff;
+    registers.rdx = cycles >> 32;
 }
 
 fn set_cpuid_result(registers: &mut user_regs_struct) {

@@ -58,7 +58,7 @@ impl TimedRandom {
     }
 
     fn next(&self, host: &Host) -> u64 {
-        let now_ms = host.now_ns() / 1_000_000;
+        let now_ms = host.now().as_millis();
         if now_ms > self.last_ms.get() {
             self.last_ms.set(now_ms);
             self.count.set(0);

@@ -1,6 +1,6 @@
 //! The files in `/proc` whose real contents depend on the machine or on its load. See proc(5).
 
-use super::clock::{Clock, NANOS_PER_SECOND};
+use super::clock::Clock;
 use super::hardware::{CPU_COUNT, MEMORY_BYTES};
 use super::process::Process;
 use super::tracee::Tracee;
@@ -25,8 +25,7 @@ const STABLE_STATUS_LINES: [&str; 10] = [
 pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tracee) -> Option<String> {
     let total_kib = MEMORY_BYTES / 1024;
     let free_kib = total_kib / 2;
-    // In hundredths of a second.
-    let uptime = clock.now() / (NANOS_PER_SECOND / 100);
+    let uptime = clock.uptime_centis();
 
     Some(match path {
         "cpuinfo" => (0..CPU_COUNT).map(describe_cpu).collect(),
@@ -37,7 +36,7 @@ pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tra
             let cpus: String = (0..CPU_COUNT)
                 .map(|id| format!("cpu{id} 0 0 0 {uptime} 0 0 0 0 0 0\n"))
                 .collect();
-            let boot_time = clock.offset(nix::libc::CLOCK_REALTIME) / NANOS_PER_SECOND;
+            let boot_time = clock.offset(nix::libc::CLOCK_REALTIME).as_secs();
             format!(
                 "cpu  0 0 0 {} 0 0 0 0 0 0\n{cpus}ctxt 0\nbtime {boot_time}\n",
                 uptime * u64::from(CPU_COUNT)

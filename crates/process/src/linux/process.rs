@@ -9,6 +9,7 @@ use crate::exit_description::file_name;
 use crate::output::Output;
 use crate::wait_queue::WaitQueue;
 use nix::sys::signal::Signal;
+use schism_trace::time::TrueTime;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::process::ExitStatus;
@@ -68,8 +69,8 @@ pub(super) struct Process {
     pub status: Option<watch::Sender<Option<ExitStatus>>>,
     /// The output of the command that this process or an ancestor runs.
     pub output: Rc<Output>,
-    /// The time at which the process last wrote a stack trace to `output`, in nanoseconds.
-    pub stack_trace_ns: Cell<Option<u64>>,
+    /// The time at which the process last wrote a stack trace to `output`.
+    pub stack_trace_at: Cell<Option<TrueTime>>,
 }
 
 impl Process {
@@ -90,7 +91,7 @@ impl Process {
             is_independent: Cell::new(false),
             status: None,
             output,
-            stack_trace_ns: Cell::default(),
+            stack_trace_at: Cell::default(),
         }
     }
 
@@ -156,7 +157,7 @@ impl Process {
         } else if let Some(status) = status {
             let program = file_name(&*self.program.borrow());
             self.output
-                .on_descendant_exit(&program, status, self.stack_trace_ns.get());
+                .on_descendant_exit(&program, status, self.stack_trace_at.get());
         }
     }
 

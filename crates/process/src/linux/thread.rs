@@ -161,7 +161,7 @@ impl Thread {
         }
 
         let host = &self.machine.host;
-        host.begin_step(Duration::from_nanos(host.now_ns()));
+        host.begin_step(host.now());
         let result = run();
         host.end_step();
         result
@@ -186,8 +186,8 @@ impl Thread {
     /// Accounts for the time of a stop, and sometimes lets other threads run.
     pub(super) async fn schedule(&self) {
         let machine = &self.machine;
-        let duration_ns = STOP_NS.start + machine.random_below(STOP_NS.end - STOP_NS.start);
-        machine.clock.spend(duration_ns).await;
+        let stop_ns = STOP_NS.start + machine.random_below(STOP_NS.end - STOP_NS.start);
+        machine.clock.spend(Duration::from_nanos(stop_ns)).await;
 
         let choice = machine.random_below(STOPS_PER_DELAY);
         if choice == 0 || self.empty_polls >= MAX_EMPTY_POLLS {
@@ -236,7 +236,7 @@ impl Thread {
     ) -> Result<Option<T>, SyscallError> {
         let machine = self.machine.clone();
         // Without a deadline, the timeout is never polled.
-        let deadline = wait.deadline.unwrap_or(machine.clock.after(0));
+        let deadline = wait.deadline.unwrap_or(machine.clock.after(Duration::ZERO));
         let mut timeout = pin!(machine.clock.sleep_until(deadline));
         let mut resumption = pin!(machine.host.resumption());
         let mut has_waited = false;

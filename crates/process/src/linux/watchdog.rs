@@ -14,10 +14,10 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The CPU time that a thread may use between two stops, in seconds.
-const MAX_CPU_S: u64 = 10;
-/// The time that a thread may sleep in the kernel between two stops, in seconds.
-const MAX_SLEEP_S: u64 = 10;
+/// The CPU time that a thread may use between two stops.
+const MAX_CPU_TIME: Duration = Duration::from_secs(10);
+/// The time that a thread may sleep in the kernel between two stops.
+const MAX_SLEEP: Duration = Duration::from_secs(10);
 /// The unit of CPU time in `/proc` (`USER_HZ`).
 const TICKS_PER_SECOND: u64 = 100;
 
@@ -83,10 +83,10 @@ fn poll(watched: &Weak<Mutex<Activity>>) {
             slept += POLL_INTERVAL;
         }
 
-        if ticks - first_ticks >= MAX_CPU_S * TICKS_PER_SECOND {
-            activity.error = Some(ProcessError::Spinning(MAX_CPU_S));
-        } else if slept.as_secs() >= MAX_SLEEP_S {
-            activity.error = Some(ProcessError::Blocked(MAX_SLEEP_S));
+        if ticks - first_ticks >= MAX_CPU_TIME.as_secs() * TICKS_PER_SECOND {
+            activity.error = Some(ProcessError::Spinning(MAX_CPU_TIME));
+        } else if slept >= MAX_SLEEP {
+            activity.error = Some(ProcessError::Blocked(MAX_SLEEP));
         } else {
             continue;
         }

@@ -109,7 +109,7 @@ fn corrupt_file_damages_the_selected_file() {
 fn clock_drift_moves_both_clocks() {
     let mut run = run("clocks", 1, r#""fault": "clock", "target": "n1", "drift_ppm": -500000"#);
     // The lines are due at 1.5 s and 4 s on the program's clock, which loses half a second.
-    run.on_line = |host, _| assert!([20, 45].contains(&(host.now_ns() / 100_000_000)));
+    run.on_line = |host, _| assert!([20, 45].contains(&(host.now().as_millis() / 100)));
     assert_prints(run, "0\n0\n");
 }
 

@@ -9,6 +9,7 @@ use schism_sim::fault::topology::{SiteSpec, Topology};
 use schism_sim::host::Host;
 use schism_sim::host::event_recorder::EventRecorder;
 use schism_sim::sim::{SimWorkload, SimulationError, SimulationSpec, SimulatorKind, simulate};
+use schism_trace::time::ScenarioTime;
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::process;
@@ -140,18 +141,20 @@ impl Run {
         };
         let topology = Topology::from_sites([site]);
         let schedule: FaultSchedule = serde_json::from_str(&self.faults).unwrap();
-        let fault_ends_ms = schedule
+
+        let tick = Duration::from_millis(1);
+        let fault_ends = schedule
             .faults
             .iter()
-            .map(|fault| fault.at_ms + fault.for_ms.unwrap_or(1));
-        let duration_ms = fault_ends_ms.max().unwrap_or(0);
+            .map(|fault| fault.start() + fault.for_ms.map_or(tick, Duration::from_millis));
+        let end = fault_ends.max().unwrap_or(ScenarioTime::ZERO);
 
         SimulationSpec {
             seed: self.seed,
             simulator: SimulatorKind::Fast,
-            tick_ms: 1,
-            duration_ms,
-            latency_ns: SimulationSpec::latency_matrix(&topology, |_, _| 5_000_000),
+            tick,
+            duration: end.since_start(),
+            latency: SimulationSpec::latency_matrix(&topology, |_, _| Duration::from_millis(5)),
             topology,
             baseline: Default::default(),
             crash_model: self.crash_model,
@@ -228,7 +231,7 @@ impl SimWorkload for Workload {
         self.run.has_runtime_per_host
     }
 
-    fn is_done(&self, _now_ns: u64) -> bool {
+    fn is_done(&self, _now: ScenarioTime) -> bool {
         if self.run.panics && !self.result.output.borrow().is_empty() {
             panic!("the requested panic");
         }

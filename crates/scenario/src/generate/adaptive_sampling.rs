@@ -18,6 +18,8 @@ use schism_sim::fault::pattern::FaultPattern;
 use schism_sim::fault::sampler::FaultParameterSampler;
 use schism_sim::fault::schedule::{Fault, MessageChaos, Origin, Target, Trigger, TriggerEvent};
 use schism_sim::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER};
+use schism_trace::time::DurationExt;
+use std::time::Duration;
 
 /// The range of the duration of a run, in failover times.
 const DURATION_FAILOVERS: [u64; 2] = [8, 24];
@@ -259,7 +261,8 @@ impl AdaptiveSampler<'_> {
         let kind = self.sample_long_outage_kind();
         let settings = &mut self.scenario.settings;
         let start_ms = self.failover_ms.max(2 * settings.timing.election_max_ms);
-        let for_ms = settings.majority_limit_ms(self.profile.election_ms) + MAX_FAILOVERS * self.failover_ms;
+        let majority_limit = settings.majority_limit(self.profile.election_ms.map(Duration::from_millis));
+        let for_ms = majority_limit.whole_millis() + MAX_FAILOVERS * self.failover_ms;
         self.scenario.faults.push(background_fault(start_ms, for_ms, kind));
 
         self.outage_end_ms = start_ms + for_ms;
@@ -775,7 +778,7 @@ mod tests {
             assert!(clusters().any(|sample| sample.workload.clients.cold_keys > 0));
 
             let long_outage = &samples[1].faults[0];
-            assert!(long_outage.for_ms > Some(samples[1].settings.majority_limit_ms(None)));
+            assert!(long_outage.duration() > Some(samples[1].settings.majority_limit(None)));
 
             let kinds: BTreeSet<&FaultKindId> = samples
                 .iter()

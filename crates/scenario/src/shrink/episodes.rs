@@ -54,7 +54,7 @@ fn likely_last_episodes(base: &RunSpec, episodes: &[Range<u64>], evidence: &[u32
 
     // A write is usually lost in the episode that follows it.
     for op in base.script.iter().rev().filter(|op| evidence.contains(&op.id)) {
-        if let Some(following) = episodes.iter().position(|episode| episode.end >= op.at_us / 1000)
+        if let Some(following) = episodes.iter().position(|episode| episode.end >= op.at().as_millis())
             && !indices.contains(&following)
         {
             indices.push(following);
@@ -93,7 +93,7 @@ fn cut(base: &RunSpec, span: Range<u64>, evidence: &[u32]) -> Option<RunSpec> {
         spec.faults
             .retain(|fault| span.contains(&fault.at_ms) || spans_run(fault, base.settings.timing.duration_ms));
         spec.script
-            .retain(|op| op.at_us >= from_ms * 1000 || evidence.contains(&op.id));
+            .retain(|op| op.at().as_millis() >= from_ms || evidence.contains(&op.id));
         // Message faults are identified by their position on a link.
         spec.message_faults = None;
     });

@@ -2,6 +2,7 @@
 
 use crate::{Recording, RunSpec, ScriptedOp};
 use schism_check_core::{CheckName, Violation};
+use schism_trace::time::ScenarioTime;
 use serde::{Serialize, Serializer};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -33,8 +34,8 @@ pub struct TrialResult {
     pub failed: Vec<FailedCheck>,
     /// A short verdict for the necessity table, such as `passes`, `inconclusive: ...` or `split_brain`.
     pub verdict: String,
-    /// The time at which the first violation became certain, in simulated nanoseconds, if known.
-    pub at_ns: Option<u64>,
+    /// The time at which the first violation became certain, if known.
+    pub at: Option<ScenarioTime>,
     /// The cost of the trial in simulated milliseconds. Simulated time is used so that the shrinker's result does not
     /// depend on machine speed.
     pub simulated_ms: u64,
@@ -137,9 +138,9 @@ pub fn join_check_names(failed: &[FailedCheck]) -> String {
 }
 
 impl TrialResult {
-    /// Returns `at_ns` in milliseconds.
+    /// Returns `at` in milliseconds.
     pub(super) fn at_ms(&self) -> Option<u64> {
-        self.at_ns.map(|ns| ns / 1_000_000)
+        self.at.map(ScenarioTime::as_millis)
     }
 
     /// Returns the evidence for `check`, if the run has that failure.

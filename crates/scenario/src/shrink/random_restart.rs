@@ -87,7 +87,7 @@ impl Sample<'_> {
         let is_around_edge = !edges_ms.is_empty() && self.number % 4 >= 2;
         let first = if is_around_edge {
             let edge_ms = edges_ms[self.random_below(2, edges_ms.len() as u64) as usize];
-            let first_after_edge = script.partition_point(|op| op.at_us < edge_ms * 1000);
+            let first_after_edge = script.partition_point(|op| op.at().as_millis() < edge_ms);
             let count_before_edge = self.random_below(3, self.size as u64 + 1) as usize;
             first_after_edge.saturating_sub(count_before_edge).min(latest_first)
         } else {

@@ -51,7 +51,7 @@ fn add_to_script(base: &RunSpec, probes: &[ScriptedOp], margin_ms: u64) -> RunSp
     });
 
     let timing = &mut spec.settings.timing;
-    let last_ms = probes.last().map_or(0, |probe| probe.at_us / 1000);
+    let last_ms = probes.last().map_or(0, |probe| probe.at().as_millis());
     timing.duration_ms = timing.duration_ms.max(last_ms + margin_ms);
 
     with_small_ids(&with_small_values(&spec))

@@ -8,6 +8,7 @@ use schism_sim::fault::kinds::{Crash, MajoritiesRing, Messages, OneWay, Partitio
 use schism_sim::fault::message_chaos::{MessageChaos, MessageFault, MessageFaultKind, MessageKey};
 use schism_sim::fault::schedule::{Fault, FaultKind, Target};
 use schism_trace::kv::{Key, Op};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, MessageKind};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -24,7 +25,7 @@ impl<F: Fn(&RunSpec) -> bool + Sync> ShrinkOracle for FakeOracle<F> {
 
         let mut trial = TrialResult {
             verdict: "passes".to_owned(),
-            at_ns: Some(20_000_000_000),
+            at: Some(ScenarioTime::from_secs(20)),
             simulated_ms: candidate.settings.timing.duration_ms,
             ..TrialResult::default()
         };
@@ -655,7 +656,7 @@ fn fault_times(spec: &RunSpec) -> Vec<(u64, Option<u64>)> {
 }
 
 fn scheduled_ms(spec: &RunSpec) -> Vec<u64> {
-    spec.script.iter().map(|op| op.at_us / 1000).collect()
+    spec.script.iter().map(|op| op.at().as_millis()).collect()
 }
 
 #[test]

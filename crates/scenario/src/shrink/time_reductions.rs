@@ -12,7 +12,7 @@ pub(super) fn truncate(base: &RunSpec, until_ms: u64) -> Option<RunSpec> {
     }
 
     let mut shorter = edited(base, |spec| {
-        spec.script.retain(|op| op.at_us < until_ms * 1000);
+        spec.script.retain(|op| op.at().as_millis() < until_ms);
         spec.faults.retain(|fault| fault.at_ms < until_ms);
         for fault in &mut spec.faults {
             fault.for_ms = fault.for_ms.map(|length| length.min(until_ms - fault.at_ms));

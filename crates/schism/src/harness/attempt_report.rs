@@ -5,6 +5,7 @@ use crate::history::{History, Operation};
 use crate::run::{CompletedRun, RunTarget};
 use crate::systems::OperationText;
 use crate::systems::client_protocol::ClientReply;
+use crate::time::ScenarioTime;
 use schism_core::clients::attempt_log::AttemptRecord;
 use schism_viewer::TerminalStyle;
 use schism_viewer::text_table::{Column, format_rows};
@@ -24,8 +25,8 @@ pub(super) struct OperationLog {
 struct AttemptText {
     /// The node that received the request.
     node: String,
-    /// The start time, in simulated nanoseconds.
-    start_ns: u64,
+    /// The time at which the request was sent.
+    start: ScenarioTime,
     /// The response, or `None` if the run ended first.
     response: Option<ResponseText>,
     /// Whether the attempt definitely had no effect.
@@ -35,7 +36,7 @@ struct AttemptText {
 /// A description of a response, and its arrival time.
 struct ResponseText {
     text: String,
-    at_ns: u64,
+    at: ScenarioTime,
 }
 
 impl OperationLog {
@@ -49,17 +50,17 @@ impl OperationLog {
 impl AttemptText {
     /// Describes an attempt at `node`. `model_text` describes its operation, if the system has its own model.
     fn new(attempt: &AttemptRecord, node: &str, model_text: Option<&OperationText>) -> AttemptText {
-        let response = attempt.reply.map(|(reply, at_ns)| {
+        let response = attempt.reply.map(|(reply, at)| {
             let text = match (reply, model_text) {
                 (ClientReply::Ok { .. }, Some(text)) => text.response.clone().unwrap_or_else(|| "ok".into()),
                 _ => attempt.describe_reply().unwrap_or_default(),
             };
-            ResponseText { text, at_ns }
+            ResponseText { text, at }
         });
 
         AttemptText {
             node: node.to_owned(),
-            start_ns: attempt.start_ns,
+            start: attempt.start,
             response,
             is_refused: matches!(
                 attempt.reply,
@@ -70,10 +71,10 @@ impl AttemptText {
 
     fn format(&self) -> String {
         let response = match &self.response {
-            Some(ResponseText { text, at_ns }) => format!("{} at {}", abbreviate(text), format_seconds(*at_ns)),
+            Some(ResponseText { text, at }) => format!("{} at {}", abbreviate(text), format_seconds(*at)),
             None => "no response before the end of the run".into(),
         };
-        format!("sent to {} at {}: {response}", self.node, format_seconds(self.start_ns))
+        format!("sent to {} at {}: {response}", self.node, format_seconds(self.start))
     }
 }
 
@@ -195,12 +196,12 @@ const MAX_ROWS: usize = 6;
 const MAX_CELL_WIDTH: usize = 36;
 
 /// Formats a table of the `implicated` operations, which are marked with `>`. For context, the table also lists the
-/// most recent other operations on the same key that had started by `until_ns`.
+/// most recent other operations on the same key that had started by `until`.
 pub(super) fn format_table(
     history: &History,
     attempts: &OperationLogs,
     implicated: &[u32],
-    until_ns: u64,
+    until: ScenarioTime,
 ) -> Vec<String> {
     let Some(key) = implicated_key(attempts, implicated) else {
         return Vec::new();
@@ -213,15 +214,15 @@ pub(super) fn format_table(
             continue;
         };
         let is_relevant = log.key == key || is_implicated(operation);
-        if is_relevant && operation.start_ns <= until_ns {
+        if is_relevant && operation.start <= until {
             rows.push(operation);
         }
     }
 
     // Prefer the implicated operations, and then those that ended last.
-    rows.sort_by_key(|operation| std::cmp::Reverse((is_implicated(operation), operation.end_ns)));
+    rows.sort_by_key(|operation| std::cmp::Reverse((is_implicated(operation), operation.end)));
     rows.truncate(MAX_ROWS);
-    rows.sort_by_key(|operation| (operation.start_ns, operation.id));
+    rows.sort_by_key(|operation| (operation.start, operation.id));
 
     let cells = rows.iter().map(|operation| {
         let marker = if is_implicated(operation) { '>' } else { ' ' };
@@ -238,8 +239,8 @@ fn format_cells(marker: char, operation: &Operation, log: &OperationLog) -> [Str
         Some(response) if operation.outcome().is_some() => abbreviate(&response.text),
         _ => "unknown".to_owned(),
     };
-    let start = format_seconds(operation.start_ns);
-    let end = format_seconds(operation.end_ns);
+    let start = format_seconds(operation.start);
+    let end = format_seconds(operation.end);
 
     [
         format!("{marker} client {}", operation.client),

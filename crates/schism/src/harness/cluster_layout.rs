@@ -7,6 +7,7 @@ use serde::Deserialize;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// The rule that selects the node that starts as the leader, for systems that are configured with one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -68,16 +69,16 @@ impl NodeSelection {
 pub struct ClusterLayout {
     /// The nodes of each site that has any.
     pub sites: Vec<Vec<HostId>>,
-    /// The heartbeat interval, in milliseconds.
-    pub heartbeat_ms: u64,
-    /// The maximum election timeout, in milliseconds.
-    pub election_ms: u64,
-    /// The time without contact after which a standby takes over, in milliseconds.
-    pub takeover_ms: u64,
-    /// The time that the system is expected to take to replace its leader or to restart, in milliseconds.
-    pub failover_ms: u64,
-    /// The timeout of each attempt of a client, in milliseconds.
-    pub attempt_timeout_ms: u64,
+    /// The heartbeat interval.
+    pub heartbeat: Duration,
+    /// The maximum election timeout.
+    pub election: Duration,
+    /// The time without contact after which a standby takes over.
+    pub takeover: Duration,
+    /// The time that the system is expected to take to replace its leader or to restart.
+    pub failover: Duration,
+    /// The timeout of each attempt of a client.
+    pub attempt_timeout: Duration,
 }
 
 impl ClusterLayout {
@@ -86,11 +87,11 @@ impl ClusterLayout {
         let sites = settings.topology().sites.into_iter().map(|site| site.nodes);
         ClusterLayout {
             sites: sites.filter(|nodes| !nodes.is_empty()).collect(),
-            heartbeat_ms: settings.timing.heartbeat_ms,
-            election_ms: settings.timing.election_max_ms,
-            takeover_ms: settings.takeover_timeout_ms(),
-            failover_ms: settings.timing.failover_ms.unwrap_or(settings.timing.election_max_ms),
-            attempt_timeout_ms: settings.timing.attempt_timeout_ms,
+            heartbeat: settings.timing.heartbeat(),
+            election: settings.timing.election_max(),
+            takeover: settings.takeover_timeout(),
+            failover: settings.timing.failover().unwrap_or(settings.timing.election_max()),
+            attempt_timeout: settings.timing.attempt_timeout(),
         }
     }
 

@@ -5,6 +5,7 @@ use crate::check::models::{Counter, CounterOp, KeyValue, PerKey, Register, Set, 
 use crate::kv::{Op, Response, Value};
 use crate::run::ModelChecker;
 use crate::systems::PromisedConsistency;
+use crate::time::ScenarioTime;
 use crate::trace::HostId;
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -123,9 +124,9 @@ pub struct Update<'a, Op, Ret> {
     /// The node that acknowledged the update, unless another node may also have applied it.
     pub(super) node: Option<HostId>,
     /// The time of invocation.
-    pub(super) start_ns: u64,
+    pub(super) start: ScenarioTime,
     /// The time of completion.
-    pub(super) end_ns: u64,
+    pub(super) end: ScenarioTime,
 }
 
 impl<Op, Ret> Update<'_, Op, Ret> {
@@ -133,7 +134,7 @@ impl<Op, Ret> Update<'_, Op, Ret> {
     /// other order between updates is certain, because replicas may order them by logical clocks.
     pub fn precedes(&self, later: &Self) -> bool {
         let is_same_node = self.node.is_some() && self.node == later.node;
-        is_same_node && later.response.is_some() && self.end_ns < later.start_ns
+        is_same_node && later.response.is_some() && self.end < later.start
     }
 }
 
@@ -257,8 +258,8 @@ impl<M: ConvergentModel> ConvergentModel for PerKey<M> {
                 op,
                 response: update.response,
                 node: update.node,
-                start_ns: update.start_ns,
-                end_ns: update.end_ns,
+                start: update.start,
+                end: update.end,
             });
         }
 
@@ -299,8 +300,8 @@ mod tests {
             op: &call.op,
             response: call.response.as_ref(),
             node: call.node,
-            start_ns: 2 * index,
-            end_ns: 2 * index + 1,
+            start: ScenarioTime::from_nanos(2 * index),
+            end: ScenarioTime::from_nanos(2 * index + 1),
         });
         updates.collect()
     }

@@ -122,11 +122,11 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
     ) -> Result<M::State, Box<dyn Error>> {
         let mut observable = Vec::new();
         for (update, record) in updates {
-            if update.start_ns > read.end_ns {
+            if update.start > read.end {
                 continue;
             }
 
-            let is_required = required == RequiredUpdates::Acknowledged && update.end_ns < read.start_ns;
+            let is_required = required == RequiredUpdates::Acknowledged && update.end < read.start;
             let only_node = match update.acknowledger() {
                 Some(by) if update.attempts == 1 => Some(by.node),
                 _ => None,
@@ -135,8 +135,8 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
                 op: &record.op,
                 response: if is_required { record.ret.as_ref() } else { None },
                 node: only_node,
-                start_ns: update.start_ns,
-                end_ns: update.end_ns,
+                start: update.start,
+                end: update.end,
             });
         }
 
@@ -164,7 +164,7 @@ fn violation(check: CheckName, explanation: String, reads: &[&Operation]) -> Vio
         certificate: Certificate {
             finding: explanation.into(),
             operations: reads.iter().map(|read| read.id).collect(),
-            at_ns: reads.iter().map(|read| read.start_ns).max(),
+            at: reads.iter().map(|read| read.start).max(),
             ..Certificate::default()
         },
     }

@@ -54,7 +54,7 @@ fn is_linearizable_with(
             ..*write
         });
     }
-    history.operations.sort_by_key(|operation| operation.start_ns);
+    history.operations.sort_by_key(|operation| operation.start);
 
     let linearizable = match &target.checker {
         Some(checker) => {

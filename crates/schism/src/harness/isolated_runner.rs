@@ -16,6 +16,7 @@ use crate::host::lock;
 use crate::rng::seed_range::SEED_ENV_VAR;
 use crate::run::{CompletedRun, ErrorClass, RunError, RunOptions, RunTarget, execute_target};
 use crate::scenario::{RunSettings, RunSpec};
+use crate::time::ScenarioTime;
 use schism_core::clock::interpose;
 use schism_core::disk::data_dir;
 use schism_core::disk::linux_namespaces::{check_can_mount, mount_namespace_command};
@@ -269,12 +270,12 @@ impl IsolatedRunner {
 
         let logs = attempt_report::describe_operations(run, target);
         let duplicate = explain_by_duplicate(run, &logs, target, self.settings.budget)?;
-        let until_ns = certificate.at_ns.unwrap_or(u64::MAX);
+        let until = certificate.at.unwrap_or(ScenarioTime::NEVER);
         let writes_html = visibility >= Visibility::Page && std::env::var(HTML_VAR).is_ok_and(|value| value != "0");
 
         Ok(RunDetails {
             sites,
-            table: attempt_report::format_table(&run.history, &logs, &certificate.operations, until_ns),
+            table: attempt_report::format_table(&run.history, &logs, &certificate.operations, until),
             attempts: attempt_report::format_retries(&run.history, &logs, &certificate.operations, duplicate),
             html_report: if writes_html { self.write_html_report(run) } else { None },
         })

@@ -1,6 +1,7 @@
 //! The values that the commands and files of a node can refer to.
 
 use super::cluster_layout::{ClusterLayout, InitialLeader, NodeSelection};
+use crate::time::DurationExt;
 use crate::trace::{HostId, HostSet};
 use schism_core::network::ip_address::host_address;
 use schism_process::{PlaceholderError, Placeholders};
@@ -68,9 +69,9 @@ impl PlaceholderDefinitions {
                 .with("first", host_address(first))
                 .with("node_count", members.len())
                 .with("quorum", members.len() / 2 + 1)
-                .with("heartbeat_ms", layout.heartbeat_ms)
-                .with("election_ms", layout.election_ms)
-                .with("takeover_ms", layout.takeover_ms);
+                .with("heartbeat_ms", layout.heartbeat.whole_millis())
+                .with("election_ms", layout.election.whole_millis())
+                .with("takeover_ms", layout.takeover.whole_millis());
             for (name, value) in &self.parameters {
                 placeholders = placeholders.with(name, value);
             }

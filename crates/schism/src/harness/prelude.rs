@@ -20,5 +20,6 @@ pub use crate::host::stream_listener::StreamListener;
 pub use crate::kv::{self, Op, RequestId, Response};
 pub use crate::run::System;
 pub use crate::systems::{FaultAssumptions, KnownFailure, SystemUnderTest};
+pub use crate::time::{LocalTime, ScenarioTime, TrueTime, WallTime};
 pub use crate::trace::{KeyScope, Role};
 pub use crate::{buggify, sometimes};

@@ -4,6 +4,7 @@ use super::scripted_test_state::{Op, Ret, ScriptState};
 use super::service_traits::{ClientError, Service};
 use crate::fault::kinds::{Crash, FaultKind, Isolate, Latency, Messages, OneWay, Partition, Pause, PowerLoss};
 use crate::host::Host;
+use crate::time::{DurationExt, ScenarioTime};
 use crate::trace::HostId;
 use schism_core::fault::definition::FlapIntervals;
 use schism_core::fault::message_chaos::MessageChaos;
@@ -194,9 +195,9 @@ impl<S: Service> Cluster<S> {
 
 /// Time and tasks.
 impl<S: Service> Cluster<S> {
-    /// Returns the simulated time since the start of the run.
-    pub fn now(&self) -> Duration {
-        Duration::from_nanos(self.client.now_ns())
+    /// Returns the simulated time, which is zero at the start of the test.
+    pub fn now(&self) -> ScenarioTime {
+        self.client.scenario_time()
     }
 
     /// Waits for `duration` of simulated time. A simulated hour takes a few seconds.
@@ -269,7 +270,7 @@ impl<S: Service> Cluster<S> {
         self.inject(Latency {
             a: a.to_targets(),
             b: b.to_targets(),
-            extra_ms: extra.as_millis() as u64,
+            extra_ms: extra.whole_millis(),
         })
     }
 
@@ -347,8 +348,12 @@ impl<S: Service> Cluster<S> {
 
     /// Sets whether the service's [`buggify!`](crate::buggify) fault points may fire. Initially they may not.
     pub fn set_fault_points(&self, may_fire: bool) {
-        let until_ns = if may_fire { u64::MAX } else { 0 };
-        self.client.sim_state().fault_points().allow_until(until_ns);
+        let until = if may_fire {
+            ScenarioTime::NEVER
+        } else {
+            ScenarioTime::ZERO
+        };
+        self.client.sim_state().fault_points().allow_until(until);
     }
 
     /// Injects any [fault](crate::fault::kinds) that a scenario can contain:
@@ -386,14 +391,14 @@ impl<S: Service> Cluster<S> {
     }
 
     /// Starts a task that alternately repairs and cuts the links of a flapping fault, until the fault ends.
-    fn start_flapping(&self, fault_id: u32, FlapIntervals { down_ms, up_ms }: FlapIntervals) {
+    fn start_flapping(&self, fault_id: u32, FlapIntervals { down, up }: FlapIntervals) {
         let sim_state = self.client.sim_state().clone();
         drop(self.spawn(async move {
             while sim_state.with_active_faults(|active| active.active_indices().any(|active| active == fault_id)) {
-                tokio::time::sleep(Duration::from_millis(down_ms)).await;
+                tokio::time::sleep(down).await;
                 sim_state.flap(fault_id, false);
 
-                tokio::time::sleep(Duration::from_millis(up_ms)).await;
+                tokio::time::sleep(up).await;
                 sim_state.flap(fault_id, true);
             }
         }));

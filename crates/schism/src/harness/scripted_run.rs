@@ -12,6 +12,7 @@ use crate::scenario::{
     Requirements, RunSettings, RunSpec, Scenario, ScenarioError, ScriptedOp, SystemExpectation, WorkloadConfig,
 };
 use crate::systems::{self, ProcessFuture};
+use crate::time::ScenarioTime;
 use schism_core::clients::ClientReport;
 use schism_core::executor::process_table::{NodePanic, PanicOrigin};
 use schism_core::host::event_recorder::EventRecorder;
@@ -95,7 +96,7 @@ where
     };
     let mut plan = RunPlan::new(&spec);
     // The run ends when the test function returns.
-    plan.spec.duration_ms = 0;
+    plan.spec.duration = Duration::ZERO;
 
     let state = Rc::new(ScriptState::new(adapter, &plan));
     let workload = Rc::new(ScriptedWorkload {
@@ -108,7 +109,7 @@ where
     }
 
     plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
-    reconstruct_run(&mut spec.settings, target, &mut plan, &history, sim_output.ended_ns);
+    reconstruct_run(&mut spec.settings, target, &mut plan, &history, sim_output.ended);
 
     let report = ClientReport {
         invalid_response: target.cluster.invalid_response(),
@@ -140,7 +141,7 @@ where
     };
     state.finish(Err(NodePanic {
         host: host.id(),
-        t_ns: host.now_ns(),
+        time: host.scenario_time(),
         message,
         origin: PanicOrigin::Unknown,
     }));
@@ -175,14 +176,14 @@ impl<S: Service, F: Future<Output: TestReturn> + 'static> SimWorkload for Script
         process
     }
 
-    fn is_done(&self, now_ns: u64) -> bool {
+    fn is_done(&self, now: ScenarioTime) -> bool {
         let adapter = &*self.state.adapter;
-        let has_ended = self.state.has_ended(now_ns);
-        systems::Cluster::check_invariants(adapter, now_ns);
+        let has_ended = self.state.has_ended(now);
+        systems::Cluster::check_invariants(adapter, now);
 
         // If the test function has failed, the service has not reached its final state.
         if has_ended && self.state.failure().is_none() {
-            systems::Cluster::check_final_state(adapter, now_ns);
+            systems::Cluster::check_final_state(adapter, now);
         }
         has_ended
     }
@@ -203,12 +204,13 @@ fn reconstruct_run(
     target: &RunTarget,
     plan: &mut RunPlan,
     history: &History,
-    ended_ns: u64,
+    ended: ScenarioTime,
 ) {
-    let last_end_ns = plan.spec.timeline().last_end_ns().unwrap_or(0);
-    let duration_ms = ended_ns.max(last_end_ns).div_ceil(1_000_000).max(1);
-    settings.timing.duration_ms = duration_ms;
-    plan.spec.duration_ms = duration_ms;
+    // The settings hold a positive number of whole milliseconds.
+    let last_fault_end = plan.spec.timeline().last_end().unwrap_or(ScenarioTime::ZERO);
+    let end = ended.max(last_fault_end).round_up(Duration::from_millis(1));
+    settings.timing.duration_ms = end.as_millis().max(1);
+    plan.spec.duration = settings.timing.duration();
 
     // Omit unused clients.
     if let [site] = &mut settings.sites[..] {
@@ -235,7 +237,7 @@ fn to_scripted_op(operation: &Operation) -> ScriptedOp {
     ScriptedOp {
         id: operation.id,
         client: operation.client,
-        at_us: operation.start_ns / 1000,
+        at_us: operation.start.as_micros(),
         op: operation.op,
         fixed_expectation: true,
         node: None,

@@ -9,6 +9,7 @@ use crate::kv::{Command, RequestId};
 use crate::run::RunPlan;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, Cluster, OperationAttempt, ProcessFuture};
+use crate::time::ScenarioTime;
 use crate::trace::{EventKind, HostId};
 use schism_core::clients::attempt_log::AttemptLog;
 use schism_core::executor::panic_capture;
@@ -67,13 +68,13 @@ pub(super) struct ScriptState<S: Service> {
     pub recovery_timeout: Duration,
     history: RefCell<History>,
     /// The completion time of the most recent operation.
-    last_end_ns: Cell<u64>,
+    last_end: Cell<ScenarioTime>,
     /// The clients with a request in flight.
     busy_clients: RefCell<BTreeSet<u32>>,
     /// The source location of the last cluster call.
     last_call: Cell<Option<&'static Location<'static>>>,
     /// The time after which the test is considered stuck.
-    idle_deadline_ns: Cell<u64>,
+    idle_deadline: Cell<ScenarioTime>,
     /// The result of the test function, once it has finished.
     result: RefCell<Option<Result<(), NodePanic>>>,
 }
@@ -106,13 +107,13 @@ impl<S: Service> ScriptState<S> {
             attempts: AttemptLog::default(),
             sites,
             nodes: topology.node_ids().collect(),
-            attempt_timeout: Duration::from_millis(load.attempt_timeout_ms),
-            recovery_timeout: Duration::from_millis(load.recovery_ms),
+            attempt_timeout: load.attempt_timeout,
+            recovery_timeout: load.recovery,
             history: RefCell::default(),
-            last_end_ns: Cell::new(0),
+            last_end: Cell::new(ScenarioTime::ZERO),
             busy_clients: RefCell::default(),
             last_call: Cell::new(None),
-            idle_deadline_ns: Cell::new(IDLE_TIMEOUT.as_nanos() as u64),
+            idle_deadline: Cell::new(ScenarioTime::ZERO + IDLE_TIMEOUT),
             result: RefCell::default(),
         }
     }
@@ -136,16 +137,15 @@ impl<S: Service> ScriptState<S> {
     }
 
     /// Records a cluster call that may take up to `duration`, and extends the idle deadline.
-    pub(crate) fn record_activity(&self, location: &'static Location<'static>, now: Duration, duration: Duration) {
-        let deadline = now + duration + IDLE_TIMEOUT;
-        self.idle_deadline_ns.set(deadline.as_nanos() as u64);
+    pub(crate) fn record_activity(&self, location: &'static Location<'static>, now: ScenarioTime, duration: Duration) {
+        self.idle_deadline.set(now + duration + IDLE_TIMEOUT);
         self.last_call.set(Some(location));
     }
 
     /// Returns `true` if the test has ended. If the idle deadline has passed, this method also marks the test as
     /// failed.
-    pub(crate) fn has_ended(&self, now_ns: u64) -> bool {
-        let is_stuck = now_ns > self.idle_deadline_ns.get() && self.result.borrow().is_none();
+    pub(crate) fn has_ended(&self, now: ScenarioTime) -> bool {
+        let is_stuck = now > self.idle_deadline.get() && self.result.borrow().is_none();
         if is_stuck {
             let since = self
                 .last_location()
@@ -157,7 +157,7 @@ impl<S: Service> ScriptState<S> {
             );
             self.finish(Err(NodePanic {
                 host: self.test_host(),
-                t_ns: now_ns,
+                time: now,
                 message,
                 origin: PanicOrigin::Unknown,
             }));
@@ -207,7 +207,7 @@ impl<S: Service> ScriptState<S> {
                 Ok(value) => drop(sender.send(value)),
                 Err(panic_capture::CaughtPanic { message, origin }) => state.finish(Err(NodePanic {
                     host: task_host.id(),
-                    t_ns: task_host.now_ns(),
+                    time: task_host.scenario_time(),
                     message,
                     origin,
                 })),
@@ -267,7 +267,8 @@ impl<S: Service> ScriptState<S> {
     fn record_invocation(&self, host: &Host, op: Op<S>) -> Operation {
         // The test resumes at the same instant as the previous response. Start 1 ns later so that the two operations
         // are not concurrent.
-        let start_ns = host.now_ns().max(self.last_end_ns.get() + 1);
+        let earliest_start = self.last_end.get() + Duration::from_nanos(1);
+        let start = host.scenario_time().max(earliest_start);
         let client = self.reserve_client(host.id());
         let id = self.history.borrow().operations.len() as u32;
         let request_id = RequestId {
@@ -281,9 +282,9 @@ impl<S: Service> ScriptState<S> {
             client,
             request_id,
             op,
-            planned_ns: start_ns,
-            start_ns,
-            end_ns: u64::MAX,
+            planned: start,
+            start,
+            end: ScenarioTime::NEVER,
             status: OperationStatus::Info,
             attempts: 0,
         };
@@ -299,13 +300,13 @@ impl<S: Service> ScriptState<S> {
     /// Adds the result of an operation to the history and the trace, and releases its client.
     fn record_completion(&self, host: &Host, invoked: &Operation, result: &OperationResult) {
         let id = invoked.id;
-        let end_ns = host.now_ns().max(invoked.start_ns);
-        self.last_end_ns.set(end_ns.max(self.last_end_ns.get()));
+        let end = host.scenario_time().max(invoked.start);
+        self.last_end.set(end.max(self.last_end.get()));
 
         let completed = Operation {
             status: result.status,
             attempts: result.attempts,
-            end_ns,
+            end,
             ..*invoked
         };
         self.history.borrow_mut().operations[id as usize] = completed;
@@ -341,7 +342,7 @@ impl<S: Service> ScriptState<S> {
         target_node: Option<HostId>,
         operation: &Operation,
     ) -> OperationResult {
-        let deadline_ns = operation.start_ns + self.recovery_timeout.as_nanos() as u64;
+        let deadline = operation.start + self.recovery_timeout;
         let mut node = target_node.unwrap_or(self.nodes[0]);
         let mut attempts = 0;
         // The operation has definitely failed as long as every attempt is refused.
@@ -375,7 +376,7 @@ impl<S: Service> ScriptState<S> {
                 }
             };
 
-            let may_retry = target_node.is_none() && host.now_ns() < deadline_ns;
+            let may_retry = target_node.is_none() && host.scenario_time() < deadline;
             let is_retry_safe = status == OperationStatus::Fail || self.tolerates_duplicates(operation);
             if !may_retry || !is_retry_safe {
                 return OperationResult {

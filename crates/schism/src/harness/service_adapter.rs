@@ -16,6 +16,7 @@ use crate::systems::{
     AttemptFuture, AttemptResult, Cluster, FaultAssumptions, KnownFailure, OperationAttempt, OperationText,
     ProcessFuture, ReconfigureFuture, ReconfigureRequest, SystemProperties, SystemUnderTest,
 };
+use crate::time::ScenarioTime;
 use crate::trace::HostId;
 use schism_core::compare::find_tolerance;
 use schism_core::executor::panic_capture::{CaughtPanic, catch_future_panic, catch_panic};
@@ -168,7 +169,7 @@ impl<S: Service> ServiceCluster<S> {
             Ok(result) => result,
             Err(panic) => {
                 self.first_failure
-                    .get_or_init(|| method_failure("call", client.scenario_ns(), panic));
+                    .get_or_init(|| method_failure("call", client.scenario_time(), panic));
                 CallResult::Unknown
             }
         }
@@ -194,7 +195,7 @@ impl<S: Service> ServiceCluster<S> {
             CallResult::Invalid(message) => {
                 self.invalid_response.get_or_init(|| NodePanic {
                     host: HostId::WORLD,
-                    t_ns: attempt.client.scenario_ns(),
+                    time: attempt.client.scenario_time(),
                     message,
                     origin: PanicOrigin::Unknown,
                 });
@@ -295,19 +296,19 @@ impl<S: Service> Cluster for ServiceCluster<S> {
         lock(&self.final_reads).insert(operation, node);
     }
 
-    fn check_invariants(&self, now_ns: u64) {
+    fn check_invariants(&self, now: ScenarioTime) {
         if self.first_failure.get().is_none()
             && let Err(panic) = catch_panic(|| self.service.check_invariants())
         {
             self.first_failure
-                .get_or_init(|| method_failure("check_invariants", now_ns, panic));
+                .get_or_init(|| method_failure("check_invariants", now, panic));
         }
     }
 
-    fn check_final_state(&self, now_ns: u64) -> bool {
+    fn check_final_state(&self, now: ScenarioTime) -> bool {
         let panic = catch_panic(|| self.service.check_final_state()).err();
         let holds = panic.is_none();
-        *lock(&self.final_failure) = panic.map(|panic| method_failure("check_final_state", now_ns, panic));
+        *lock(&self.final_failure) = panic.map(|panic| method_failure("check_final_state", now, panic));
         holds
     }
 
@@ -367,10 +368,10 @@ impl<S: Service> SystemUnderTest for ServiceCluster<S> {
 }
 
 /// Describes a panic in a method of the service that does not run on a node.
-fn method_failure(method: &str, t_ns: u64, panic: CaughtPanic) -> NodePanic {
+fn method_failure(method: &str, time: ScenarioTime, panic: CaughtPanic) -> NodePanic {
     NodePanic {
         host: HostId::WORLD,
-        t_ns,
+        time,
         message: format!("`{method}` panicked at {panic}"),
         origin: panic.origin,
     }

@@ -10,6 +10,7 @@ use schism::systems::{
     Cluster, ExecutorRequirement, Observability, ProcessFuture, PromisedAvailability, PromisedConsistency,
     SystemCapabilities, SystemProperties, SystemUnderTest,
 };
+use schism::time::DurationExt;
 use schism::trace::digest::{Digest, DigestHasher};
 use schism::trace::{EventKind, HostId, MessageKind, Trace};
 use schism_core::clients::ClusterSimulation;
@@ -59,7 +60,7 @@ impl LeakyCluster {
     /// Returns the nondeterministic value to add to each message between nodes.
     async fn leaked_value(&self) -> u64 {
         match self.leak {
-            NondeterminismSource::RealClock => self.started.elapsed().as_nanos() as u64,
+            NondeterminismSource::RealClock => self.started.elapsed().whole_nanos(),
             NondeterminismSource::ProcessCounter => PROCESS_COUNTER.fetch_add(1, Ordering::Relaxed),
             // `futures_util::select!` uses an unseeded thread-local generator, whereas tokio's `select!` is seeded
             // through the runtime.
@@ -241,7 +242,7 @@ fn process_wide_counter_is_detected() {
 fn swapping_deliveries_within_a_tick_changes_digest() {
     let trace = simulate_with(NondeterminismSource::None, 7);
     let delivered = |index: usize| match trace.events[index].kind {
-        EventKind::Deliver { .. } => Some((trace.events[index].t_ns, trace.events[index].host)),
+        EventKind::Deliver { .. } => Some((trace.events[index].time, trace.events[index].host)),
         _ => None,
     };
     let index =

@@ -33,6 +33,7 @@ mod simulated {
     use schism_core::sim::simulate;
     use std::cell::Cell;
     use std::rc::Rc;
+    use std::time::Duration;
 
     /// Runs `case` on one node. The second run adds latency to the node's link to itself, so that the two ends of a
     /// connection behave as if they were on different hosts.
@@ -42,8 +43,8 @@ mod simulated {
         let run_spec = Scenario::parse("one", text).unwrap().prefer_fast().generate(0).unwrap();
         let mut spec = RunPlan::new(&run_spec).spec;
 
-        for latency_ms in [0, 5] {
-            spec.latency_ns.fill(latency_ms * 1_000_000);
+        for latency in [Duration::ZERO, Duration::from_millis(5)] {
+            spec.latency.fill(latency);
             let has_finished = Rc::new(Cell::new(false));
             let flag = has_finished.clone();
             let node = move |_: Host| -> ProcessFuture {
@@ -55,10 +56,10 @@ mod simulated {
             };
 
             let (output, ()) = simulate(&spec, &Rc::new(node)).unwrap();
-            assert_eq!(output.panics.first(), None, "with a latency of {latency_ms} ms");
+            assert_eq!(output.panics.first(), None, "with a latency of {latency:?}");
             assert!(
                 has_finished.get(),
-                "the case should finish with a latency of {latency_ms} ms"
+                "the case should finish with a latency of {latency:?}"
             );
         }
     }

@@ -2,11 +2,13 @@
 
 use schism::host::Host;
 use schism::scenario::Scenario;
+use schism::time::TrueTime;
 use schism::trace::{EventKind, HostId, MessageKind};
 use schism_core::executor::host_task::ProcessFuture;
 use schism_core::host::event_recorder::EventRecorder;
 use schism_core::run::RunPlan;
 use schism_core::sim::{SimWorkload, SimulationSpec, simulate};
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,13 +17,16 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 /// Something that a program has observed.
 #[derive(Debug, Clone, PartialEq)]
 struct Observation {
-    at_ms: u64,
+    /// The time, rounded down to a millisecond.
+    time: TrueTime,
     text: String,
 }
 
 fn at(at_ms: u64, text: impl Into<String>) -> Observation {
-    let text = text.into();
-    Observation { at_ms, text }
+    Observation {
+        time: TrueTime::from_millis(at_ms),
+        text: text.into(),
+    }
 }
 
 type Log = Arc<Mutex<Vec<Observation>>>;
@@ -70,7 +75,7 @@ fn observe(faults: &str, server: Program, client: Program) -> Vec<Observation> {
 }
 
 fn record(host: &Host, log: &Log, text: impl Into<String>) {
-    log.lock().unwrap().push(at(host.now_ns() / 1_000_000, text));
+    log.lock().unwrap().push(at(host.now().as_millis(), text));
 }
 
 /// Accepts connections and records the data received on each until it closes.
@@ -111,9 +116,13 @@ fn joined_texts(log: &[Observation]) -> String {
     texts.join(" ")
 }
 
-fn time_of(log: &[Observation], text: &str) -> u64 {
+fn between_millis(start: u64, end: u64) -> Range<TrueTime> {
+    TrueTime::from_millis(start)..TrueTime::from_millis(end)
+}
+
+fn time_of(log: &[Observation], text: &str) -> TrueTime {
     match log.iter().find(|seen| seen.text == text) {
-        Some(seen) => seen.at_ms,
+        Some(seen) => seen.time,
         None => panic!("no `{text}` in {log:?}"),
     }
 }
@@ -126,10 +135,13 @@ fn bytes_arrive_in_order_one_latency_later() {
     // The run does not start exactly at zero; all later times are exact.
     let connected = time_of(&log, "connected");
     assert!(
-        (20..=24).contains(&connected),
+        between_millis(20, 25).contains(&connected),
         "connecting should take one round trip: {log:?}"
     );
-    assert!(time_of(&log, "3").abs_diff(connected + 1500 + 10) <= 5, "{log:?}");
+
+    let delay = time_of(&log, "3") - connected;
+    let expected = Duration::from_millis(1500 + 10);
+    assert!(delay.abs_diff(expected) <= Duration::from_millis(5), "{log:?}");
 }
 
 #[test]
@@ -137,12 +149,12 @@ fn bytes_sent_during_partition_arrive_after_it() {
     let partition = r#"faults = [{ fault = "partition", at_ms = 1200, for_ms = 2000, groups = [["n1"], ["n2"]] }]"#;
     let log = observe(partition, listener, counter);
     assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
-    assert!(time_of(&log, "2") < 1200, "{log:?}");
+    assert!(time_of(&log, "2") < TrueTime::from_millis(1200), "{log:?}");
 
     // The digit 3 is first sent at 1.52 s and retransmitted 200, 600, 1400 and 3000 ms later.
     let three = log.iter().find(|seen| seen.text.starts_with('3')).unwrap();
     assert!(
-        (4_520..4_560).contains(&three.at_ms),
+        between_millis(4_520, 4_560).contains(&three.time),
         "expected delivery at the first retransmission after the partition: {log:?}"
     );
 }
@@ -152,7 +164,7 @@ fn held_bytes_arrive_without_retransmission() {
     let hold = r#"faults = [{ fault = "hold", at_ms = 1200, for_ms = 2000, a = ["n1"], b = ["n2"] }]"#;
     let log = observe(hold, listener, counter);
     let three = log.iter().find(|seen| seen.text.starts_with('3')).unwrap();
-    assert!((3_200..3_230).contains(&three.at_ms), "{log:?}");
+    assert!(between_millis(3_200, 3_230).contains(&three.time), "{log:?}");
 }
 
 #[test]
@@ -162,9 +174,9 @@ fn loss_and_reordering_only_delay_a_stream() {
     assert_eq!(joined_texts(&log).replace(' ', ""), "connected0123456789end");
 
     let is_late = |number: &u64| {
-        let sent_ms = time_of(&log, "connected") + 500 * number;
+        let sent_at = time_of(&log, "connected") + Duration::from_millis(500 * number);
         let arrival = log.iter().find(|seen| seen.text.contains(&number.to_string())).unwrap();
-        arrival.at_ms > sent_ms + 50
+        arrival.time > sent_at + Duration::from_millis(50)
     };
     assert!((0..10).filter(is_late).count() > 2, "{log:?}");
 }
@@ -196,7 +208,10 @@ fn connect_is_refused_without_listener_and_blocks_during_partition() {
     );
 
     // Attempts are made at 1.32 s, 2.32 s and 4.32 s.
-    assert!((4_320..4_360).contains(&time_of(&log, "connected")), "{log:?}");
+    assert!(
+        between_millis(4_320, 4_360).contains(&time_of(&log, "connected")),
+        "{log:?}"
+    );
 }
 
 #[test]
@@ -226,7 +241,10 @@ fn crash_closes_streams_and_restart_accepts_connections() {
         joined_texts(&log).starts_with("read 0 BrokenPipe ConnectionRefused again"),
         "{log:?}"
     );
-    assert!((1_005..1_030).contains(&time_of(&log, "read 0")), "{log:?}");
+    assert!(
+        between_millis(1_005, 1_030).contains(&time_of(&log, "read 0")),
+        "{log:?}"
+    );
 }
 
 #[test]
@@ -246,7 +264,10 @@ fn writer_learns_after_partition_that_its_peer_has_crashed() {
         { fault = "crash", at_ms = 1000, for_ms = 100, target = "n1" },
     ]"#;
     let log = observe(faults, listener, client);
-    assert!((2_500..4_500).contains(&time_of(&log, "broken")), "{log:?}");
+    assert!(
+        between_millis(2_500, 4_500).contains(&time_of(&log, "broken")),
+        "{log:?}"
+    );
 }
 
 #[test]
@@ -271,7 +292,7 @@ fn slow_reader_applies_backpressure() {
     }
 
     let log = observe("", idle, client);
-    assert!(time_of(&log, "written") > 3_000, "{log:?}");
+    assert!(time_of(&log, "written") > TrueTime::from_millis(3_000), "{log:?}");
     assert_eq!(count(&log, "300000 bytes"), 1, "{log:?}");
 }
 
@@ -355,7 +376,7 @@ fn tick_larger_than_latency_adds_no_delay() {
     let observations = |tick_ms| {
         let log = Log::default();
         let mut spec = simulation("");
-        spec.tick_ms = tick_ms;
+        spec.tick = Duration::from_millis(tick_ms);
         simulate(&spec, &Rc::new(RuntimePerHost(two_nodes([listener, counter], &log)))).unwrap();
         let observations = log.lock().unwrap();
         observations.clone()
@@ -410,9 +431,10 @@ fn datagram_arrives_once_after_its_latency() {
     let digits: String = numbers.iter().map(|seen| seen.text.as_str()).collect();
     assert_eq!(digits, "0123456789");
 
-    for (number, Observation { at_ms, .. }) in numbers.iter().enumerate() {
-        let expected = 500 * number as u64 + 10;
-        assert!((expected..=expected + 2).contains(at_ms), "{number} at {at_ms} ms");
+    for (number, Observation { time, .. }) in numbers.iter().enumerate() {
+        let earliest = TrueTime::from_millis(500 * number as u64 + 10);
+        let latest = earliest + Duration::from_millis(2);
+        assert!((earliest..=latest).contains(time), "{number} at {time:?}");
     }
     assert_eq!(count(&seen, "answered"), 10);
 }
@@ -441,7 +463,10 @@ fn held_datagram_arrives_when_link_is_released() {
     let hold = r#"faults = [{ at_ms = 1900, for_ms = 1200, fault = "hold", a = ["n1"], b = ["n2"] }]"#;
     let seen = observe(hold, receiver, sender);
     for number in ["4", "5", "6"] {
-        assert!((3110..3115).contains(&time_of(&seen, number)), "{number}: {seen:?}");
+        assert!(
+            between_millis(3110, 3115).contains(&time_of(&seen, number)),
+            "{number}: {seen:?}"
+        );
     }
     assert_eq!(count(&seen, "answered"), 10);
 }

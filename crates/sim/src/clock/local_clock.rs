@@ -7,6 +7,7 @@
 use crate::context::RunContext;
 use crate::mutex::lock;
 use schism_trace::HostId;
+use schism_trace::time::{DurationExt, LocalTime, TrueTime};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -31,24 +32,25 @@ pub(crate) struct Clocks {
 /// The state of a clock at its last rate change.
 #[derive(Clone, Copy, Default)]
 struct Drift {
-    true_ns: u64,
-    local_ns: u64,
+    true_time: TrueTime,
+    local_time: LocalTime,
     ppm: i64,
 }
 
 const MILLION: i128 = 1_000_000;
 
 impl Drift {
-    fn local_ns(self, now_ns: u64) -> u64 {
-        let elapsed_ns = i128::from(now_ns - self.true_ns) * (MILLION + i128::from(self.ppm)) / MILLION;
-        self.local_ns + elapsed_ns as u64
+    fn local_time(self, now: TrueTime) -> LocalTime {
+        let true_elapsed = now - self.true_time;
+        let local_nanos = i128::from(true_elapsed.whole_nanos()) * (MILLION + i128::from(self.ppm)) / MILLION;
+        self.local_time + Duration::from_nanos(local_nanos as u64)
     }
 
-    /// Returns the state after a change of the drift to `ppm` at true time `now_ns`.
-    fn with_rate(self, now_ns: u64, ppm: i64) -> Drift {
+    /// Returns the state after a change of the drift to `ppm` at true time `now`.
+    fn with_rate(self, now: TrueTime, ppm: i64) -> Drift {
         Drift {
-            true_ns: now_ns,
-            local_ns: self.local_ns(now_ns),
+            true_time: now,
+            local_time: self.local_time(now),
             ppm,
         }
     }
@@ -76,21 +78,21 @@ impl Clocks {
         }
     }
 
-    /// Sets the drift of `host` as of `now_ns`.
-    pub(crate) fn set_rate(&self, host: HostId, now_ns: u64, ppm: i64) {
+    /// Sets the drift of `host` as of `now`.
+    pub(crate) fn set_rate(&self, host: HostId, now: TrueTime, ppm: i64) {
         let drift = self.drift(host).unwrap_or_default();
         if drift.ppm == ppm {
             return;
         }
 
-        lock(&self.drifted).insert(host, drift.with_rate(now_ns, ppm));
+        lock(&self.drifted).insert(host, drift.with_rate(now, ppm));
         self.have_drifted.store(true, Ordering::Relaxed);
         self.rate_changes[host.index()].notify_waiters();
     }
 
     pub(crate) fn set_offset(&self, host: HostId, offset_ns: i64) {
-        let previous_ns = lock(&self.offsets_ns).insert(host, offset_ns).unwrap_or(0);
-        if previous_ns != offset_ns {
+        let previous_offset_ns = lock(&self.offsets_ns).insert(host, offset_ns).unwrap_or(0);
+        if previous_offset_ns != offset_ns {
             self.steps.notify_waiters();
         }
     }
@@ -103,19 +105,22 @@ impl Clocks {
         lock(&self.drifted).get(&host).copied()
     }
 
-    /// Returns the local time of `host` at true time `now_ns`.
-    pub(crate) fn local_ns(&self, host: HostId, now_ns: u64) -> u64 {
-        self.drift(host).map_or(now_ns, |drift| drift.local_ns(now_ns))
+    /// Returns the local time of `host` at true time `now`.
+    pub(crate) fn local_time(&self, host: HostId, now: TrueTime) -> LocalTime {
+        match self.drift(host) {
+            Some(drift) => drift.local_time(now),
+            None => LocalTime::from_nanos(now.as_nanos()),
+        }
     }
 
-    /// Returns the time since the start of the run on the clock of `host`.
-    fn now(&self, host: HostId) -> Duration {
-        Duration::from_nanos(self.local_ns(host, self.context.recorder().now_ns()))
+    /// Returns the current time on the clock of `host`.
+    fn now(&self, host: HostId) -> LocalTime {
+        self.local_time(host, self.context.recorder().now())
     }
 
     /// Waits until the clock of `host` has advanced by `duration`.
     pub(crate) async fn sleep(&self, host: HostId, duration: Duration) {
-        let deadline = self.now(host).saturating_add(duration);
+        let deadline = self.now(host) + duration;
         let mut remaining = duration;
 
         loop {
@@ -125,7 +130,7 @@ impl Clocks {
                 return;
             }
 
-            remaining = deadline.saturating_sub(self.now(host));
+            remaining = deadline - self.now(host);
         }
     }
 
@@ -154,18 +159,30 @@ mod tests {
             ppm: 500,
             ..Drift::default()
         };
-        let true_ns = [0, 1, 1_000_500].map(|ns| fast.true_duration(Duration::from_nanos(ns)).as_nanos());
-        assert_eq!(true_ns, [0, 1, 1_000_000]);
+        let true_nanos = [0, 1, 1_000_500].map(|ns| fast.true_duration(Duration::from_nanos(ns)).as_nanos());
+        assert_eq!(true_nanos, [0, 1, 1_000_000]);
     }
 
     #[test]
     fn accumulated_drift_is_kept_when_rate_changes() {
-        let fast = Drift::default().with_rate(1_000, 500_000);
-        assert_eq!(fast.local_ns(1_000), 1_000);
-        assert_eq!(fast.local_ns(3_000), 4_000, "1.5 times as fast");
+        let fast = Drift::default().with_rate(TrueTime::from_micros(1), 500_000);
+        assert_eq!(fast.local_time(TrueTime::from_micros(1)), LocalTime::from_micros(1));
+        assert_eq!(
+            fast.local_time(TrueTime::from_micros(3)),
+            LocalTime::from_micros(4),
+            "1.5 times as fast"
+        );
 
-        let slow = fast.with_rate(3_000, -500_000);
-        assert_eq!(slow.local_ns(5_000), 5_000, "half as fast");
-        assert_eq!(slow.with_rate(5_000, 0).local_ns(6_000), 6_000);
+        let slow = fast.with_rate(TrueTime::from_micros(3), -500_000);
+        assert_eq!(
+            slow.local_time(TrueTime::from_micros(5)),
+            LocalTime::from_micros(5),
+            "half as fast"
+        );
+        assert_eq!(
+            slow.with_rate(TrueTime::from_micros(5), 0)
+                .local_time(TrueTime::from_micros(6)),
+            LocalTime::from_micros(6)
+        );
     }
 }

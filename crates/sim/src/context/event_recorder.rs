@@ -7,6 +7,7 @@
 
 use super::livelock_detection::LivelockDetector;
 use crate::mutex::lock;
+use schism_trace::time::{DurationExt, ScenarioTime, TrueTime};
 use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, Role, Trace};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +26,7 @@ pub(crate) struct PollGuard<'a>(&'a EventRecorder);
 impl Drop for PollGuard<'_> {
     fn drop(&mut self) {
         self.0.polled.store(HostId::WORLD.0, Ordering::Relaxed);
-        self.0.polled_ns.store(UNKNOWN_TIME, Ordering::Relaxed);
+        self.0.poll_time_ns.store(UNKNOWN_TIME, Ordering::Relaxed);
     }
 }
 
@@ -43,7 +44,7 @@ pub struct EventRecorder {
     is_between_steps: AtomicBool,
     /// The cached time of the current poll, or [`UNKNOWN_TIME`] if no task is being polled or the time has not been read
     /// yet.
-    polled_ns: AtomicU64,
+    poll_time_ns: AtomicU64,
     /// The host whose task is being polled, or [`HostId::WORLD`] if there is none.
     polled: AtomicU16,
     /// The running host if it has its own runtime, and [`HostId::WORLD`] otherwise.
@@ -79,7 +80,7 @@ struct Log {
 }
 
 impl Log {
-    fn push(&mut self, t_ns: u64, host: HostId, kind: EventKind) {
+    fn push(&mut self, time: ScenarioTime, host: HostId, kind: EventKind) {
         match kind {
             EventKind::Role { role, scope, term } => {
                 self.roles.insert((host, scope), (role, term));
@@ -94,7 +95,7 @@ impl Log {
 
         let seq = self.seqs[host.index()];
         self.seqs[host.index()] += 1;
-        self.trace.events.push(Event { t_ns, host, seq, kind });
+        self.trace.events.push(Event { time, host, seq, kind });
     }
 }
 
@@ -119,7 +120,7 @@ impl EventRecorder {
             step_ns: AtomicU64::new(0),
             shared_runtime_start: OnceLock::new(),
             is_between_steps: AtomicBool::new(true),
-            polled_ns: AtomicU64::new(UNKNOWN_TIME),
+            poll_time_ns: AtomicU64::new(UNKNOWN_TIME),
             polled: AtomicU16::new(HostId::WORLD.0),
             running: AtomicU16::new(HostId::WORLD.0),
             epoch: Instant::now(),
@@ -136,28 +137,27 @@ impl EventRecorder {
 
     /// Starts scenario time. Call this between two steps.
     pub(crate) fn end_warm_up(&self) {
-        self.scenario_start_ns.store(self.now_ns(), Ordering::Relaxed);
+        self.scenario_start_ns.store(self.now().as_nanos(), Ordering::Relaxed);
 
         let mut log = lock(&self.log);
         log.trace.sort();
         for event in &mut log.trace.events {
-            event.t_ns = 0;
+            event.time = ScenarioTime::ZERO;
         }
         log.warm_up_events = log.trace.events.len();
     }
 
     /// Returns the simulated time at which the scenario started, or `None` during the warm-up.
-    pub fn scenario_start(&self) -> Option<Duration> {
+    pub fn scenario_start(&self) -> Option<TrueTime> {
         match self.scenario_start_ns.load(Ordering::Relaxed) {
             UNKNOWN_TIME => None,
-            start_ns => Some(Duration::from_nanos(start_ns)),
+            nanos => Some(TrueTime::from_nanos(nanos)),
         }
     }
 
-    /// Returns the scenario time, in nanoseconds.
-    pub fn scenario_ns(&self) -> u64 {
-        self.now_ns()
-            .saturating_sub(self.scenario_start_ns.load(Ordering::Relaxed))
+    /// Returns the scenario time.
+    pub fn scenario_time(&self) -> ScenarioTime {
+        self.now().to_scenario(self.scenario_start().unwrap_or(TrueTime::NEVER))
     }
 
     /// Uses real time instead of simulated time. Events are discarded until [`EventRecorder::start_real_time`].
@@ -188,19 +188,19 @@ impl EventRecorder {
         self
     }
 
-    /// Returns the simulated nanoseconds since the start of the run. Between steps, returns the start time of the next
-    /// step.
-    pub fn now_ns(&self) -> u64 {
+    /// Returns the true time. Between steps, returns the start time of the next step.
+    pub fn now(&self) -> TrueTime {
         if let Some(start) = &self.real_start {
-            return start.get().map_or(0, |start| start.elapsed().as_nanos() as u64);
+            let elapsed = start.get().map_or(Duration::ZERO, std::time::Instant::elapsed);
+            return TrueTime::ZERO + elapsed;
         }
         if self.is_between_steps.load(Ordering::Relaxed) {
-            return self.step_ns.load(Ordering::Relaxed);
+            return self.step_start();
         }
 
-        let polled_ns = self.polled_ns.load(Ordering::Relaxed);
-        if polled_ns != UNKNOWN_TIME {
-            return polled_ns;
+        let poll_time_ns = self.poll_time_ns.load(Ordering::Relaxed);
+        if poll_time_ns != UNKNOWN_TIME {
+            return TrueTime::from_nanos(poll_time_ns);
         }
 
         let polled = HostId(self.polled.load(Ordering::Relaxed));
@@ -209,35 +209,39 @@ impl EventRecorder {
             // cached.
             let running = HostId(self.running.load(Ordering::Relaxed));
             return if running == HostId::WORLD {
-                self.elapsed_ns()
+                self.simulator_time()
             } else {
-                self.now_at_ns(running)
+                self.now_at(running)
             };
         }
 
-        let now_ns = self.now_at_ns(polled);
-        self.polled_ns.store(now_ns, Ordering::Relaxed);
-        now_ns
+        let now = self.now_at(polled);
+        self.poll_time_ns.store(now.as_nanos(), Ordering::Relaxed);
+        now
+    }
+
+    fn step_start(&self) -> TrueTime {
+        TrueTime::from_nanos(self.step_ns.load(Ordering::Relaxed))
     }
 
     /// Returns the simulator's time. This is slow on turmoil, which looks up the current host by address.
-    fn elapsed_ns(&self) -> u64 {
+    fn simulator_time(&self) -> TrueTime {
         let elapsed = match self.shared_runtime_start.get() {
             Some(start) => Handle::try_current().is_ok().then(|| start.elapsed()),
             None => turmoil::sim_elapsed(),
         };
 
         match elapsed {
-            Some(elapsed) => elapsed.as_nanos() as u64,
-            None => self.step_ns.load(Ordering::Relaxed),
+            Some(elapsed) => TrueTime::ZERO + elapsed,
+            None => self.step_start(),
         }
     }
 
     /// Returns the simulated time of `host`. The time is read from the clock of the host's runtime, which advances at
     /// the same rate as the simulator.
-    fn now_at_ns(&self, host: HostId) -> u64 {
-        self.since_epoch_ns()
-            .wrapping_add(self.offsets_ns[host.index()].load(Ordering::Relaxed))
+    fn now_at(&self, host: HostId) -> TrueTime {
+        let offset_ns = self.offsets_ns[host.index()].load(Ordering::Relaxed);
+        TrueTime::from_nanos(self.since_epoch_ns().wrapping_add(offset_ns))
     }
 
     /// Returns the nanoseconds from `epoch` to the current runtime's time, using wrapping arithmetic. The difference
@@ -246,8 +250,8 @@ impl EventRecorder {
     fn since_epoch_ns(&self) -> u64 {
         let now = Instant::now();
         match now.checked_duration_since(self.epoch) {
-            Some(elapsed) => elapsed.as_nanos() as u64,
-            None => 0u64.wrapping_sub(self.epoch.duration_since(now).as_nanos() as u64),
+            Some(elapsed) => elapsed.whole_nanos(),
+            None => 0u64.wrapping_sub(self.epoch.duration_since(now).whole_nanos()),
         }
     }
 
@@ -280,8 +284,8 @@ impl EventRecorder {
     }
 
     /// Ends the current step and sets the start time of the next.
-    pub(crate) fn set_step(&self, now_ns: u64) {
-        self.step_ns.store(now_ns, Ordering::Relaxed);
+    pub(crate) fn set_step(&self, now: TrueTime) {
+        self.step_ns.store(now.as_nanos(), Ordering::Relaxed);
         self.is_between_steps.store(true, Ordering::Relaxed);
     }
 
@@ -299,13 +303,15 @@ impl EventRecorder {
             return;
         }
 
-        let t_ns = self.now_ns();
-        let scenario_start_ns = self.scenario_start_ns.load(Ordering::Relaxed);
-        // The events of the warm-up keep their simulated time until it ends.
-        let event_ns = t_ns.checked_sub(scenario_start_ns).unwrap_or(t_ns);
+        let now = self.now();
+        // The events of the warm-up keep their true time, by which they are sorted when it ends.
+        let origin = match self.scenario_start() {
+            Some(start) if start <= now => start,
+            _ => TrueTime::ZERO,
+        };
 
         let mut log = lock(&self.log);
-        log.push(event_ns, host, kind);
+        log.push(now.to_scenario(origin), host, kind);
 
         // Events recorded between steps, such as drops caused by a partition, come from the simulator. Their number is
         // finite, so they cannot indicate a livelock.
@@ -313,7 +319,7 @@ impl EventRecorder {
             return;
         }
 
-        if let Some(events) = log.livelock.count_event(host, t_ns, &kind) {
+        if let Some(events) = log.livelock.count_event(host, now, &kind) {
             let name = log.trace.names.get(host.index()).cloned().unwrap_or_default();
             drop(log);
             panic!(
@@ -470,17 +476,17 @@ mod tests {
             tokio::time::advance(Duration::from_secs(3600)).await;
             EventRecorder::new(vec!["world".into(), "n1".into()], 1)
         });
-        let now_ns = || {
+        let now = || {
             let _polling = recorder.enter_poll(HostId(1));
-            recorder.now_ns()
+            recorder.now()
         };
 
         paused().block_on(async {
             recorder.on_boot(HostId(1));
             recorder.start_step();
-            assert_eq!(now_ns(), 0);
+            assert_eq!(now(), TrueTime::ZERO);
             tokio::time::advance(Duration::from_millis(5)).await;
-            assert_eq!(now_ns(), 5_000_000);
+            assert_eq!(now(), TrueTime::from_millis(5));
         });
     }
 

@@ -7,6 +7,7 @@
 //! timers and client operations. Each of these inputs increases the number of events that the host may record.
 //! Exceeding this budget is treated as a livelock.
 
+use schism_trace::time::TrueTime;
 use schism_trace::{EventKind, HostId};
 
 /// The base budget of events per host and step, for timers, startup and elections.
@@ -28,7 +29,7 @@ pub(crate) struct LivelockDetector {
 /// A host's activity during the most recent instant at which the host recorded an event.
 #[derive(Clone)]
 struct HostActivity {
-    t_ns: u64,
+    time: TrueTime,
     events: usize,
     budget: usize,
 }
@@ -38,7 +39,7 @@ impl LivelockDetector {
     pub(crate) fn new(hosts: usize, operations: usize) -> LivelockDetector {
         let budget = BASE_EVENT_BUDGET + EVENTS_PER_OPERATION * operations;
         let idle = HostActivity {
-            t_ns: u64::MAX,
+            time: TrueTime::NEVER,
             events: 0,
             budget,
         };
@@ -50,11 +51,11 @@ impl LivelockDetector {
     }
 
     /// Counts an event. Returns the number of events at this instant if that number exceeds the budget.
-    pub(crate) fn count_event(&mut self, host: HostId, t_ns: u64, kind: &EventKind) -> Option<usize> {
+    pub(crate) fn count_event(&mut self, host: HostId, time: TrueTime, kind: &EventKind) -> Option<usize> {
         let activity = &mut self.hosts[host.index()];
-        if activity.t_ns != t_ns {
+        if activity.time != time {
             *activity = HostActivity {
-                t_ns,
+                time,
                 events: 0,
                 budget: self.base_budget,
             };
@@ -97,14 +98,15 @@ mod tests {
 
     /// Counts `events` events and returns `true` if they stay within the budget. Every tenth event is of kind `tenth`.
     fn is_within_budget(livelock: &mut LivelockDetector, events: usize, tenth: EventKind) -> bool {
-        let t_ns = livelock.hosts[NODE.index()].t_ns.wrapping_add(1);
+        let previous = livelock.hosts[NODE.index()].time;
+        let time = TrueTime::from_nanos(previous.as_nanos().wrapping_add(1));
         for index in 0..events {
             let kind = if index % 10 == 0 {
                 tenth
             } else {
                 EventKind::Sync { writes: 1 }
             };
-            let excess = livelock.count_event(NODE, t_ns, &kind);
+            let excess = livelock.count_event(NODE, time, &kind);
             if excess.is_some() {
                 return false;
             }
@@ -130,7 +132,9 @@ mod tests {
             EventKind::Start
         ));
         assert!(
-            livelock.count_event(NODE, 2, &EventKind::Panic).is_none(),
+            livelock
+                .count_event(NODE, TrueTime::from_nanos(2), &EventKind::Panic)
+                .is_none(),
             "the resulting panic is not another livelock"
         );
 

@@ -12,6 +12,7 @@ use crate::fault::schedule::{FaultSubject, IneffectiveFault};
 use crate::mutex::lock;
 use event_recorder::EventRecorder;
 use schism_trace::HostId;
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 use std::sync::{Mutex, OnceLock};
 
@@ -26,9 +27,9 @@ pub(crate) struct RunContext {
     ineffective: Mutex<BTreeSet<IneffectiveFault>>,
     /// The time and host of each disk failure or corrupt read. The trace does not record these failures, only their
     /// consequences.
-    disk_failures: Mutex<Vec<(u64, HostId)>>,
+    disk_failures: Mutex<Vec<(ScenarioTime, HostId)>>,
     /// The time, host and description of each piece of data that a power loss has discarded.
-    pub(crate) lost_data: Mutex<Vec<(u64, HostId, String)>>,
+    pub(crate) lost_data: Mutex<Vec<(ScenarioTime, HostId, String)>>,
     abort_reason: OnceLock<(AbortCause, String)>,
 }
 
@@ -101,7 +102,7 @@ impl RunContext {
 
     /// Records that a fault made the disk of `host` fail or return corrupt data.
     pub(crate) fn report_disk_failure(&self, host: HostId) {
-        let failure = (self.recorder.scenario_ns(), host);
+        let failure = (self.recorder.scenario_time(), host);
         let mut failures = lock(&self.disk_failures);
         if failures.last() != Some(&failure) {
             failures.push(failure);
@@ -110,11 +111,11 @@ impl RunContext {
 
     /// Records, for the log only, something that a power loss has discarded on `host`.
     pub(crate) fn report_lost_data(&self, host: HostId, description: String) {
-        lock(&self.lost_data).push((self.recorder.scenario_ns(), host, description));
+        lock(&self.lost_data).push((self.recorder.scenario_time(), host, description));
     }
 
-    /// Returns the recorded disk failures, as (time in nanoseconds, host).
-    pub(crate) fn disk_failures(&self) -> Vec<(u64, HostId)> {
+    /// Returns the recorded disk failures, as (time, host).
+    pub(crate) fn disk_failures(&self) -> Vec<(ScenarioTime, HostId)> {
         lock(&self.disk_failures).clone()
     }
 }

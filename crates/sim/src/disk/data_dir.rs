@@ -19,6 +19,7 @@ mod absent {
     use crate::executor::process_table::ProcessTable;
     use schism_disk::crash_model::CrashModel;
     use schism_trace::HostId;
+    use schism_trace::time::TrueTime;
     use std::path::PathBuf;
     use std::sync::Arc;
     use std::time::Duration;
@@ -33,7 +34,7 @@ mod absent {
 
         pub(crate) fn sync(&self) {}
 
-        pub(crate) fn begin_step(&self, _now: Duration) {}
+        pub(crate) fn begin_step(&self, _now: TrueTime) {}
 
         pub(crate) fn end_step(&self) -> (Duration, Option<u32>) {
             (Duration::ZERO, None)

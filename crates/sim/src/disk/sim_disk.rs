@@ -26,6 +26,7 @@ use crate::mutex::lock;
 use schism_disk::crash_model::{CrashModel, DurableHorizon};
 use schism_disk::faults::{DiskOperationCounter, IoOutcome};
 use schism_disk::sim_file::SimFile as Content;
+use schism_disk::time::DiskTime;
 use schism_trace::rng;
 use schism_trace::{EventKind, HostId};
 use std::collections::BTreeMap;
@@ -111,7 +112,7 @@ impl Disk {
 
     /// Returns the latency of a sync under the active faults.
     pub(crate) fn sync_latency(&self) -> Duration {
-        SYNC_LATENCY + Duration::from_nanos(self.faults().extra_ns)
+        SYNC_LATENCY + self.faults().extra
     }
 
     /// Returns the durable content, unless the disk is off or has lost a sync.
@@ -191,10 +192,14 @@ impl Disk {
         state.is_off = true;
         state.power_losses += 1;
 
-        let horizon = DurableHorizon::synced_at(state.synced);
+        let horizon = DurableHorizon::synced_at(DiskTime::of_operation(state.synced));
         let lost = if torn {
-            let now = state.counter.operation_count();
-            let seed = rng::hash(self.context.seed(), &[TORN_WRITE_SALT, u64::from(self.host.0), now]);
+            let operation = state.counter.operation_count();
+            let now = DiskTime::of_operation(operation);
+            let seed = rng::hash(
+                self.context.seed(),
+                &[TORN_WRITE_SALT, u64::from(self.host.0), operation],
+            );
             state
                 .content
                 .lose_power(&horizon.with_torn_journal(seed, now), Some(seed))
@@ -225,8 +230,11 @@ impl Disk {
     /// Applies `corrupt_file` faults.
     fn damage(&self, faults: Vec<(FaultSubject, CorruptFile)>) {
         for (index, (fault, CorruptFile { file, truncate, .. })) in (0..).zip(faults) {
-            let now_ns = self.context.recorder().now_ns();
-            let random = rng::hash(self.context.seed(), &[DAMAGE_SALT, self.host.0.into(), now_ns, index]);
+            let now = self.context.recorder().now();
+            let random = rng::hash(
+                self.context.seed(),
+                &[DAMAGE_SALT, self.host.0.into(), now.as_nanos(), index],
+            );
 
             let mut is_damaged = self.data_dir.damage(&file, random, truncate);
             // The block device has no name, so only a fault that names no file can damage it.
@@ -327,13 +335,11 @@ impl DiskFile {
         &self,
         end: u64,
         written: Option<Range<u64>>,
-        change: impl FnOnce(&mut Content, u64),
+        change: impl FnOnce(&mut Content, DiskTime),
     ) -> io::Result<()> {
         let faults = self.check_usable()?;
         let needs_space = |content: &Content| {
-            let first_hole = written
-                .as_ref()
-                .and_then(|range| content.next_hole(range.start));
+            let first_hole = written.as_ref().and_then(|range| content.next_hole(range.start));
             end > content.length() || first_hole.is_some_and(|hole| hole < end)
         };
 
@@ -347,7 +353,7 @@ impl DiskFile {
         let reaches_disk = outcome == IoOutcome::Done || (outcome == IoOutcome::PowerLost && faults.torn);
         if reaches_disk {
             let mut state = lock(&self.disk.state);
-            let now = state.counter.operation_count();
+            let now = DiskTime::of_operation(state.counter.operation_count());
             change(&mut state.content, now);
         }
 

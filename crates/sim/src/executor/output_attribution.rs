@@ -7,6 +7,7 @@
 //! task started with `tokio::spawn` is attributed to the host that ran last.
 
 use crate::mutex::lock;
+use schism_trace::time::TrueTime;
 use std::fmt;
 use std::io::Write;
 use std::sync::Mutex;
@@ -16,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const DELIMITER: char = '\u{1e}';
 
 /// The time in the tag that ends the tagged output.
-const END_NS: u64 = u64::MAX;
+const END_TIME: TrueTime = TrueTime::NEVER;
 
 /// Whether this process writes tags. The flag does not affect the run.
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
@@ -27,15 +28,21 @@ static LAST_TAG: Mutex<Option<OutputTag>> = Mutex::new(None);
 pub struct OutputTag {
     /// A sequence number that orders tags across both streams.
     pub number: u64,
-    /// Simulated nanoseconds since the start of the run.
-    pub t_ns: u64,
+    /// The time of the output.
+    pub time: TrueTime,
     /// The host name, or an empty string if no host is running.
     pub host: String,
 }
 
 impl fmt::Display for OutputTag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{DELIMITER}{} {} {}{DELIMITER}", self.number, self.t_ns, self.host)
+        write!(
+            f,
+            "{DELIMITER}{} {} {}{DELIMITER}",
+            self.number,
+            self.time.as_nanos(),
+            self.host
+        )
     }
 }
 
@@ -43,11 +50,11 @@ impl OutputTag {
     /// Parses the text between two delimiters.
     fn parse(text: &str) -> Option<OutputTag> {
         let (number, rest) = text.split_once(' ')?;
-        let (t_ns, host) = rest.split_once(' ')?;
+        let (nanos, host) = rest.split_once(' ')?;
 
         Some(OutputTag {
             number: number.parse().ok()?,
-            t_ns: t_ns.parse().ok()?,
+            time: TrueTime::from_nanos(nanos.parse().ok()?),
             host: host.to_owned(),
         })
     }
@@ -56,14 +63,14 @@ impl OutputTag {
 /// Enables output tags in this process.
 pub fn enable_output_tags() {
     IS_ENABLED.store(true, Ordering::Relaxed);
-    write_tag("", 0);
+    write_tag("", TrueTime::ZERO);
 }
 
 /// Disables output tags. Later output is not attributed to any host.
 pub fn disable_output_tags() {
     let was_enabled = IS_ENABLED.swap(false, Ordering::Relaxed);
     if was_enabled {
-        write_tag("", END_NS);
+        write_tag("", END_TIME);
     }
 }
 
@@ -72,18 +79,18 @@ pub fn is_enabled() -> bool {
     IS_ENABLED.load(Ordering::Relaxed)
 }
 
-/// Writes a tag for `host` at time `t_ns`, unless it equals the last tag. Call this only if [`is_enabled`] returns
+/// Writes a tag for `host` at time `time`, unless it equals the last tag. Call this only if [`is_enabled`] returns
 /// `true`.
-pub fn write_tag(host: &str, t_ns: u64) {
+pub fn write_tag(host: &str, time: TrueTime) {
     let mut last = lock(&LAST_TAG);
-    if last.as_ref().is_some_and(|last| last.t_ns == t_ns && last.host == host) {
+    if last.as_ref().is_some_and(|last| last.time == time && last.host == host) {
         return;
     }
 
     let number = last.as_ref().map_or(0, |last| last.number + 1);
     let tag = OutputTag {
         number,
-        t_ns,
+        time,
         host: host.to_owned(),
     };
 
@@ -108,7 +115,7 @@ fn tagged_lines(stream: &str) -> Vec<(OutputTag, String)> {
     let mut pieces = stream.split(DELIMITER).skip(1);
     while let (Some(tag), Some(text)) = (pieces.next(), pieces.next()) {
         let Some(tag) = OutputTag::parse(tag) else { continue };
-        if tag.t_ns != END_NS {
+        if tag.time != END_TIME {
             lines.extend(text.lines().map(|line| (tag.clone(), line.to_owned())));
         }
     }
@@ -122,24 +129,24 @@ mod tests {
 
     #[test]
     fn streams_are_merged_in_order_and_untagged_text_is_dropped() {
-        let tag = |number, t_ns, host: &str| {
+        let tag = |number, time, host: &str| {
             OutputTag {
                 number,
-                t_ns,
+                time,
                 host: host.into(),
             }
             .to_string()
         };
-        let start = tag(0, 0, "");
-        let node = tag(1, 5, "n1");
-        let clients = tag(2, 7, "east.clients");
-        let end = tag(3, END_NS, "");
+        let start = tag(0, TrueTime::from_nanos(0), "");
+        let node = tag(1, TrueTime::from_nanos(5), "n1");
+        let clients = tag(2, TrueTime::from_nanos(7), "east.clients");
+        let end = tag(3, END_TIME, "");
         let out = format!("running 1 test\ntest x ... {start}made\n{node}one\ntwo{clients}{end}ok\n");
         let err = format!("warning{start}{node}{clients}three\n{end}");
 
-        let parsed: Vec<(u64, String, String)> = parse_tagged_output(&out, &err)
+        let parsed: Vec<(TrueTime, String, String)> = parse_tagged_output(&out, &err)
             .into_iter()
-            .map(|(tag, line)| (tag.t_ns, tag.host, line))
+            .map(|(tag, line)| (tag.time, tag.host, line))
             .collect();
 
         let expected = [
@@ -148,7 +155,7 @@ mod tests {
             (5, "n1", "two"),
             (7, "east.clients", "three"),
         ]
-        .map(|(t_ns, host, line)| (t_ns, host.to_owned(), line.to_owned()));
+        .map(|(nanos, host, line)| (TrueTime::from_nanos(nanos), host.to_owned(), line.to_owned()));
         assert_eq!(parsed, expected);
     }
 }

@@ -7,11 +7,13 @@ use crate::fault::effect::ElectionFault;
 use crate::mutex::lock;
 use rand::Rng;
 use schism_trace::rng::{self, RngStream};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{EventKind, HostId, HostSet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 /// A record of a panic in a node's process.
@@ -19,8 +21,9 @@ use tokio::sync::{mpsc, watch};
 pub struct NodePanic {
     /// The node.
     pub host: HostId,
-    /// The time of the panic, in nanoseconds of scenario time.
-    pub t_ns: u64,
+    /// The time of the panic.
+    #[serde(rename = "t_ns")]
+    pub time: ScenarioTime,
     /// The source location and message.
     pub message: String,
     /// The code that failed.
@@ -45,8 +48,8 @@ pub enum PanicOrigin {
 pub struct NodeExit {
     /// The node.
     pub host: HostId,
-    /// The time of the exit, in nanoseconds of scenario time.
-    pub t_ns: u64,
+    /// The time of the exit.
+    pub time: ScenarioTime,
     /// The reason that the process gave.
     pub reason: ExitReason,
     /// Whether the system has declared that it may exit in this way.
@@ -82,8 +85,8 @@ impl fmt::Display for ExitReason {
 pub struct RefusedCall {
     /// The host of the calling process.
     pub host: HostId,
-    /// The time of the call, in nanoseconds of scenario time.
-    pub t_ns: u64,
+    /// The time of the call.
+    pub time: ScenarioTime,
     /// The name of the call, with the option if only that is not implemented.
     pub name: String,
     /// Whether the C library and the common runtimes use another call instead, so that no program sees the error.
@@ -109,13 +112,13 @@ impl SimulatorLimits {
             .collect()
     }
 
-    /// Records a refused call.
+    /// Records a refused call, unless the host has made the same call within the last second.
     pub fn add_refused_call(&mut self, call: RefusedCall) {
         let mut recent = self
             .refused_calls
             .iter()
             .rev()
-            .take_while(|known| known.t_ns + 1_000_000_000 > call.t_ns);
+            .take_while(|known| known.time + Duration::from_secs(1) > call.time);
         if !recent.any(|known| known.host == call.host && known.name == call.name) {
             self.refused_calls.push(call);
         }
@@ -241,7 +244,7 @@ impl ProcessTable {
         self.context.recorder().record(host, EventKind::Panic);
         let panic = NodePanic {
             host,
-            t_ns: self.context.recorder().scenario_ns(),
+            time: self.context.recorder().scenario_time(),
             message,
             origin,
         };

@@ -12,6 +12,7 @@ use super::combined_effects::{MAX_DRIFT_PPM, MIN_DRIFT_PPM};
 pub use super::schedule_validation::{ScheduleError, validate_schedule};
 pub use super::timeline::{FaultTimeline, FaultTransition, TransitionKind};
 pub use super::topology::{ParsedTarget, RoleHolders, SiteHosts, SiteSpec, TargetRole, Topology, UnknownTargetError};
+use schism_trace::time::{DurationExt, ScenarioTime};
 
 use super::effect::{FaultEffect, LinkSet, Members, TargetResolver};
 use super::executed_schedule;
@@ -90,17 +91,17 @@ impl ActiveFaults {
         Ok(self.effects.len() as u32 - 1)
     }
 
-    /// Ends an open-ended fault at `now_ms` and records its duration.
-    pub(crate) fn end_at(&mut self, fault: u32, now_ms: u64) {
-        self.set_end(fault, now_ms);
+    /// Ends an open-ended fault at `now` and records its duration.
+    pub(crate) fn end_at(&mut self, fault: u32, now: ScenarioTime) {
+        self.set_end(fault, now);
         self.end(fault);
     }
 
     /// Records the end time of an open-ended fault, without ending it.
-    pub(crate) fn set_end(&mut self, fault: u32, end_ms: u64) {
+    pub(crate) fn set_end(&mut self, fault: u32, end: ScenarioTime) {
         let ended = &mut self.schedule.faults[fault as usize];
         // A fault's duration must be positive.
-        ended.for_ms = Some((end_ms - ended.at_ms).max(1));
+        ended.for_ms = Some((end - ended.start()).whole_millis().max(1));
     }
 
     /// Replaces a fault whose trigger has fired with the result of [`executed_schedule::to_timed_fault`]. Call
@@ -292,9 +293,9 @@ impl ActiveFaults {
                     self.links[index].hold = true;
                 }
             }
-            FaultEffect::Delay(links, extra_ns) => {
+            FaultEffect::Delay(links, extra) => {
                 for index in link_indices(links, host_count) {
-                    self.links[index].extra_ns = self.links[index].extra_ns.max(*extra_ns);
+                    self.links[index].extra = self.links[index].extra.max(*extra);
                 }
             }
             FaultEffect::Messages { links, kinds, chaos } => self.add_message_chaos(links, kinds, chaos),

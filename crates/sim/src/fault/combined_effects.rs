@@ -1,6 +1,7 @@
 //! The combined effect of the active faults on a link, process, disk or clock.
 
 use schism_disk::faults::PowerLossPoint;
+use std::time::Duration;
 
 /// The combined effect of the active faults on one direction of a link.
 ///
@@ -11,8 +12,8 @@ pub struct LinkState {
     pub partitioned: bool,
     /// Whether messages are held until the last hold ends.
     pub hold: bool,
-    /// The extra latency, in nanoseconds.
-    pub extra_ns: u64,
+    /// The extra latency.
+    pub extra: Duration,
 }
 
 /// The treatment of a message sent on a link.
@@ -24,8 +25,8 @@ pub enum LinkStatus {
     Held,
     /// The message is delivered.
     Open {
-        /// The extra latency, in nanoseconds.
-        extra_ns: u64,
+        /// The extra latency.
+        extra: Duration,
     },
 }
 
@@ -35,7 +36,7 @@ impl LinkState {
         match self {
             LinkState { partitioned: true, .. } => LinkStatus::Partitioned,
             LinkState { hold: true, .. } => LinkStatus::Held,
-            LinkState { extra_ns, .. } => LinkStatus::Open { extra_ns },
+            LinkState { extra, .. } => LinkStatus::Open { extra },
         }
     }
 }
@@ -70,8 +71,8 @@ impl ProcessState {
 /// The state of a node's disk under the active faults. If several faults apply, each field takes its most severe value.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskState {
-    /// The extra latency of each operation, in nanoseconds.
-    pub extra_ns: u64,
+    /// The extra latency of each operation.
+    pub extra: Duration,
     /// Whether every operation fails.
     pub fails: bool,
     /// Whether writes that need more space fail.
@@ -93,7 +94,7 @@ impl DiskState {
     /// Combines two disk states.
     pub fn combine(&self, other: &DiskState) -> DiskState {
         DiskState {
-            extra_ns: self.extra_ns.max(other.extra_ns),
+            extra: self.extra.max(other.extra),
             fails: self.fails | other.fails,
             full: self.full | other.full,
             loses_syncs: self.loses_syncs | other.loses_syncs,

@@ -8,6 +8,7 @@ use super::target_remapping::RemainingHosts;
 use super::topology::Target;
 use serde::Serialize;
 use std::fmt;
+use std::time::Duration;
 
 /// The definition of a kind of fault. Each kind implements this trait on a struct that holds the fault's parameters.
 /// The `Display` implementation provides a human-readable description.
@@ -209,10 +210,10 @@ pub enum NodeImpact {
 /// The down and up intervals of a flapping fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FlapIntervals {
-    /// The duration of each down interval, in milliseconds.
-    pub down_ms: u64,
-    /// The duration of each up interval, in milliseconds.
-    pub up_ms: u64,
+    /// The duration of each down interval.
+    pub down: Duration,
+    /// The duration of each up interval.
+    pub up: Duration,
 }
 
 /// A context-menu entry in the playground: a label and a constructor for the fault.

@@ -4,6 +4,7 @@ use super::combined_effects::{ClockSkew, DiskState, ProcessState};
 use super::message_chaos::MessageChaos;
 use super::topology::{ParsedTarget, RoleHolders, Target, Topology};
 use schism_trace::{HostId, HostSet, MessageKind};
+use std::time::Duration;
 
 /// The members of a cluster, as an administrator requests them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -36,8 +37,8 @@ pub enum FaultEffect {
     Partition(LinkSet),
     /// Messages on these links are held.
     Hold(LinkSet),
-    /// Messages on these links are delayed by the given number of nanoseconds.
-    Delay(LinkSet, u64),
+    /// Messages on these links are delayed by the given duration.
+    Delay(LinkSet, Duration),
     /// Individual messages are lost, delayed or duplicated.
     Messages {
         /// The affected links.

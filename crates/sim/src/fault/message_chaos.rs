@@ -10,6 +10,7 @@
 use schism_trace::rng;
 use schism_trace::{HostId, MessageKind};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The rates of message loss, reordering and duplication. Probabilities are in parts per million.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,10 +48,10 @@ pub struct MessageKey {
 pub struct DeliveryDecision {
     /// Whether the message is lost.
     pub lost: bool,
-    /// The extra delay, in nanoseconds, excluding jitter.
-    pub delay_ns: u64,
-    /// The delay of the second copy, in nanoseconds, if the message is duplicated.
-    pub duplicate_ns: Option<u64>,
+    /// The extra delay, excluding jitter.
+    pub delay: Duration,
+    /// The delay of the second copy, if the message is duplicated.
+    pub duplicate: Option<Duration>,
 }
 
 /// An explicit fault applied to one message.
@@ -101,8 +102,8 @@ fn sample_hash(seed: u64, key: &MessageKey, salt: Salt) -> u64 {
 
 /// Returns a delay of at least one microsecond, rounded to whole microseconds so that a [`MessageFault`] stores it
 /// exactly.
-fn delay_ns(sample: u64, up_to_ms: u64) -> u64 {
-    (1 + rng::scale_below(sample, (up_to_ms * 1000).max(1))) * 1000
+fn sample_delay(sample: u64, up_to_ms: u64) -> Duration {
+    Duration::from_micros(1 + rng::scale_below(sample, (up_to_ms * 1000).max(1)))
 }
 
 /// Returns the probability that at least one of two independent events occurs.
@@ -153,22 +154,24 @@ impl MessageChaos {
 
         if happens(Salt::Reorder, self.reorder_ppm) {
             let sample = sample_hash(seed, key, Salt::ReorderBy);
-            decision.delay_ns = delay_ns(sample, self.reorder_ms);
+            decision.delay = sample_delay(sample, self.reorder_ms);
         }
         if happens(Salt::Duplicate, self.duplicate_ppm) {
             let sample = sample_hash(seed, key, Salt::DuplicateBy);
-            decision.duplicate_ns = Some(delay_ns(sample, self.reorder_ms.max(1)));
+            decision.duplicate = Some(sample_delay(sample, self.reorder_ms.max(1)));
         }
 
         decision
     }
 
-    /// Returns the jitter of the message identified by `key`, in nanoseconds, uniform between 0 and `jitter_ms`.
-    pub fn jitter_ns(&self, seed: u64, key: &MessageKey) -> u64 {
+    /// Returns the jitter of the message identified by `key`, which is uniform between 0 and `jitter_ms`.
+    pub fn jitter(&self, seed: u64, key: &MessageKey) -> Duration {
         if self.jitter_ms == 0 {
-            return 0;
+            return Duration::ZERO;
         }
-        rng::scale_below(sample_hash(seed, key, Salt::Jitter), self.jitter_ms * 1000 + 1) * 1000
+
+        let sample = sample_hash(seed, key, Salt::Jitter);
+        Duration::from_micros(rng::scale_below(sample, self.jitter_ms * 1000 + 1))
     }
 }
 
@@ -180,15 +183,15 @@ impl DeliveryDecision {
             action: MessageFaultKind::Lose,
             us: 0,
         });
-        let delay = (self.delay_ns > 0).then_some(MessageFault {
+        let delay = (!self.delay.is_zero()).then_some(MessageFault {
             key,
             action: MessageFaultKind::Delay,
-            us: self.delay_ns / 1000,
+            us: self.delay.as_micros() as u64,
         });
-        let duplicate = self.duplicate_ns.map(|ns| MessageFault {
+        let duplicate = self.duplicate.map(|delay| MessageFault {
             key,
             action: MessageFaultKind::Duplicate,
-            us: ns / 1000,
+            us: delay.as_micros() as u64,
         });
 
         lose.into_iter().chain(delay).chain(duplicate)
@@ -198,8 +201,8 @@ impl DeliveryDecision {
     pub fn with_fault(mut self, message_fault: &MessageFault) -> DeliveryDecision {
         match message_fault.action {
             MessageFaultKind::Lose => self.lost = true,
-            MessageFaultKind::Delay => self.delay_ns = message_fault.us * 1000,
-            MessageFaultKind::Duplicate => self.duplicate_ns = Some(message_fault.us * 1000),
+            MessageFaultKind::Delay => self.delay = Duration::from_micros(message_fault.us),
+            MessageFaultKind::Duplicate => self.duplicate = Some(Duration::from_micros(message_fault.us)),
         }
         self
     }
@@ -246,9 +249,13 @@ mod tests {
         let count = |f: fn(&&DeliveryDecision) -> bool| decisions.iter().filter(f).count();
 
         assert!((1_800..2_200).contains(&count(|decision| decision.lost)));
-        assert!((4_500..5_400).contains(&count(|decision| decision.delay_ns > 0)));
-        assert!((2_650..3_250).contains(&count(|decision| decision.duplicate_ns.is_some())));
-        assert!(decisions.iter().all(|decision| decision.delay_ns <= 30_001_000));
+        assert!((4_500..5_400).contains(&count(|decision| !decision.delay.is_zero())));
+        assert!((2_650..3_250).contains(&count(|decision| decision.duplicate.is_some())));
+        assert!(
+            decisions
+                .iter()
+                .all(|decision| decision.delay <= Duration::from_micros(30_001))
+        );
     }
 
     #[test]

@@ -8,7 +8,9 @@
 use super::enumeration::Phase;
 use super::nemesis_ranges::NemesisRanges;
 use crate::fault::kinds::FaultKindId;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// A fault pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::VariantArray)]
@@ -141,6 +143,32 @@ pub struct PatternSchedule {
 }
 
 impl PatternSchedule {
+    /// Returns the earliest start time of a fault.
+    pub fn start(&self) -> ScenarioTime {
+        ScenarioTime::from_millis(self.start_ms)
+    }
+
+    /// Returns the time by which every fault has ended.
+    pub fn until(&self) -> ScenarioTime {
+        ScenarioTime::from_millis(self.until_ms)
+    }
+
+    pub(crate) fn failover(&self) -> Duration {
+        Duration::from_millis(self.failover_ms)
+    }
+
+    pub(crate) fn restart_wait(&self) -> Duration {
+        Duration::from_millis(self.restart_wait_ms)
+    }
+
+    pub(crate) fn max_wait(&self) -> Duration {
+        Duration::from_millis(self.max_wait_ms)
+    }
+
+    pub(crate) fn attempt_timeout(&self) -> Duration {
+        Duration::from_millis(self.attempt_timeout_ms)
+    }
+
     /// Returns the schedule for a replay, which lists the faults that this one has started.
     #[must_use]
     pub fn for_replay(&self) -> PatternSchedule {

@@ -6,6 +6,7 @@ use rand::Rng;
 use rand::seq::SliceRandom;
 use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};
+use std::time::Duration;
 
 /// A seeded sampler for the targets and parameters of faults.
 pub struct FaultParameterSampler<'a> {
@@ -43,6 +44,11 @@ impl<'a> FaultParameterSampler<'a> {
     /// Samples uniformly from an inclusive range.
     pub fn uniform_in(&mut self, [min, max]: [u64; 2]) -> u64 {
         self.uniform_between(min, max)
+    }
+
+    /// Samples a duration uniformly from an inclusive range of whole milliseconds.
+    pub(crate) fn duration_in(&mut self, range_ms: [u64; 2]) -> Duration {
+        Duration::from_millis(self.uniform_in(range_ms))
     }
 
     /// Samples from an inclusive range so that each power of two is equally likely.

@@ -7,8 +7,10 @@ pub use super::trigger::{Trigger, TriggerEvent};
 
 use super::format::format_ms_as_seconds;
 use crate::fault::kinds::FaultKindId;
+use schism_trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::time::Duration;
 
 /// A fault schedule. It is fixed before the run, so it can be displayed, shrunk, shared and replayed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +76,21 @@ impl Fault {
     #[must_use]
     pub fn with_origin(self, origin: Origin) -> Fault {
         Fault { origin, ..self }
+    }
+
+    /// Returns the start time. For a triggered fault, this is the earliest start time.
+    pub fn start(&self) -> ScenarioTime {
+        ScenarioTime::from_millis(self.at_ms)
+    }
+
+    /// Returns the duration that `for_ms` states. Unlike [`Fault::end`], it ignores the default of the kind.
+    pub fn duration(&self) -> Option<Duration> {
+        self.for_ms.map(Duration::from_millis)
+    }
+
+    /// Returns the end time, or `None` if the fault lasts until the end of the run.
+    pub fn end(&self) -> Option<ScenarioTime> {
+        self.end_ms().map(ScenarioTime::from_millis)
     }
 
     /// Returns the end time, in milliseconds, or `None` if the fault lasts until the end of the run.

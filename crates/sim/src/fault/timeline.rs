@@ -2,6 +2,8 @@
 
 use super::definition::FlapIntervals;
 use super::schedule::{Fault, FaultSchedule};
+use schism_trace::time::{DurationExt, ScenarioTime};
+use std::time::Duration;
 
 /// The kind of a fault transition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -19,8 +21,8 @@ pub enum TransitionKind {
 /// A point in time at which a fault starts, ends or flaps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FaultTransition {
-    /// The time, in nanoseconds since the start of the run.
-    pub t_ns: u64,
+    /// The time of the transition.
+    pub time: ScenarioTime,
     /// The kind of transition.
     pub kind: TransitionKind,
     /// The fault's index in the schedule.
@@ -34,16 +36,14 @@ pub struct FaultTimeline {
     pub transitions: Vec<FaultTransition>,
 }
 
-const NS_PER_MS: u64 = 1_000_000;
-
 impl FaultTimeline {
     /// Builds the timeline of `schedule`. A fault without a duration has no end transition. If such a fault flaps, it
-    /// does so until `until_ms`.
-    pub fn from_schedule(schedule: &FaultSchedule, until_ms: u64) -> FaultTimeline {
+    /// does so until `until`.
+    pub fn from_schedule(schedule: &FaultSchedule, until: ScenarioTime) -> FaultTimeline {
         let mut transitions = Vec::new();
         // The start time of a triggered fault is unknown until its trigger fires.
         for (fault, spec) in (0u32..).zip(&schedule.faults).filter(|(_, spec)| spec.when.is_none()) {
-            transitions.extend(FaultTimeline::fault_transitions(fault, spec, until_ms));
+            transitions.extend(FaultTimeline::fault_transitions(fault, spec, until));
         }
 
         transitions.sort_unstable();
@@ -51,62 +51,56 @@ impl FaultTimeline {
     }
 
     /// Returns the transitions of the fault with index `fault`, in unspecified order.
-    pub(crate) fn fault_transitions(fault: u32, spec: &Fault, until_ms: u64) -> Vec<FaultTransition> {
+    pub(crate) fn fault_transitions(fault: u32, spec: &Fault, until: ScenarioTime) -> Vec<FaultTransition> {
         let mut transitions = Vec::new();
-        let mut add = |at_ms: u64, kind| {
-            transitions.push(FaultTransition {
-                t_ns: at_ms.saturating_mul(NS_PER_MS),
-                kind,
-                fault,
-            })
-        };
+        let mut add = |time, kind| transitions.push(FaultTransition { time, kind, fault });
 
-        add(spec.at_ms, TransitionKind::Start);
+        add(spec.start(), TransitionKind::Start);
 
-        if let Some(FlapIntervals { down_ms, up_ms }) = spec.kind.flap_intervals() {
-            let end_ms = spec.end_ms().unwrap_or(until_ms);
-            let mut at_ms = spec.at_ms;
-            let cycle = [(down_ms, TransitionKind::FlapUp), (up_ms, TransitionKind::FlapDown)];
+        if let Some(FlapIntervals { down, up }) = spec.kind.flap_intervals() {
+            let end = spec.end().unwrap_or(until);
+            let mut time = spec.start();
+            let cycle = [(down, TransitionKind::FlapUp), (up, TransitionKind::FlapDown)];
 
-            for (wait_ms, next_transition) in cycle.into_iter().cycle() {
+            for (wait, next_transition) in cycle.into_iter().cycle() {
                 // Advance by at least 1 ms so that the loop terminates even for invalid intervals.
-                at_ms = at_ms.saturating_add(wait_ms.max(1));
-                if at_ms >= end_ms {
+                time += wait.max(Duration::from_millis(1));
+                if time >= end {
                     break;
                 }
-                add(at_ms, next_transition);
+                add(time, next_transition);
             }
         }
 
-        if let Some(end_ms) = spec.end_ms() {
-            add(end_ms, TransitionKind::End);
+        if let Some(end) = spec.end() {
+            add(end, TransitionKind::End);
         }
 
         transitions
     }
 
-    /// Returns the start time of the first fault, in nanoseconds.
-    pub fn first_start_ns(&self) -> Option<u64> {
-        self.transitions.first().map(|transition| transition.t_ns)
+    /// Returns the start time of the first fault.
+    pub fn first_start(&self) -> Option<ScenarioTime> {
+        self.transitions.first().map(|transition| transition.time)
     }
 
-    /// Returns the time of the last end transition, in nanoseconds.
-    pub fn last_end_ns(&self) -> Option<u64> {
+    /// Returns the time of the last end transition.
+    pub fn last_end(&self) -> Option<ScenarioTime> {
         self.transitions
             .iter()
             .rev()
             .find(|transition| transition.kind == TransitionKind::End)
-            .map(|transition| transition.t_ns)
+            .map(|transition| transition.time)
     }
 }
 
 /// Returns an upper bound on the number of flap transitions in a run of `duration_ms`.
 pub fn max_flap_transitions(schedule: &[Fault], duration_ms: u64) -> u64 {
     let count = |fault: &Fault| match fault.kind.flap_intervals() {
-        Some(FlapIntervals { down_ms, up_ms }) => {
-            let duration = fault.for_ms.unwrap_or(duration_ms).min(duration_ms);
-            let period_ms = down_ms.saturating_add(up_ms).max(1);
-            2 * (duration / period_ms + 1)
+        Some(FlapIntervals { down, up }) => {
+            let length_ms = fault.for_ms.unwrap_or(duration_ms).min(duration_ms);
+            let period_ms = (down + up).whole_millis().max(1);
+            2 * (length_ms / period_ms + 1)
         }
         None => 0,
     };
@@ -127,11 +121,11 @@ mod tests {
     use crate::fault::schedule::{Fault, Target};
 
     fn transitions(schedule: FaultSchedule) -> Vec<(u64, TransitionKind, u32)> {
-        let timeline = FaultTimeline::from_schedule(&schedule, 1000);
+        let timeline = FaultTimeline::from_schedule(&schedule, ScenarioTime::from_secs(1));
         timeline
             .transitions
             .iter()
-            .map(|transition| (transition.t_ns / NS_PER_MS, transition.kind, transition.fault))
+            .map(|transition| (transition.time.as_millis(), transition.kind, transition.fault))
             .collect()
     }
 

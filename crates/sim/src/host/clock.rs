@@ -1,28 +1,27 @@
 //! The methods of [`Host`] for its clock and timers.
 
 use super::Host;
+use schism_trace::time::{LocalTime, TrueTime, WallTime};
 use std::time::Duration;
 
 impl Host {
-    /// Returns this host's monotonic time, in nanoseconds since the start of the run. Timers and leases use this clock.
-    pub fn local_ns(&self) -> u64 {
-        self.sim_state().clocks().local_ns(self.id(), self.now_ns())
+    /// Returns this host's monotonic time. Timers and leases use this clock.
+    pub fn local_time(&self) -> LocalTime {
+        self.sim_state().clocks().local_time(self.id(), self.now())
     }
 
-    /// Returns this host's wall-clock time, including any offset, in nanoseconds since the start of the run.
-    pub fn wall_ns(&self) -> u64 {
-        self.wall_at_ns(self.now_ns())
+    /// Returns this host's wall-clock time, including any offset.
+    pub fn wall_time(&self) -> WallTime {
+        self.wall_time_at(self.now())
     }
 
-    /// Returns this host's wall-clock time at true time `now_ns`.
-    pub(crate) fn wall_at_ns(&self, now_ns: u64) -> u64 {
+    /// Returns this host's wall-clock time at true time `now`.
+    pub(crate) fn wall_time_at(&self, now: TrueTime) -> WallTime {
         let offset_ns = self
             .sim_state()
             .with_active_faults(|active| active.clock_state(self.id()).offset_ns);
-        self.sim_state()
-            .clocks()
-            .local_ns(self.id(), now_ns)
-            .saturating_add_signed(offset_ns)
+        let local_time = self.sim_state().clocks().local_time(self.id(), now);
+        WallTime::from_nanos(local_time.as_nanos().saturating_add_signed(offset_ns))
     }
 
     /// Returns a future that completes at the next step of the wall clock of any host.

@@ -51,7 +51,9 @@ impl Host {
 
         data_dir.with_files(|files| files.defer_syncs(true));
         let result = start();
-        let until = data_dir.with_files(|files| files.defer_syncs(false)).unwrap_or(0);
+        let until = data_dir
+            .with_files(|files| files.defer_syncs(false))
+            .unwrap_or_default();
 
         let finish = move || {
             data_dir.with_files(|files| files.finish_syncs(until));

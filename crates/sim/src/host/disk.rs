@@ -5,6 +5,7 @@ use crate::context::AbortCause;
 use crate::disk::block_device::MemoryDevice;
 use crate::disk::sim_disk::DiskFile;
 use schism_trace::EventKind;
+use schism_trace::time::TrueTime;
 use std::time::Duration;
 
 impl Host {
@@ -27,7 +28,7 @@ impl Host {
 
     /// Returns the true time that `slow_disk` faults add to a disk operation.
     pub fn disk_delay(&self) -> Duration {
-        Duration::from_nanos(self.inner.disk.faults().extra_ns)
+        self.inner.disk.faults().extra
     }
 
     /// Like [`Host::disk_operation`], for a caller that waits for [`Host::disk_delay`] itself.
@@ -89,7 +90,7 @@ impl Host {
     }
 
     /// Passes the start time of the next step to the host's data directory.
-    pub fn begin_step(&self, now: Duration) {
+    pub fn begin_step(&self, now: TrueTime) {
         self.inner.disk.data_dir.begin_step(now);
     }
 

@@ -1,6 +1,7 @@
 //! The state of the fault points of a run. See [`buggify!`](crate::buggify).
 
 use crate::mutex::lock;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, rng};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -18,16 +19,17 @@ pub struct FaultPoints {
 }
 
 impl FaultPoints {
-    /// Lets fault points fire until `until_ns`, in nanoseconds since the start of the run.
-    pub fn allow_until(&self, until_ns: u64) {
-        self.until_ns.store(until_ns, Ordering::Relaxed);
+    /// Lets fault points fire before `until`.
+    pub fn allow_until(&self, until: ScenarioTime) {
+        self.until_ns.store(until.as_nanos(), Ordering::Relaxed);
     }
 
-    /// Decides whether the fault point `name` fires when `host` reaches it at `now_ns`.
-    pub(crate) fn decide(&self, seed: u64, host: HostId, name: &'static str, now_ns: u64, ppm: u32) -> bool {
+    /// Decides whether the fault point `name` fires when `host` reaches it at `now`.
+    pub(crate) fn decide(&self, seed: u64, host: HostId, name: &'static str, now: ScenarioTime, ppm: u32) -> bool {
         let seed = rng::hash_bytes(seed, name.as_bytes());
         let is_enabled = rng::bernoulli(seed, ENABLED_PPM);
-        if !is_enabled || now_ns >= self.until_ns.load(Ordering::Relaxed) {
+        let until = ScenarioTime::from_nanos(self.until_ns.load(Ordering::Relaxed));
+        if !is_enabled || now >= until {
             return false;
         }
 

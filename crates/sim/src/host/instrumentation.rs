@@ -148,7 +148,7 @@ impl Site {
         let ppm = (probability * 1e6) as u32;
         let fires = sim_state
             .fault_points()
-            .decide(sim_state.seed(), host.id(), self.name, host.scenario_ns(), ppm);
+            .decide(sim_state.seed(), host.id(), self.name, host.scenario_time(), ppm);
 
         self.record(fires);
         fires

@@ -24,7 +24,7 @@ impl SimState {
     /// # Errors
     /// Returns an error if the fault is invalid for this topology.
     pub fn inject_fault(&self, kind: FaultKind) -> Result<u32, ScheduleError> {
-        let fault = Fault::new(self.now_ms(), None, kind);
+        let fault = Fault::new(self.recorder().scenario_time().as_millis(), None, kind);
         let fault = self.with_active_faults(|active| active.register(fault))?;
         let role_holders = self.record_fault_start(fault);
         self.update_faults(|active| active.start(fault, role_holders));
@@ -114,8 +114,8 @@ impl SimState {
         let is_active = self.with_active_faults(|active| active.active_indices().any(|index| index == fault));
         if is_active {
             self.recorder().record(HostId::WORLD, EventKind::FaultEnd { fault });
-            let now_ms = self.now_ms();
-            self.update_faults(|active| active.end_at(fault, now_ms));
+            let now = self.recorder().scenario_time();
+            self.update_faults(|active| active.end_at(fault, now));
         }
     }
 
@@ -148,10 +148,6 @@ impl SimState {
                 .filter(|node| active.disk_state(*node).torn)
                 .collect()
         })
-    }
-
-    fn now_ms(&self) -> u64 {
-        self.recorder().now_ns() / 1_000_000
     }
 
     /// Returns the state that the active faults require of each process, indexed by host.

@@ -44,6 +44,7 @@ use crate::network::rpc_transport::RpcTransport;
 use crate::network::sim_network::Network;
 use schism_trace::kv::{Key, RequestId};
 use schism_trace::rng::{self, RngStream};
+use schism_trace::time::{ScenarioTime, TrueTime};
 use schism_trace::{EventKind, HostId, KeyScope, Role};
 use sim_state::SimState;
 use std::any::Any;
@@ -195,15 +196,15 @@ impl Host {
         self.spawn(receive_loop(self.network().clone(), id, self.transport()));
     }
 
-    /// Returns the true simulated time, in nanoseconds since the start of the run.
+    /// Returns the true simulated time.
     #[inline]
-    pub fn now_ns(&self) -> u64 {
-        self.inner.sim_state.recorder().now_ns()
+    pub fn now(&self) -> TrueTime {
+        self.inner.sim_state.recorder().now()
     }
 
-    /// Returns the time of the scenario and of reports, in nanoseconds. It is 0 until the cluster has warmed up.
-    pub fn scenario_ns(&self) -> u64 {
-        self.sim_state().recorder().scenario_ns()
+    /// Returns the time of the scenario and of reports. It is 0 until the cluster has warmed up.
+    pub fn scenario_time(&self) -> ScenarioTime {
+        self.sim_state().recorder().scenario_time()
     }
 
     /// Returns the next number from this host's seeded random stream.
@@ -294,7 +295,7 @@ impl Host {
     fn record_process_end(&self, reason: impl Into<ExitReason>, is_intended: bool) {
         let exit = NodeExit {
             host: self.id(),
-            t_ns: self.scenario_ns(),
+            time: self.scenario_time(),
             reason: reason.into(),
             is_intended,
         };

@@ -4,6 +4,7 @@
 //! [`EventKind::NewOutput`](schism_trace::EventKind::NewOutput), because it shows that a program has reached code that
 //! had not run before.
 
+use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, rng};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -24,8 +25,8 @@ const DATE_WORDS: [&str; 23] = [
 /// A line of output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutputLine {
-    /// The scenario time, in nanoseconds.
-    pub t_ns: u64,
+    /// The scenario time.
+    pub time: ScenarioTime,
     /// The host of the program or client.
     pub host: HostId,
     /// The client, if the line is the error of its current attempt.
@@ -41,8 +42,8 @@ pub struct ProgramOutput {
     pub lines: VecDeque<OutputLine>,
     /// The number of earlier lines.
     pub dropped_lines: u64,
-    /// What power losses have discarded, as (scenario time in nanoseconds, host, description).
-    pub lost_data: Vec<(u64, HostId, String)>,
+    /// What power losses have discarded, as (scenario time, host, description).
+    pub lost_data: Vec<(ScenarioTime, HostId, String)>,
     bytes: usize,
     shapes: BTreeSet<u64>,
 }
@@ -125,9 +126,9 @@ mod tests {
     #[test]
     fn long_output_keeps_its_end() {
         let mut output = ProgramOutput::default();
-        for t_ns in 0..20_000 {
+        for index in 0..20_000 {
             output.push(OutputLine {
-                t_ns,
+                time: ScenarioTime::from_nanos(index),
                 host: HostId(1),
                 client: None,
                 text: "é".repeat(1500),
@@ -135,10 +136,10 @@ mod tests {
         }
 
         assert!(output.dropped_lines > 0);
-        assert_eq!(output.lines[0].t_ns, output.dropped_lines);
+        assert_eq!(output.lines[0].time, ScenarioTime::from_nanos(output.dropped_lines));
 
         let last = output.lines.back().unwrap();
-        assert_eq!(last.t_ns, 19_999);
+        assert_eq!(last.time, ScenarioTime::from_nanos(19_999));
         assert_eq!(last.text.len(), MAX_LINE_BYTES);
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::executor::process_table::{NodePanic, PanicOrigin};
 use schism_trace::HostId;
+use schism_trace::time::ScenarioTime;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -66,11 +67,11 @@ impl Evaluation {
 }
 
 impl SdkAssertions {
-    /// Reads a line that a program on `host` wrote at `t_ns`. Lines other than assertions are ignored.
+    /// Reads a line that a program on `host` wrote at `time`. Lines other than assertions are ignored.
     ///
     /// # Errors
     /// Returns an error if the line is not JSON, or is an assertion of an unknown type.
-    pub fn read_line(&mut self, host: HostId, t_ns: u64, line: &str) -> Result<(), InvalidSdkLine> {
+    pub fn read_line(&mut self, host: HostId, time: ScenarioTime, line: &str) -> Result<(), InvalidSdkLine> {
         let invalid = || InvalidSdkLine {
             host,
             line: line.to_owned(),
@@ -96,7 +97,7 @@ impl SdkAssertions {
                 let place = format_location_and_details(assertion);
                 self.failure = Some(NodePanic {
                     host,
-                    t_ns,
+                    time,
                     message: format!("`{message}` {problem} on {host}, at {place}"),
                     origin: PanicOrigin::Unknown,
                 });
@@ -165,7 +166,9 @@ mod tests {
             "details": {{"x": NaN}}}}}}"#
         );
         let mut assertions = SdkAssertions::default();
-        assertions.read_line(HostId(2), 5, &line).map(|()| assertions)
+        assertions
+            .read_line(HostId(2), ScenarioTime::from_nanos(5), &line)
+            .map(|()| assertions)
     }
 
     #[test]
@@ -202,7 +205,7 @@ mod tests {
         assert!(read("eventually", REQUIRED_AND_HIT, "false").is_err());
         assert!(read("always", REQUIRED_AND_HIT, "").is_err());
         assert_eq!(
-            SdkAssertions::default().read_line(HostId(1), 0, r#"{"my_event": {}}"#),
+            SdkAssertions::default().read_line(HostId(1), ScenarioTime::from_nanos(0), r#"{"my_event": {}}"#),
             Ok(())
         );
     }

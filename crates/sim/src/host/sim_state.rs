@@ -22,18 +22,20 @@ use crate::mutex::lock;
 use crate::network::rpc_transport::RpcTransport;
 use crate::network::sim_network::Network;
 use schism_disk::crash_model::CrashModel;
+use schism_trace::time::TrueTime;
 use schism_trace::{EventKind, HostId, HostSet};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 /// The configuration of a [`SimState`].
 pub struct SimStateConfig {
     /// The run's seed.
     pub seed: u64,
-    /// One-way latencies in nanoseconds, as a `hosts * hosts` matrix with one row per sender.
-    pub latency_ns: Vec<u64>,
+    /// One-way latencies, as a `hosts * hosts` matrix with one row per sender.
+    pub latency: Vec<Duration>,
     /// The initial fault state, with no fault active.
     pub active_faults: ActiveFaults,
     /// Explicit message faults, which replace the hashed decisions on loss, reordering and duplication.
@@ -75,14 +77,14 @@ impl SimState {
     /// Creates the shared state of a run.
     ///
     /// # Panics
-    /// Panics if `config.latency_ns` does not have one entry per ordered pair of hosts.
+    /// Panics if `config.latency` does not have one entry per ordered pair of hosts.
     pub fn new(recorder: EventRecorder, config: SimStateConfig) -> SimState {
         let context = Arc::new(RunContext::new(config.seed, recorder, config.active_faults));
         let processes = Arc::new(ProcessTable::new(context.clone()));
         let network = Network::new(
             context.clone(),
             processes.clone(),
-            config.latency_ns,
+            config.latency,
             config.message_faults,
             config.has_external_network,
         );
@@ -284,7 +286,7 @@ impl SimState {
         };
 
         lock(&self.output).push(OutputLine {
-            t_ns: self.recorder().scenario_ns(),
+            time: self.recorder().scenario_time(),
             host,
             client,
             text,
@@ -304,7 +306,7 @@ impl SimState {
 
     /// Records a line of an Antithesis SDK on `host`. One that cannot be read ends the run without a verdict.
     pub fn record_sdk_line(&self, host: HostId, line: &str) {
-        let result = lock(&self.assertions).read_line(host, self.recorder().scenario_ns(), line);
+        let result = lock(&self.assertions).read_line(host, self.recorder().scenario_time(), line);
         if let Err(error) = result {
             self.abort(AbortCause::UnusableSystem, error.to_string());
         }
@@ -314,11 +316,11 @@ impl SimState {
         lock(&self.assertions).clone()
     }
 
-    /// Advances the time to `now_ns`, sends the delayed messages that are due, and runs the kernels' timers.
-    pub fn advance_to(&self, now_ns: u64) {
-        self.recorder().set_step(now_ns);
+    /// Advances the time to `now`, sends the delayed messages that are due, and runs the kernels' timers.
+    pub fn advance_to(&self, now: TrueTime) {
+        self.recorder().set_step(now);
         self.network.links.step();
-        self.network.run_tcp_timers(now_ns);
+        self.network.run_tcp_timers(now);
     }
 
     /// Changes the active faults, and applies the result to all links, clocks and TCP connections. The caller must call
@@ -352,10 +354,10 @@ impl SimState {
     }
 
     fn update_clocks(&self) {
-        let now_ns = self.recorder().now_ns();
+        let now = self.recorder().now();
         for host in self.host_ids() {
             let skew = self.with_active_faults(|active| active.clock_state(host));
-            self.clocks.set_rate(host, now_ns, skew.drift_ppm);
+            self.clocks.set_rate(host, now, skew.drift_ppm);
             self.clocks.set_offset(host, skew.offset_ns);
         }
     }

@@ -4,6 +4,7 @@ use crate::fault::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
 use crate::fault::schedule::MessageChaos;
 use schism_trace::{HostId, MessageKind};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The source of delivery decisions for a run, which also records the resulting message faults.
 pub(crate) struct DeliveryDecider {
@@ -52,9 +53,14 @@ impl DeliveryDecider {
         MessageKey { from, to, kind, n }
     }
 
-    /// Returns the delivery decision and the jitter, in nanoseconds, for a message. If `may_recur` is set, later
+    /// Returns the delivery decision and the jitter for a message. If `may_recur` is set, later
     /// messages with the same key get the same decision.
-    pub(crate) fn decide(&mut self, key: MessageKey, may_recur: bool, chaos: &MessageChaos) -> (DeliveryDecision, u64) {
+    pub(crate) fn decide(
+        &mut self,
+        key: MessageKey,
+        may_recur: bool,
+        chaos: &MessageChaos,
+    ) -> (DeliveryDecision, Duration) {
         let decision = match &self.explicit {
             Some(decisions) => decisions.get(&key).copied().unwrap_or_default(),
             None if may_recur => *self
@@ -65,15 +71,13 @@ impl DeliveryDecider {
         };
 
         self.message_faults.extend(decision.message_faults(key));
-        (decision, chaos.jitter_ns(self.seed, &key))
+        (decision, chaos.jitter(self.seed, &key))
     }
 
     /// Returns whether the message with `key` was duplicated. The key must be one that may recur.
     pub(crate) fn is_duplicated(&self, key: &MessageKey) -> bool {
         let decisions = self.explicit.as_ref().unwrap_or(&self.first_decisions);
-        decisions
-            .get(key)
-            .is_some_and(|decision| decision.duplicate_ns.is_some())
+        decisions.get(key).is_some_and(|decision| decision.duplicate.is_some())
     }
 
     /// Takes the message faults applied so far, in the order in which they were decided.

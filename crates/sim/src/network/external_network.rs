@@ -9,6 +9,7 @@
 use super::links::Handoff;
 use super::protocol_message::ProtocolMessage;
 use super::sim_network::Network;
+use schism_trace::time::TrueTime;
 use schism_trace::{HostId, postcard_encoding};
 use std::future::poll_fn;
 use std::time::Duration;
@@ -18,8 +19,9 @@ impl Network {
     /// ticks, so a datagram is returned at the start of the tick in which it is due.
     pub(crate) async fn next_datagram(&self, from: HostId, tick: Duration) -> (HostId, Vec<u8>) {
         let Handoff { to, number, body } = poll_fn(|context| {
-            let tick_end_ns = (self.context.recorder().now_ns() + 1).next_multiple_of(tick.as_nanos() as u64) - 1;
-            self.links.poll_handoff(from, tick_end_ns, context)
+            let next_tick = self.context.recorder().now().round_down(tick) + tick;
+            self.links
+                .poll_handoff(from, next_tick - Duration::from_nanos(1), context)
         })
         .await;
         let ProtocolMessage::Rpc(frame) = body else {
@@ -43,8 +45,8 @@ impl Network {
     }
 
     /// Ends a tick at `now`, and records the loss of every datagram that was due during the tick but was not delivered.
-    pub(crate) fn end_tick(&self, now: Duration) {
-        self.context.recorder().set_step(now.as_nanos() as u64);
+    pub(crate) fn end_tick(&self, now: TrueTime) {
+        self.context.recorder().set_step(now);
         self.links.sync_external();
     }
 }

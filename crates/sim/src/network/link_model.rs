@@ -32,14 +32,16 @@
 use crate::fault::active_faults::{LinkState, LinkStatus};
 use crate::fault::message_chaos::DeliveryDecision;
 use schism_trace::DropReason;
+use schism_trace::time::TrueTime;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
-/// The initial retransmission timeout of a segment, in nanoseconds (Linux's minimum). It doubles with each attempt (RFC
+/// The initial retransmission timeout of a segment (Linux's minimum). It doubles with each attempt (RFC
 /// 6298, section 5.5).
-pub(crate) const RETRANSMISSION_TIMEOUT_NS: u64 = 200_000_000;
-/// The longest retransmission timeout, in nanoseconds (`TCP_RTO_MAX` in Linux).
-const MAX_RETRANSMISSION_TIMEOUT_NS: u64 = 120_000_000_000;
+pub(crate) const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
+/// The longest retransmission timeout (`TCP_RTO_MAX` in Linux).
+const MAX_RETRANSMISSION_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The identifier of an RPC connection or a byte stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -94,10 +96,10 @@ pub enum LinkEnd {
 pub enum LinkEffect<M> {
     /// This copy was dropped.
     Lost(M, DropReason),
-    /// The message was delayed by the given number of nanoseconds.
-    Delayed(M, u64),
-    /// A second copy departs after the given number of nanoseconds.
-    Duplicated(M, u64),
+    /// The message was delayed by the given duration.
+    Delayed(M, Duration),
+    /// A second copy departs after the given duration.
+    Duplicated(M, Duration),
     /// The message waits until the link is open.
     Held(M),
 }
@@ -120,13 +122,13 @@ struct MessageCopy<M> {
     policy: DeliveryPolicy,
     /// A sequence number that orders copies with equal times.
     number: u64,
-    sent_ns: u64,
-    jitter_ns: u64,
+    sent_at: TrueTime,
+    jitter: Duration,
 }
 
 /// Message copies, sorted by due time and then by sequence number.
 #[derive(Debug)]
-struct TimedQueue<M>(VecDeque<(u64, MessageCopy<M>)>);
+struct TimedQueue<M>(VecDeque<(TrueTime, MessageCopy<M>)>);
 
 impl<M> Default for TimedQueue<M> {
     fn default() -> TimedQueue<M> {
@@ -135,20 +137,20 @@ impl<M> Default for TimedQueue<M> {
 }
 
 impl<M> TimedQueue<M> {
-    fn insert(&mut self, at_ns: u64, copy: MessageCopy<M>) {
+    fn insert(&mut self, at: TrueTime, copy: MessageCopy<M>) {
         let index = self
             .0
-            .partition_point(|(other_ns, other)| (*other_ns, other.number) < (at_ns, copy.number));
-        self.0.insert(index, (at_ns, copy));
+            .partition_point(|(other_at, other)| (*other_at, other.number) < (at, copy.number));
+        self.0.insert(index, (at, copy));
     }
 
-    fn next_ns(&self) -> Option<u64> {
-        self.0.front().map(|(at_ns, _)| *at_ns)
+    fn next_due(&self) -> Option<TrueTime> {
+        self.0.front().map(|(at, _)| *at)
     }
 
     /// Removes the first copy if it is due.
-    fn pop_due(&mut self, now_ns: u64) -> Option<(u64, MessageCopy<M>)> {
-        if self.next_ns()? <= now_ns {
+    fn pop_due(&mut self, now: TrueTime) -> Option<(TrueTime, MessageCopy<M>)> {
+        if self.next_due()? <= now {
             self.0.pop_front()
         } else {
             None
@@ -161,14 +163,14 @@ impl<M> TimedQueue<M> {
 
     /// Removes and returns all message copies that match `predicate`. The predicate receives each copy and the time at
     /// which the copy is due.
-    fn extract(&mut self, predicate: impl Fn(&MessageCopy<M>, u64) -> bool) -> Vec<MessageCopy<M>> {
-        if !self.0.iter().any(|(at_ns, copy)| predicate(copy, *at_ns)) {
+    fn extract(&mut self, predicate: impl Fn(&MessageCopy<M>, TrueTime) -> bool) -> Vec<MessageCopy<M>> {
+        if !self.0.iter().any(|(at, copy)| predicate(copy, *at)) {
             return Vec::new();
         }
 
         let (matching, others): (VecDeque<_>, _) = std::mem::take(&mut self.0)
             .into_iter()
-            .partition(|(at_ns, copy)| predicate(copy, *at_ns));
+            .partition(|(at, copy)| predicate(copy, *at));
         self.0 = others;
         matching.into_iter().map(|(_, copy)| copy).collect()
     }
@@ -194,7 +196,7 @@ struct Connection {
 /// One direction of a link between two hosts.
 #[derive(Debug)]
 pub struct DirectedLink<M> {
-    latency_ns: u64,
+    latency: Duration,
     state: LinkState,
     copy_count: u64,
     connections: BTreeMap<ConnectionId, Connection>,
@@ -212,14 +214,14 @@ pub struct DirectedLink<M> {
     /// Frames on the external network, by expected arrival time.
     handed_off: TimedQueue<M>,
     /// The time at which the last partition ended.
-    repaired_ns: u64,
+    repaired_at: TrueTime,
 }
 
 impl<M: Clone> DirectedLink<M> {
     /// Creates a fault-free link with the given latency.
-    pub fn new(latency_ns: u64) -> DirectedLink<M> {
+    pub fn new(latency: Duration) -> DirectedLink<M> {
         DirectedLink {
-            latency_ns,
+            latency,
             state: LinkState::default(),
             copy_count: 0,
             connections: BTreeMap::new(),
@@ -230,28 +232,28 @@ impl<M: Clone> DirectedLink<M> {
             awaited: TimedQueue::default(),
             outbound: TimedQueue::default(),
             handed_off: TimedQueue::default(),
-            repaired_ns: 0,
+            repaired_at: TrueTime::ZERO,
         }
     }
 
-    /// Sends a message according to its delivery decision. `jitter_ns` is added to the latency.
+    /// Sends a message according to its delivery decision. `jitter` is added to the latency.
     pub fn send(
         &mut self,
-        now_ns: u64,
+        now: TrueTime,
         message: M,
         policy: DeliveryPolicy,
         decision: &DeliveryDecision,
-        jitter_ns: u64,
+        jitter: Duration,
     ) -> Vec<LinkEffect<M>> {
-        let mut delay_ns = decision.delay_ns;
-        let mut second_ns = decision.duplicate_ns;
+        let mut delay = decision.delay;
+        let mut duplicate_delay = decision.duplicate;
 
         // The sender's kernel retransmits a lost segment, and the receiver's kernel discards a duplicate.
         if policy.is_segment() {
             if decision.lost {
-                delay_ns += RETRANSMISSION_TIMEOUT_NS;
+                delay += RETRANSMISSION_TIMEOUT;
             }
-            second_ns = None;
+            duplicate_delay = None;
         } else if decision.lost {
             return vec![LinkEffect::Lost(message, DropReason::Loss)];
         }
@@ -263,30 +265,30 @@ impl<M: Clone> DirectedLink<M> {
         }
 
         let mut effects = Vec::new();
-        if delay_ns > 0 {
-            effects.push(LinkEffect::Delayed(message.clone(), delay_ns));
+        if !delay.is_zero() {
+            effects.push(LinkEffect::Delayed(message.clone(), delay));
         }
-        if let Some(second_ns) = second_ns {
-            effects.push(LinkEffect::Duplicated(message.clone(), second_ns));
-            let copy = self.new_copy(now_ns, message.clone(), policy, jitter_ns);
-            self.departing.insert(now_ns + second_ns, copy);
+        if let Some(duplicate_delay) = duplicate_delay {
+            effects.push(LinkEffect::Duplicated(message.clone(), duplicate_delay));
+            let copy = self.new_copy(now, message.clone(), policy, jitter);
+            self.departing.insert(now + duplicate_delay, copy);
         }
 
-        let copy = self.new_copy(now_ns, message, policy, jitter_ns);
-        self.departing.insert(now_ns + delay_ns, copy);
+        let copy = self.new_copy(now, message, policy, jitter);
+        self.departing.insert(now + delay, copy);
 
-        effects.extend(self.depart(now_ns));
+        effects.extend(self.depart(now));
         effects
     }
 
-    fn new_copy(&mut self, sent_ns: u64, message: M, policy: DeliveryPolicy, jitter_ns: u64) -> MessageCopy<M> {
+    fn new_copy(&mut self, sent_at: TrueTime, message: M, policy: DeliveryPolicy, jitter: Duration) -> MessageCopy<M> {
         self.copy_count += 1;
         MessageCopy {
             message,
             policy,
             number: self.copy_count,
-            sent_ns,
-            jitter_ns,
+            sent_at,
+            jitter,
         }
     }
 
@@ -297,24 +299,24 @@ impl<M: Clone> DirectedLink<M> {
     }
 
     /// Returns the time of the next departure.
-    pub fn next_departure_ns(&self) -> Option<u64> {
-        self.departing.next_ns()
+    pub fn next_departure(&self) -> Option<TrueTime> {
+        self.departing.next_due()
     }
 
     /// Processes all departures that are due.
     ///
     /// Call this before the link changes, and at least once per latency interval, so that no copy is processed after
     /// its arrival time.
-    pub fn depart(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
+    pub fn depart(&mut self, now: TrueTime) -> Vec<LinkEffect<M>> {
         let mut effects = Vec::new();
-        while let Some((at_ns, copy)) = self.departing.pop_due(now_ns) {
-            self.depart_copy(at_ns, copy, &mut effects);
+        while let Some((at, copy)) = self.departing.pop_due(now) {
+            self.depart_copy(at, copy, &mut effects);
         }
         effects
     }
 
     /// Performs steps 3 to 6 for one copy.
-    fn depart_copy(&mut self, at_ns: u64, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
+    fn depart_copy(&mut self, at: TrueTime, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
         let connection_id = copy.policy.frame_connection();
         let connection = connection_id.and_then(|id| self.connections.get(&id).copied());
         if connection.is_some_and(|connection| connection.stage == ConnectionStage::Opening) {
@@ -336,14 +338,14 @@ impl<M: Clone> DirectedLink<M> {
         }
 
         match self.state.status() {
-            LinkStatus::Partitioned if copy.policy.is_external() => self.outbound.insert(at_ns, copy),
+            LinkStatus::Partitioned if copy.policy.is_external() => self.outbound.insert(at, copy),
             LinkStatus::Partitioned | LinkStatus::Held => self.block_copy(copy, effects),
-            LinkStatus::Open { extra_ns } => {
-                let leaves_ns = at_ns + extra_ns + copy.jitter_ns;
+            LinkStatus::Open { extra } => {
+                let leaves_at = at + extra + copy.jitter;
                 match copy.policy {
-                    DeliveryPolicy::External(_) => self.outbound.insert(leaves_ns, copy),
-                    DeliveryPolicy::AwaitedDatagram => self.awaited.insert(leaves_ns + self.latency_ns, copy),
-                    _ => self.in_flight.insert(leaves_ns + self.latency_ns, copy),
+                    DeliveryPolicy::External(_) => self.outbound.insert(leaves_at, copy),
+                    DeliveryPolicy::AwaitedDatagram => self.awaited.insert(leaves_at + self.latency, copy),
+                    _ => self.in_flight.insert(leaves_at + self.latency, copy),
                 }
             }
         }
@@ -373,26 +375,26 @@ impl<M: Clone> DirectedLink<M> {
     }
 
     /// Returns the time of the next arrival at `end`.
-    pub fn next_arrival_ns(&mut self, end: LinkEnd) -> Option<u64> {
-        self.arrival_queue(end).next_ns()
+    pub fn next_arrival(&mut self, end: LinkEnd) -> Option<TrueTime> {
+        self.arrival_queue(end).next_due()
     }
 
     /// Takes the earliest message that has arrived at `end`.
-    pub fn take_arrived(&mut self, now_ns: u64, end: LinkEnd) -> Option<M> {
-        self.arrival_queue(end).pop_due(now_ns).map(|(_, copy)| copy.message)
+    pub fn take_arrived(&mut self, now: TrueTime, end: LinkEnd) -> Option<M> {
+        self.arrival_queue(end).pop_due(now).map(|(_, copy)| copy.message)
     }
 
     /// Returns the time of the next handoff to the external network.
-    pub(crate) fn next_handoff_ns(&self) -> Option<u64> {
-        self.outbound.next_ns()
+    pub(crate) fn next_handoff(&self) -> Option<TrueTime> {
+        self.outbound.next_due()
     }
 
-    /// Takes the next frame that is due to be passed to the external network by `until_ns`. The caller must send the
+    /// Takes the next frame that is due to be passed to the external network by `until`. The caller must send the
     /// frame on that network. The returned number identifies the frame in [`DirectedLink::record_external_delivery`].
-    pub(crate) fn hand_off(&mut self, now_ns: u64, until_ns: u64) -> Option<(u64, M)> {
-        let (at_ns, copy) = self.outbound.pop_due(until_ns)?;
+    pub(crate) fn hand_off(&mut self, now: TrueTime, until: TrueTime) -> Option<(u64, M)> {
+        let (at, copy) = self.outbound.pop_due(until)?;
         let frame = (copy.number, copy.message.clone());
-        self.handed_off.insert(at_ns.max(now_ns) + self.latency_ns, copy);
+        self.handed_off.insert(at.max(now) + self.latency, copy);
         Some(frame)
     }
 
@@ -405,28 +407,26 @@ impl<M: Clone> DirectedLink<M> {
             return;
         };
 
-        if let Some((due_ns, mut copy)) = self.handed_off.0.remove(index) {
+        if let Some((due, mut copy)) = self.handed_off.0.remove(index) {
             store(&mut copy.message);
-            self.in_flight.insert(due_ns, copy);
+            self.in_flight.insert(due, copy);
         }
     }
 
     /// Returns whether [`DirectedLink::expire`] would drop a frame.
-    pub(crate) fn has_overdue(&self, now_ns: u64) -> bool {
-        self.handed_off.next_ns().is_some_and(|due_ns| due_ns < now_ns)
+    pub(crate) fn has_overdue(&self, now: TrueTime) -> bool {
+        self.handed_off.next_due().is_some_and(|due| due < now)
     }
 
-    /// Reports overdue frames as lost. A frame is overdue if it was due before `now_ns` and the external network has
+    /// Reports overdue frames as lost. A frame is overdue if it was due before `now` and the external network has
     /// not delivered it.
-    pub(crate) fn expire(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
-        let Some(before_ns) = now_ns.checked_sub(1) else {
-            return Vec::new();
-        };
-
+    pub(crate) fn expire(&mut self, now: TrueTime) -> Vec<LinkEffect<M>> {
         let mut effects = Vec::new();
-        while let Some((due_ns, copy)) = self.handed_off.pop_due(before_ns) {
-            let handed_off_ns = due_ns - self.latency_ns;
-            let hit_partition = self.state.partitioned || handed_off_ns < self.repaired_ns;
+        while self.has_overdue(now)
+            && let Some((due, copy)) = self.handed_off.pop_due(now)
+        {
+            let handed_off_at = due - self.latency;
+            let hit_partition = self.state.partitioned || handed_off_at < self.repaired_at;
 
             // If no partition explains the loss, then no process was listening.
             let reason = if hit_partition {
@@ -440,44 +440,45 @@ impl<M: Clone> DirectedLink<M> {
         effects
     }
 
-    /// Applies a new fault state. Copies that depart at `now_ns` are subject to the new state.
-    pub fn set_state(&mut self, now_ns: u64, state: LinkState) -> Vec<LinkEffect<M>> {
-        let mut effects = match now_ns.checked_sub(1) {
-            Some(before_ns) => self.depart(before_ns),
-            None => Vec::new(),
+    /// Applies a new fault state. Copies that depart at `now` are subject to the new state.
+    pub fn set_state(&mut self, now: TrueTime, state: LinkState) -> Vec<LinkEffect<M>> {
+        let mut effects = if now > TrueTime::ZERO {
+            self.depart(now - Duration::from_nanos(1))
+        } else {
+            Vec::new()
         };
 
         let previous = std::mem::replace(&mut self.state, state);
 
         if state.partitioned && !previous.partitioned {
-            self.start_partition(now_ns, &mut effects);
+            self.start_partition(now, &mut effects);
         }
         if previous.partitioned && !state.partitioned {
-            self.repaired_ns = now_ns;
+            self.repaired_at = now;
         }
 
         let was_blocked = previous.partitioned || previous.hold;
         if was_blocked && matches!(state.status(), LinkStatus::Open { .. }) {
-            self.release(now_ns, previous);
+            self.release(now, previous);
         }
 
-        effects.extend(self.depart(now_ns));
+        effects.extend(self.depart(now));
         effects
     }
 
     /// Starts a partition, dropping the copies that are in flight or held. Idle connections survive, as they do with
     /// TCP.
-    fn start_partition(&mut self, now_ns: u64, effects: &mut Vec<LinkEffect<M>>) {
+    fn start_partition(&mut self, now: TrueTime, effects: &mut Vec<LinkEffect<M>>) {
         for copy in std::mem::take(&mut self.blocked) {
             match copy.policy {
                 DeliveryPolicy::Segment(_) => self.blocked.push(copy),
-                DeliveryPolicy::External(_) => self.outbound.insert(now_ns, copy),
+                DeliveryPolicy::External(_) => self.outbound.insert(now, copy),
                 _ => self.drop_copy(copy, DropReason::Partition, effects),
             }
         }
 
         for end in [LinkEnd::Receiver, LinkEnd::Sender] {
-            for copy in self.arrival_queue(end).extract(|_, at_ns| at_ns > now_ns) {
+            for copy in self.arrival_queue(end).extract(|_, at| at > now) {
                 if copy.policy.is_segment() {
                     self.block_copy(copy, effects);
                 } else {
@@ -488,26 +489,24 @@ impl<M: Clone> DirectedLink<M> {
     }
 
     /// Releases the blocked copies. After a partition, segments depart at their next retransmission.
-    fn release(&mut self, now_ns: u64, previous: LinkState) {
+    fn release(&mut self, now: TrueTime, previous: LinkState) {
         let released = std::mem::take(&mut self.blocked);
 
         // The oldest segment of a stream determines when all of them are retransmitted.
-        let mut oldest_ns: BTreeMap<ConnectionId, u64> = BTreeMap::new();
+        let mut oldest: BTreeMap<ConnectionId, TrueTime> = BTreeMap::new();
         for copy in &released {
             if let DeliveryPolicy::Segment(stream) = copy.policy {
-                let oldest_ns = oldest_ns.entry(stream).or_insert(copy.sent_ns);
-                *oldest_ns = copy.sent_ns.min(*oldest_ns);
+                let oldest = oldest.entry(stream).or_insert(copy.sent_at);
+                *oldest = copy.sent_at.min(*oldest);
             }
         }
 
         for copy in released {
-            let at_ns = match copy.policy {
-                DeliveryPolicy::Segment(stream) if previous.partitioned => {
-                    next_retransmission_ns(oldest_ns[&stream], now_ns)
-                }
-                _ => now_ns,
+            let at = match copy.policy {
+                DeliveryPolicy::Segment(stream) if previous.partitioned => next_retransmission(oldest[&stream], now),
+                _ => now,
             };
-            self.departing.insert(at_ns, copy);
+            self.departing.insert(at, copy);
         }
     }
 
@@ -523,7 +522,7 @@ impl<M: Clone> DirectedLink<M> {
     }
 
     /// Marks a connection as open and sends the frames that were waiting for it.
-    pub fn open(&mut self, now_ns: u64, connection_id: ConnectionId) -> Vec<LinkEffect<M>> {
+    pub fn open(&mut self, now: TrueTime, connection_id: ConnectionId) -> Vec<LinkEffect<M>> {
         self.connections.insert(
             connection_id,
             Connection {
@@ -534,10 +533,10 @@ impl<M: Clone> DirectedLink<M> {
 
         let is_waiting = |copy: &mut MessageCopy<M>| copy.policy.frame_connection() == Some(connection_id);
         for copy in self.unconnected.extract_if(.., is_waiting) {
-            self.departing.insert(now_ns, copy);
+            self.departing.insert(now, copy);
         }
 
-        self.depart(now_ns)
+        self.depart(now)
     }
 
     /// Closes a connection at the sender. Frames already sent are still delivered.
@@ -564,8 +563,8 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Drops the segments of a stream that wait for a retransmission, because their sender has given up.
     pub(crate) fn discard_segments(&mut self, stream: ConnectionId) -> Vec<LinkEffect<M>> {
-        self.drop_matching(DropReason::Connection, |copy, arrives_ns| {
-            copy.policy == DeliveryPolicy::Segment(stream) && arrives_ns.is_none()
+        self.drop_matching(DropReason::Connection, |copy, arrives_at| {
+            copy.policy == DeliveryPolicy::Segment(stream) && arrives_at.is_none()
         })
     }
 
@@ -573,8 +572,8 @@ impl<M: Clone> DirectedLink<M> {
     pub(crate) fn on_sender_crash(&mut self) -> Vec<LinkEffect<M>> {
         self.connections
             .retain(|_, connection| connection.stage != ConnectionStage::Opening);
-        self.drop_matching(DropReason::Crash, |copy, arrives_ns| match copy.policy {
-            DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) => arrives_ns.is_none(),
+        self.drop_matching(DropReason::Crash, |copy, arrives_at| match copy.policy {
+            DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) => arrives_at.is_none(),
             DeliveryPolicy::AwaitedDatagram => true,
             DeliveryPolicy::Segment(_) | DeliveryPolicy::Datagram => false,
         })
@@ -582,25 +581,25 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Drops the frames and datagrams in flight to a crashed receiver.
     pub(crate) fn on_receiver_crash(&mut self) -> Vec<LinkEffect<M>> {
-        self.drop_matching(DropReason::Crash, |copy, arrives_ns| {
-            !copy.policy.is_segment() && arrives_ns.is_some()
+        self.drop_matching(DropReason::Crash, |copy, arrives_at| {
+            !copy.policy.is_segment() && arrives_at.is_some()
         })
     }
 
     /// Drops the messages that arrived while the receiver was down.
-    pub(crate) fn on_receiver_start(&mut self, now_ns: u64) -> Vec<LinkEffect<M>> {
-        self.drop_matching(DropReason::Connection, |copy, arrives_ns| {
+    pub(crate) fn on_receiver_start(&mut self, now: TrueTime) -> Vec<LinkEffect<M>> {
+        self.drop_matching(DropReason::Connection, |copy, arrives_at| {
             matches!(
                 copy.policy,
                 DeliveryPolicy::Frame(_) | DeliveryPolicy::External(_) | DeliveryPolicy::Datagram
-            ) && arrives_ns.is_some_and(|at_ns| at_ns <= now_ns)
+            ) && arrives_at.is_some_and(|at| at <= now)
         })
     }
 
-    /// At the end of a run, drops the undelivered frames and datagrams that were sent before `before_ns`.
-    pub fn drop_undelivered(&mut self, before_ns: u64) -> Vec<LinkEffect<M>> {
+    /// At the end of a run, drops the undelivered frames and datagrams that were sent before `before`.
+    pub fn drop_undelivered(&mut self, before: TrueTime) -> Vec<LinkEffect<M>> {
         self.drop_matching(DropReason::Connection, |copy, _| {
-            !copy.policy.is_segment() && copy.sent_ns < before_ns
+            !copy.policy.is_segment() && copy.sent_at < before
         })
     }
 
@@ -609,7 +608,7 @@ impl<M: Clone> DirectedLink<M> {
     fn drop_matching(
         &mut self,
         reason: DropReason,
-        is_lost: impl Fn(&MessageCopy<M>, Option<u64>) -> bool,
+        is_lost: impl Fn(&MessageCopy<M>, Option<TrueTime>) -> bool,
     ) -> Vec<LinkEffect<M>> {
         let mut lost: Vec<MessageCopy<M>> = Vec::new();
         for waiting in [&mut self.departing, &mut self.outbound] {
@@ -618,7 +617,7 @@ impl<M: Clone> DirectedLink<M> {
         lost.extend(self.unconnected.extract_if(.., |copy| is_lost(copy, None)));
         lost.extend(self.blocked.extract_if(.., |copy| is_lost(copy, None)));
         for arriving in [&mut self.in_flight, &mut self.awaited, &mut self.handed_off] {
-            lost.extend(arriving.extract(|copy, at_ns| is_lost(copy, Some(at_ns))));
+            lost.extend(arriving.extract(|copy, at| is_lost(copy, Some(at))));
         }
 
         lost.sort_by_key(|copy| copy.number);
@@ -628,16 +627,16 @@ impl<M: Clone> DirectedLink<M> {
     }
 }
 
-/// Returns the next retransmission time of a segment that was first sent at `sent_ns`. The result is at or after
-/// `now_ns`.
-pub(crate) fn next_retransmission_ns(sent_ns: u64, now_ns: u64) -> u64 {
-    let mut at_ns = sent_ns;
-    let mut wait_ns = RETRANSMISSION_TIMEOUT_NS;
-    while at_ns < now_ns {
-        at_ns += wait_ns;
-        wait_ns = MAX_RETRANSMISSION_TIMEOUT_NS.min(2 * wait_ns);
+/// Returns the next retransmission time of a segment that was first sent at `sent_at`. The result is at or after
+/// `now`.
+pub(crate) fn next_retransmission(sent_at: TrueTime, now: TrueTime) -> TrueTime {
+    let mut at = sent_at;
+    let mut wait = RETRANSMISSION_TIMEOUT;
+    while at < now {
+        at += wait;
+        wait = MAX_RETRANSMISSION_TIMEOUT.min(2 * wait);
     }
-    at_ns
+    at
 }
 
 #[cfg(test)]

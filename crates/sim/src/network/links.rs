@@ -10,6 +10,7 @@ use crate::context::RunContext;
 use crate::fault::active_faults::LinkState;
 use crate::fault::message_chaos::DeliveryDecision;
 use crate::mutex::lock;
+use schism_trace::time::TrueTime;
 use schism_trace::{HostId, MessageId, MessageKind};
 use std::future::Future;
 use std::pin::Pin;
@@ -40,14 +41,14 @@ pub(crate) struct Handoff {
 struct ReceiverState {
     waker: Option<Waker>,
     /// The deadline of the task's timer.
-    deadline_ns: Option<u64>,
+    deadline: Option<TrueTime>,
 }
 
 impl ReceiverState {
     /// Takes the waker if a message arrives before the task's timer expires.
-    fn take_waker_if_earlier(&mut self, arrival_ns: Option<u64>) -> Option<Waker> {
-        let arrival_ns = arrival_ns?;
-        if self.deadline_ns.is_some_and(|deadline_ns| deadline_ns <= arrival_ns) {
+    fn take_waker_if_earlier(&mut self, arrival: Option<TrueTime>) -> Option<Waker> {
+        let arrival = arrival?;
+        if self.deadline.is_some_and(|deadline| deadline <= arrival) {
             return None;
         }
 
@@ -66,7 +67,7 @@ struct LinksState {
 
 impl LinksState {
     /// Takes the next packet that `host` handles, which must be due.
-    fn take_arrived(&mut self, host: usize, now_ns: u64) -> Packet {
+    fn take_arrived(&mut self, host: usize, now: TrueTime) -> Packet {
         let (peer, end) = self.due.next_arrival(host);
         let (from, to) = match end {
             LinkEnd::Receiver => (peer, host),
@@ -74,7 +75,7 @@ impl LinksState {
         };
 
         let link = &mut self.links[from * self.due.hosts + to];
-        let packet = link.take_arrived(now_ns, end).expect("a due packet has arrived");
+        let packet = link.take_arrived(now, end).expect("a due packet has arrived");
         self.due.update(from, to, link);
         packet
     }
@@ -90,36 +91,33 @@ struct DueTimes {
     arrivals: Vec<Deadlines>,
 }
 
-/// A list of deadlines in nanoseconds, together with the earliest of them. [`NEVER`] marks an absent deadline.
+/// A list of deadlines, together with the earliest of them. [`TrueTime::NEVER`] marks an absent deadline.
 #[derive(Clone)]
 struct Deadlines {
-    all_ns: Vec<u64>,
-    first_ns: u64,
+    all: Vec<TrueTime>,
+    first: TrueTime,
 }
-
-/// A time later than the end of any run.
-const NEVER: u64 = u64::MAX;
 
 impl Deadlines {
     fn new(count: usize) -> Deadlines {
         Deadlines {
-            all_ns: vec![NEVER; count],
-            first_ns: NEVER,
+            all: vec![TrueTime::NEVER; count],
+            first: TrueTime::NEVER,
         }
     }
 
-    fn set(&mut self, index: usize, deadline_ns: Option<u64>) {
-        let deadline_ns = deadline_ns.unwrap_or(NEVER);
-        let previous_ns = std::mem::replace(&mut self.all_ns[index], deadline_ns);
-        if deadline_ns <= self.first_ns {
-            self.first_ns = deadline_ns;
-        } else if previous_ns == self.first_ns {
-            self.first_ns = self.all_ns.iter().copied().fold(NEVER, u64::min);
+    fn set(&mut self, index: usize, deadline: Option<TrueTime>) {
+        let deadline = deadline.unwrap_or(TrueTime::NEVER);
+        let previous = std::mem::replace(&mut self.all[index], deadline);
+        if deadline <= self.first {
+            self.first = deadline;
+        } else if previous == self.first {
+            self.first = self.all.iter().copied().fold(TrueTime::NEVER, TrueTime::min);
         }
     }
 
-    fn first_ns(&self) -> Option<u64> {
-        (self.first_ns != NEVER).then_some(self.first_ns)
+    fn first(&self) -> Option<TrueTime> {
+        (self.first != TrueTime::NEVER).then_some(self.first)
     }
 }
 
@@ -134,17 +132,17 @@ impl DueTimes {
 
     /// Updates the cached times after a link has changed.
     fn update(&mut self, from: usize, to: usize, link: &mut DirectedLink<Packet>) {
-        self.departures.set(from * self.hosts + to, link.next_departure_ns());
-        self.arrivals[to].set(2 * from, link.next_arrival_ns(LinkEnd::Receiver));
-        self.arrivals[from].set(2 * to + 1, link.next_arrival_ns(LinkEnd::Sender));
+        self.departures.set(from * self.hosts + to, link.next_departure());
+        self.arrivals[to].set(2 * from, link.next_arrival(LinkEnd::Receiver));
+        self.arrivals[from].set(2 * to + 1, link.next_arrival(LinkEnd::Sender));
     }
 
     /// Returns the peer and the link end of the next arrival at `host`.
     fn next_arrival(&self, host: usize) -> (usize, LinkEnd) {
-        let Deadlines { all_ns, first_ns } = &self.arrivals[host];
-        let index = all_ns
+        let Deadlines { all, first } = &self.arrivals[host];
+        let index = all
             .iter()
-            .position(|at_ns| at_ns == first_ns)
+            .position(|at| at == first)
             .expect("the minimum is in the list");
 
         let end = if index % 2 == 0 {
@@ -165,11 +163,8 @@ pub(crate) struct Links {
 
 impl Links {
     /// Creates the links from a square matrix of latencies with one row per sender.
-    pub(crate) fn new(context: Arc<RunContext>, latency_ns: &[u64]) -> Links {
-        let links: Vec<_> = latency_ns
-            .iter()
-            .map(|latency_ns| DirectedLink::new(*latency_ns))
-            .collect();
+    pub(crate) fn new(context: Arc<RunContext>, latencies: &[Duration]) -> Links {
+        let links: Vec<_> = latencies.iter().copied().map(DirectedLink::new).collect();
         let hosts = links.len().isqrt();
         assert_eq!(
             hosts * hosts,
@@ -193,19 +188,15 @@ impl Links {
 
     /// Sends a message on its link.
     pub(crate) fn transmit(&self, sent: SentMessage, policy: DeliveryPolicy, body: ProtocolMessage) {
-        let SentMessage {
-            meta,
-            decision,
-            jitter_ns,
-        } = sent;
+        let SentMessage { meta, decision, jitter } = sent;
         let packet = Packet {
             meta,
             is_recorded: true,
             body,
         };
 
-        self.with_link(meta.from, meta.to, |link, now_ns| {
-            link.send(now_ns, packet, policy, &decision, jitter_ns)
+        self.with_link(meta.from, meta.to, |link, now| {
+            link.send(now, packet, policy, &decision, jitter)
         });
     }
 
@@ -224,14 +215,14 @@ impl Links {
             body,
         };
 
-        self.with_link(from, to, |link, now_ns| {
-            link.send(now_ns, packet, policy, &DeliveryDecision::default(), 0)
+        self.with_link(from, to, |link, now| {
+            link.send(now, packet, policy, &DeliveryDecision::default(), Duration::ZERO)
         });
     }
 
     /// Applies a new fault state to a link.
     pub(crate) fn set_link_state(&self, from: HostId, to: HostId, state: LinkState) {
-        self.with_link(from, to, |link, now_ns| link.set_state(now_ns, state));
+        self.with_link(from, to, |link, now| link.set_state(now, state));
     }
 
     /// Allows frames to be queued from `from` to `to` on a connection that is still being opened.
@@ -244,7 +235,7 @@ impl Links {
 
     /// Marks a connection as open from `from` to `to`.
     pub(crate) fn open(&self, from: HostId, to: HostId, connection_id: ConnectionId) {
-        self.with_link(from, to, |link, now_ns| link.open(now_ns, connection_id));
+        self.with_link(from, to, |link, now| link.open(now, connection_id));
     }
 
     /// Closes a connection for further sends from `from` to `to`.
@@ -277,34 +268,34 @@ impl Links {
 
     /// Sends the delayed messages that are due. Called at the start of each simulator step.
     pub(crate) fn step(&self) {
-        let now_ns = self.context.recorder().now_ns();
+        let now = self.context.recorder().now();
         let due: Vec<usize> = {
-            let Deadlines { all_ns, first_ns } = &lock(&self.state).due.departures;
-            if *first_ns > now_ns {
+            let Deadlines { all, first } = &lock(&self.state).due.departures;
+            if *first > now {
                 return;
             }
-            (0..all_ns.len()).filter(|index| all_ns[*index] <= now_ns).collect()
+            (0..all.len()).filter(|index| all[*index] <= now).collect()
         };
 
         for index in due {
             let (from, to) = self.link_endpoints(index);
-            self.with_link(from, to, |link, now_ns| link.depart(now_ns));
+            self.with_link(from, to, |link, now| link.depart(now));
         }
     }
 
     /// Returns the time at which the next delayed message is due.
-    pub(crate) fn next_departure_ns(&self) -> Option<u64> {
-        lock(&self.state).due.departures.first_ns()
+    pub(crate) fn next_departure(&self) -> Option<TrueTime> {
+        lock(&self.state).due.departures.first()
     }
 
-    /// Polls for the next frame that host `from` must pass to the external network no later than `until_ns`.
-    pub(crate) fn poll_handoff(&self, from: HostId, until_ns: u64, context: &Context<'_>) -> Poll<Handoff> {
-        let now_ns = self.context.recorder().now_ns();
+    /// Polls for the next frame that host `from` must pass to the external network no later than `until`.
+    pub(crate) fn poll_handoff(&self, from: HostId, until: TrueTime, context: &Context<'_>) -> Poll<Handoff> {
+        let now = self.context.recorder().now();
         let mut state = lock(&self.state);
 
         let outgoing_links = &mut state.links[from.index() * self.hosts..][..self.hosts];
         for link in outgoing_links {
-            if let Some((number, Packet { meta, body, .. })) = link.hand_off(now_ns, until_ns) {
+            if let Some((number, Packet { meta, body, .. })) = link.hand_off(now, until) {
                 return Poll::Ready(Handoff {
                     to: meta.to,
                     number,
@@ -328,8 +319,8 @@ impl Links {
 
     /// Records the frames that the external network has dropped, and wakes the senders that have frames waiting.
     pub(crate) fn sync_external(&self) {
-        let now_ns = self.context.recorder().now_ns();
-        let is_active = |link: &DirectedLink<Packet>| link.has_overdue(now_ns) || link.next_handoff_ns().is_some();
+        let now = self.context.recorder().now();
+        let is_active = |link: &DirectedLink<Packet>| link.has_overdue(now) || link.next_handoff().is_some();
         let active: Vec<usize> = {
             let links = &lock(&self.state).links;
             (0..links.len()).filter(|index| is_active(&links[*index])).collect()
@@ -348,12 +339,9 @@ impl Links {
 
     /// At the end of a run, records undelivered messages older than `grace` as lost.
     pub(crate) fn drop_undelivered(&self, grace: Duration) {
-        let grace_ns = grace.as_nanos() as u64;
         for from in self.hosts() {
             for to in self.hosts() {
-                self.with_link(from, to, |link, now_ns| {
-                    link.drop_undelivered(now_ns.saturating_sub(grace_ns))
-                });
+                self.with_link(from, to, |link, now| link.drop_undelivered(now - grace));
             }
         }
     }
@@ -366,11 +354,11 @@ impl Links {
         &self,
         host: HostId,
         outgoing: impl Fn(&mut DirectedLink<Packet>) -> Vec<LinkEffect<Packet>>,
-        incoming: impl Fn(&mut DirectedLink<Packet>, u64) -> Vec<LinkEffect<Packet>>,
+        incoming: impl Fn(&mut DirectedLink<Packet>, TrueTime) -> Vec<LinkEffect<Packet>>,
     ) {
         for other in self.hosts() {
             self.with_link(host, other, |link, _| outgoing(link));
-            self.with_link(other, host, |link, now_ns| incoming(link, now_ns));
+            self.with_link(other, host, |link, now| incoming(link, now));
         }
     }
 
@@ -379,19 +367,19 @@ impl Links {
         &self,
         from: HostId,
         to: HostId,
-        change: impl FnOnce(&mut DirectedLink<Packet>, u64) -> Vec<LinkEffect<Packet>>,
+        change: impl FnOnce(&mut DirectedLink<Packet>, TrueTime) -> Vec<LinkEffect<Packet>>,
     ) {
-        let now_ns = self.context.recorder().now_ns();
+        let now = self.context.recorder().now();
         let mut guard = lock(&self.state);
         let state = &mut *guard;
 
         let link = &mut state.links[from.index() * self.hosts + to.index()];
-        let effects = change(link, now_ns);
+        let effects = change(link, now);
         state.due.update(from.index(), to.index(), link);
 
-        let receiver = state.receivers[to.index()].take_waker_if_earlier(link.next_arrival_ns(LinkEnd::Receiver));
-        let sender = state.receivers[from.index()].take_waker_if_earlier(link.next_arrival_ns(LinkEnd::Sender));
-        let handoff_task = match link.next_handoff_ns() {
+        let receiver = state.receivers[to.index()].take_waker_if_earlier(link.next_arrival(LinkEnd::Receiver));
+        let sender = state.receivers[from.index()].take_waker_if_earlier(link.next_arrival(LinkEnd::Sender));
+        let handoff_task = match link.next_handoff() {
             Some(_) => state.senders[from.index()].take(),
             None => None,
         };
@@ -422,23 +410,23 @@ impl Links {
         timer: &mut ArrivalTimer,
     ) -> Poll<(MessageMeta, ProtocolMessage)> {
         loop {
-            let now_ns = self.context.recorder().now_ns();
+            let now = self.context.recorder().now();
             let mut state = lock(&self.state);
 
-            let next_ns = state.due.arrivals[host.index()].first_ns();
-            if next_ns.is_some_and(|next_ns| next_ns <= now_ns) {
-                let packet = state.take_arrived(host.index(), now_ns);
+            let next = state.due.arrivals[host.index()].first();
+            if next.is_some_and(|next| next <= now) {
+                let packet = state.take_arrived(host.index(), now);
                 return Poll::Ready((packet.meta, packet.body));
             }
 
             state.receivers[host.index()] = ReceiverState {
                 waker: Some(context.waker().clone()),
-                deadline_ns: next_ns,
+                deadline: next,
             };
             drop(state);
 
-            let Some(next_ns) = next_ns else { return Poll::Pending };
-            ready!(timer.poll(next_ns, now_ns, context));
+            let Some(next) = next else { return Poll::Pending };
+            ready!(timer.poll(next, now, context));
         }
     }
 }
@@ -446,17 +434,17 @@ impl Links {
 /// A timer that is reset only when its deadline changes.
 #[derive(Default)]
 pub(super) struct ArrivalTimer {
-    deadline_ns: u64,
+    deadline: TrueTime,
     sleep: Option<Pin<Box<Sleep>>>,
 }
 
 impl ArrivalTimer {
-    fn poll(&mut self, at_ns: u64, now_ns: u64, context: &mut Context<'_>) -> Poll<()> {
+    fn poll(&mut self, at: TrueTime, now: TrueTime, context: &mut Context<'_>) -> Poll<()> {
         let sleep = match &mut self.sleep {
-            Some(sleep) if self.deadline_ns == at_ns => sleep,
+            Some(sleep) if self.deadline == at => sleep,
             outdated => {
-                self.deadline_ns = at_ns;
-                outdated.insert(Box::pin(tokio::time::sleep(Duration::from_nanos(at_ns - now_ns))))
+                self.deadline = at;
+                outdated.insert(Box::pin(tokio::time::sleep(at - now)))
             }
         };
 

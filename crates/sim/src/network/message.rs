@@ -3,6 +3,7 @@
 use super::link_model::LinkEffect;
 use crate::fault::message_chaos::DeliveryDecision;
 use schism_trace::{DropReason, EventKind, HostId, MessageId, MessageKind};
+use std::time::Duration;
 
 /// The payload of a message whose protocol is defined outside this crate. Both copies of a duplicated message share one
 /// body.
@@ -50,16 +51,8 @@ impl MessageMeta {
         let &MessageMeta { to, message, .. } = self;
         match effect {
             LinkEffect::Lost(_, reason) => self.drop_event(*reason),
-            LinkEffect::Delayed(_, by_ns) => EventKind::Delay {
-                to,
-                message,
-                by_ns: *by_ns,
-            },
-            LinkEffect::Duplicated(_, by_ns) => EventKind::Duplicate {
-                to,
-                message,
-                by_ns: *by_ns,
-            },
+            LinkEffect::Delayed(_, by) => EventKind::Delay { to, message, by: *by },
+            LinkEffect::Duplicated(_, by) => EventKind::Duplicate { to, message, by: *by },
             LinkEffect::Held(_) => EventKind::Hold { to, message },
         }
     }
@@ -88,6 +81,6 @@ pub struct SentMessage {
     pub meta: MessageMeta,
     /// The decision whether to drop, delay or duplicate the message.
     pub decision: DeliveryDecision,
-    /// The jitter, in nanoseconds.
-    pub jitter_ns: u64,
+    /// The jitter.
+    pub jitter: Duration,
 }

@@ -15,6 +15,7 @@ use super::sim_network::Network;
 use crate::clock::local_clock::Clocks;
 use crate::executor::host_task;
 use crate::mutex::lock;
+use schism_trace::time::TrueTime;
 use schism_trace::{DropReason, EventKind, HostId, MessageKind};
 use std::collections::BTreeMap;
 use std::io;
@@ -99,7 +100,7 @@ impl RpcTransport {
         // The future may be dropped early, for example by openraft's own timeout.
         let _guard = PendingCallGuard { peer: &peer, call };
 
-        let sent_ns = self.network.context.recorder().now_ns();
+        let sent_at = self.network.context.recorder().now();
         let cause = host_task::current_cause();
         let sent = self.network.record_send(OutgoingMessage {
             from: self.id,
@@ -120,7 +121,7 @@ impl RpcTransport {
             Some(Ok(result)) => result,
             Some(Err(_)) => Err(RpcError::Broken),
             None => {
-                peer.on_timeout(sent_ns);
+                peer.on_timeout(sent_at);
                 Err(RpcError::Deadline)
             }
         }
@@ -267,7 +268,7 @@ impl RpcTransport {
         } = meta;
         let recorder = self.network.context.recorder();
 
-        match self.peer(from).on_reply(reply.call, recorder.now_ns()) {
+        match self.peer(from).on_reply(reply.call, recorder.now()) {
             Some(caller) => {
                 recorder.record(to, meta.deliver_event());
                 let _ = caller.send(Ok(Arc::unwrap_or_clone(reply).payload));
@@ -304,14 +305,14 @@ struct PeerState {
     connection: Connection,
     /// The length and end time of the backoff that follows the last failed connection attempt.
     backoff: Duration,
-    backoff_until_ns: u64,
-    last_received_ns: u64,
+    backoff_until: TrueTime,
+    last_received_at: TrueTime,
     consecutive_timeouts: u32,
 }
 
 impl PeerState {
-    fn record_received(&mut self, now_ns: u64) {
-        self.last_received_ns = now_ns;
+    fn record_received(&mut self, now: TrueTime) {
+        self.last_received_at = now;
         self.consecutive_timeouts = 0;
     }
 }
@@ -363,7 +364,7 @@ impl Peer {
             Connection::Open(_) => {}
             Connection::Opening(_, calls) => calls.push(call),
             Connection::None => {
-                if self.network.context.recorder().now_ns() < state.backoff_until_ns {
+                if self.network.context.recorder().now() < state.backoff_until {
                     return state.waiting.remove(&call);
                 }
 
@@ -380,25 +381,25 @@ impl Peer {
         let timeout = CONNECT_TIMEOUT + self.network.round_trip_latency(self.id, self.to);
         let connected = self.network.connect(self.id, self.to, connection_id, timeout).await;
 
-        let now_ns = self.network.context.recorder().now_ns();
+        let now = self.network.context.recorder().now();
         match connected {
-            Ok(()) => self.on_connected(connection_id, now_ns),
-            Err(_) => self.on_connect_failure(connection_id, now_ns),
+            Ok(()) => self.on_connected(connection_id, now),
+            Err(_) => self.on_connect_failure(connection_id, now),
         }
     }
 
-    fn on_connected(&self, connection_id: ConnectionId, now_ns: u64) {
+    fn on_connected(&self, connection_id: ConnectionId, now: TrueTime) {
         let mut state = lock(&self.state);
         state.connection = Connection::Open(connection_id);
         state.backoff = Duration::ZERO;
-        state.record_received(now_ns);
+        state.record_received(now);
     }
 
     /// Starts a backoff, and fails the calls that were waiting for the connection.
-    fn on_connect_failure(&self, connection_id: ConnectionId, now_ns: u64) {
+    fn on_connect_failure(&self, connection_id: ConnectionId, now: TrueTime) {
         let mut state = lock(&self.state);
         state.backoff = (state.backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
-        state.backoff_until_ns = now_ns + state.backoff.as_nanos() as u64;
+        state.backoff_until = now + state.backoff;
         let connection = std::mem::take(&mut state.connection);
         drop(state);
 
@@ -417,9 +418,9 @@ impl Peer {
 
     /// Handles a call timeout. A partition does not close a connection, so this method closes it after several
     /// consecutive timeouts during which nothing was received.
-    fn on_timeout(&self, sent_ns: u64) {
+    fn on_timeout(&self, sent_at: TrueTime) {
         let mut state = lock(&self.state);
-        if state.last_received_ns >= sent_ns {
+        if state.last_received_at >= sent_at {
             return;
         }
 
@@ -433,9 +434,9 @@ impl Peer {
     }
 
     /// Records the arrival of a reply, and returns the channel of the waiting caller, if any.
-    fn on_reply(&self, call: u64, now_ns: u64) -> Option<ResultSender> {
+    fn on_reply(&self, call: u64, now: TrueTime) -> Option<ResultSender> {
         let mut state = lock(&self.state);
-        state.record_received(now_ns);
+        state.record_received(now);
         state.waiting.remove(&call)
     }
 

@@ -16,6 +16,7 @@ use crate::executor::process_table::ProcessTable;
 use crate::fault::active_faults::{LinkStatus, ProcessState};
 use crate::fault::message_chaos::{DeliveryDecision, MessageFault, MessageKey};
 use crate::mutex::lock;
+use schism_trace::time::TrueTime;
 use schism_trace::{AttemptId, EventKind, HostId, MessageKind, rng};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -38,7 +39,7 @@ pub struct Network {
     pub(super) connections: Mutex<ConnectionTable>,
     pub(super) streams: StreamTable,
     pub(super) datagrams: Mutex<DatagramTable>,
-    latency_ns: Vec<u64>,
+    latency: Vec<Duration>,
     decider: Mutex<DeliveryDecider>,
     /// The number of payload bytes sent between nodes.
     bytes_between_nodes: AtomicU64,
@@ -53,19 +54,19 @@ impl Network {
     pub(crate) fn new(
         context: Arc<RunContext>,
         processes: Arc<ProcessTable>,
-        latency_ns: Vec<u64>,
+        latency: Vec<Duration>,
         message_faults: Option<Vec<MessageFault>>,
         has_external_network: bool,
     ) -> Network {
         let hosts = context.host_names().len();
         assert_eq!(
-            latency_ns.len(),
+            latency.len(),
             hosts * hosts,
             "expected one latency for each ordered pair of hosts"
         );
 
         Network {
-            links: Links::new(context.clone(), &latency_ns),
+            links: Links::new(context.clone(), &latency),
             connections: Mutex::default(),
             streams: StreamTable::default(),
             datagrams: Mutex::default(),
@@ -74,7 +75,7 @@ impl Network {
             client_traffic: Mutex::new(vec![ClientTraffic::default(); hosts]),
             context,
             processes,
-            latency_ns,
+            latency,
             has_external_network,
         }
     }
@@ -90,7 +91,7 @@ impl Network {
 
     /// Returns the one-way latency of a link, without faults or jitter.
     pub fn one_way_latency(&self, from: HostId, to: HostId) -> Duration {
-        Duration::from_nanos(self.latency_ns[from.index() * self.context.host_names().len() + to.index()])
+        self.latency[from.index() * self.context.host_names().len() + to.index()]
     }
 
     /// Returns the round-trip latency between two hosts, without faults or jitter.
@@ -132,7 +133,7 @@ impl Network {
         lock(&self.decider).is_duplicated(&key)
     }
 
-    /// Returns the delivery decision and the jitter, in nanoseconds, for the next message of `kind` on a link. On
+    /// Returns the delivery decision and the jitter for the next message of `kind` on a link. On
     /// client links, `key` identifies the message.
     pub(crate) fn decide(
         &self,
@@ -140,7 +141,7 @@ impl Network {
         to: HostId,
         kind: MessageKind,
         key: Option<u64>,
-    ) -> (DeliveryDecision, u64) {
+    ) -> (DeliveryDecision, Duration) {
         let chaos = self
             .context
             .with_active_faults(|active| active.message_chaos(from, to, kind));
@@ -176,7 +177,7 @@ impl Network {
             },
         );
 
-        let (decision, jitter_ns) = self.decide(from, to, class, attempt_number);
+        let (decision, jitter) = self.decide(from, to, class, attempt_number);
         SentMessage {
             meta: MessageMeta {
                 from,
@@ -185,7 +186,7 @@ impl Network {
                 class,
             },
             decision,
-            jitter_ns,
+            jitter,
         }
     }
 
@@ -239,8 +240,8 @@ impl Network {
     }
 
     /// Returns the time at which the next delayed message or timer of a kernel is due.
-    pub(crate) fn next_departure(&self) -> Option<Duration> {
-        let due_ns = [self.links.next_departure_ns(), self.streams.next_timer_ns()];
-        due_ns.into_iter().flatten().min().map(Duration::from_nanos)
+    pub(crate) fn next_departure(&self) -> Option<TrueTime> {
+        let due = [self.links.next_departure(), self.streams.next_timer()];
+        due.into_iter().flatten().min()
     }
 }

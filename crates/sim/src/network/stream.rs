@@ -147,7 +147,7 @@ impl Stream {
     pub fn acknowledge_promptly(&self) {
         self.with_end(|end| {
             end.delays_acknowledgements = false;
-            end.last_data_ns = None;
+            end.last_data_at = None;
         });
     }
 
@@ -204,8 +204,8 @@ impl Stream {
         let mode = if peeks { ReadMode::Peek } else { ReadMode::Consume };
         let recorder = self.network.context.recorder();
         self.network.with_tcp(&self.connection, self.side, |tcp| {
-            let now_ns = tcp.now_ns;
-            tcp.end().read(max_bytes, mode, now_ns, consume, |meta| {
+            let now = tcp.now;
+            tcp.end().read(max_bytes, mode, now, consume, |meta| {
                 recorder.record(self.local, meta.deliver_event())
             });
         });
@@ -220,7 +220,7 @@ impl Stream {
     /// `BrokenPipe`.
     pub fn try_write(&self, bytes: &[u8]) -> Result<usize, ErrorKind> {
         self.network.with_tcp(&self.connection, self.side, |tcp| {
-            let now_ns = tcp.now_ns;
+            let now = tcp.now;
             let end = tcp.end();
             if end.is_write_closed() {
                 return Err(end.error.take().unwrap_or(ErrorKind::BrokenPipe));
@@ -231,7 +231,7 @@ impl Stream {
             end.needs_room |= length < bytes.len();
 
             if end.unsent.is_empty() {
-                end.waiting_since_ns = now_ns;
+                end.waiting_since = now;
             }
             end.unsent.extend(&bytes[..length]);
 

@@ -12,6 +12,7 @@ use super::tcp_endpoint::{Connection, Endpoint, EndpointState, Side};
 use super::tcp_options::TcpOptions;
 use crate::fault::message_chaos::DeliveryDecision;
 use crate::mutex::lock;
+use schism_trace::time::TrueTime;
 use schism_trace::{HostId, MessageKind};
 use std::future::poll_fn;
 use std::io;
@@ -62,17 +63,17 @@ impl StreamListener {
     /// Waits for the next connection. This method is cancel safe, and several tasks may call it concurrently.
     pub async fn accept(&self) -> Stream {
         loop {
-            let ready_ns = poll_fn(|context| self.poll_first_pending(context)).await;
+            let ready_at = poll_fn(|context| self.poll_first_pending(context)).await;
 
             // The connection stays in the backlog during its handshake, so that cancelling the wait does not lose it.
-            let wait_ns = ready_ns.saturating_sub(self.network.context.recorder().now_ns());
-            if wait_ns > 0 {
-                tokio::time::sleep(Duration::from_nanos(wait_ns)).await;
+            let wait = ready_at - self.network.context.recorder().now();
+            if !wait.is_zero() {
+                tokio::time::sleep(wait).await;
             }
 
             // Another task may have accepted the connection in the meantime.
             let backlog = &mut lock(&self.socket).backlog;
-            let is_ready = backlog.front().is_some_and(|first| first.ready_ns <= ready_ns);
+            let is_ready = backlog.front().is_some_and(|first| first.ready_at <= ready_at);
             if is_ready && let Some(pending) = backlog.pop_front() {
                 return Stream::new(&self.network, pending.connection, Side::Server);
             }
@@ -80,10 +81,10 @@ impl StreamListener {
     }
 
     /// Polls for the time at which the handshake of the first pending connection completes.
-    fn poll_first_pending(&self, context: &Context<'_>) -> Poll<u64> {
+    fn poll_first_pending(&self, context: &Context<'_>) -> Poll<TrueTime> {
         let mut socket = lock(&self.socket);
         if let Some(first) = socket.backlog.front() {
-            return Poll::Ready(first.ready_ns);
+            return Poll::Ready(first.ready_at);
         }
 
         let is_registered = socket
@@ -184,8 +185,8 @@ impl Network {
 
     /// Returns whether connections that were accepted on `port` are still open or in `TIME_WAIT`.
     fn has_connections(&self, ports: &Ports, port: Port) -> bool {
-        if let Some(until_ns) = ports.time_waits.get(&port)
-            && self.context.recorder().now_ns() < *until_ns
+        if let Some(until) = ports.time_waits.get(&port)
+            && self.context.recorder().now() < *until
         {
             return true;
         }
@@ -228,14 +229,14 @@ impl Network {
             return false;
         }
 
-        let (decision, jitter_ns) = if from == to {
-            (DeliveryDecision::default(), 0)
+        let (decision, jitter) = if from == to {
+            (DeliveryDecision::default(), Duration::ZERO)
         } else {
             self.decide(from, to, MessageKind::Segment, None)
         };
         let link = self.context.with_active_faults(|active| active.link_state(from, to));
-        let extra_ns = link.extra_ns + jitter_ns + decision.delay_ns;
-        tokio::time::sleep(self.one_way_latency(from, to) + Duration::from_nanos(extra_ns)).await;
+        let extra = link.extra + jitter + decision.delay;
+        tokio::time::sleep(self.one_way_latency(from, to) + extra).await;
 
         !decision.lost
     }
@@ -262,9 +263,9 @@ impl Network {
             return true;
         }
 
-        let now_ns = self.context.recorder().now_ns();
+        let now = self.context.recorder().now();
         let listeners = self.find_listeners(attempt);
-        !listeners.is_empty() && listeners.iter().all(|listener| lock(listener).ignores_attempts(now_ns))
+        !listeners.is_empty() && listeners.iter().all(|listener| lock(listener).ignores_attempts(now))
     }
 
     /// Completes a connection attempt that has reached its host.
@@ -288,9 +289,9 @@ impl Network {
         }
 
         let connection = self.add_connection(id, from, attempt, listener.options);
-        let ready_ns = self.context.recorder().now_ns() + self.one_way_latency(from, to).as_nanos() as u64;
+        let ready_at = self.context.recorder().now() + self.one_way_latency(from, to);
         listener.enqueue(PendingConnection {
-            ready_ns,
+            ready_at,
             connection: connection.clone(),
         });
 
@@ -314,12 +315,12 @@ impl Network {
         let ephemeral_port = FIRST_EPHEMERAL_PORT + (id.0 % u64::from(u16::MAX - FIRST_EPHEMERAL_PORT)) as u16;
         let (to, server_port) = attempt.to;
 
-        let heard_ns = self.context.recorder().now_ns();
+        let heard_at = self.context.recorder().now();
         let end = |host: HostId, port, options| Endpoint {
             host,
             port,
             options,
-            heard_ns,
+            heard_at,
             ..Endpoint::default()
         };
         let client = end(from, attempt.local_port.unwrap_or(ephemeral_port), attempt.options);

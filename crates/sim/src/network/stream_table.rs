@@ -5,6 +5,7 @@ use super::tcp_endpoint::{Connection, Side};
 use super::tcp_options::TcpOptions;
 use crate::mutex::lock;
 use schism_trace::HostId;
+use schism_trace::time::TrueTime;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -27,7 +28,7 @@ pub(crate) struct StreamTable {
 /// A time at which a kernel must act on its end of a connection.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Timer {
-    pub due_ns: u64,
+    pub due: TrueTime,
     pub connection: ConnectionId,
     pub side: Side,
 }
@@ -36,8 +37,8 @@ pub(crate) struct Timer {
 pub(crate) struct Ports {
     /// The sockets on each port, oldest first.
     pub bound: BTreeMap<Port, Vec<Arc<Mutex<BoundSocket>>>>,
-    /// The time until which a port has connections in `TIME_WAIT`, in nanoseconds.
-    pub time_waits: BTreeMap<Port, u64>,
+    /// The time until which a port has connections in `TIME_WAIT`.
+    pub time_waits: BTreeMap<Port, TrueTime>,
 }
 
 impl Ports {
@@ -49,7 +50,7 @@ impl Ports {
 /// A connection that waits to be accepted.
 pub(crate) struct PendingConnection {
     /// The time at which the handshake completes.
-    pub ready_ns: u64,
+    pub ready_at: TrueTime,
     pub connection: SharedConnection,
 }
 
@@ -86,8 +87,8 @@ impl BoundSocket {
     }
 
     /// Returns whether the backlog is full of established connections, and a new attempt therefore gets no response.
-    pub(super) fn ignores_attempts(&self, now_ns: u64) -> bool {
-        let established = self.backlog.iter().filter(|pending| pending.ready_ns <= now_ns);
+    pub(super) fn ignores_attempts(&self, now: TrueTime) -> bool {
+        let established = self.backlog.iter().filter(|pending| pending.ready_at <= now);
         !self.refuses_when_full && established.count() >= self.capacity.unwrap_or(0)
     }
 
@@ -117,13 +118,13 @@ pub(crate) enum Payload {
 }
 
 impl StreamTable {
-    pub(crate) fn next_timer_ns(&self) -> Option<u64> {
-        lock(&self.timers).first().map(|timer| timer.due_ns)
+    pub(crate) fn next_timer(&self) -> Option<TrueTime> {
+        lock(&self.timers).first().map(|timer| timer.due)
     }
 
     /// Removes the earliest timer if it is due.
-    pub(crate) fn take_due_timer(&self, now_ns: u64) -> Option<Timer> {
-        if self.next_timer_ns()? > now_ns {
+    pub(crate) fn take_due_timer(&self, now: TrueTime) -> Option<Timer> {
+        if self.next_timer()? > now {
             return None;
         }
 

@@ -4,14 +4,16 @@ use super::link_model::ConnectionId;
 use super::message::MessageMeta;
 use super::tcp_options::TcpOptions;
 use schism_trace::HostId;
+use schism_trace::time::TrueTime;
 use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::task::Waker;
+use std::time::Duration;
 
 /// The payload of a packet on Ethernet, with timestamps.
 pub(crate) const PACKET_BYTES: usize = 1448;
-/// The time from the first packet of a segment until the others have arrived too, in nanoseconds.
-const SEGMENT_SPREAD_NS: u64 = 1_000_000;
+/// The time from the first packet of a segment until the others have arrived too.
+const SEGMENT_SPREAD: Duration = Duration::from_millis(1);
 
 /// Both ends of a connection.
 pub(crate) struct Connection {
@@ -60,32 +62,32 @@ pub(crate) enum EndpointState {
     #[default]
     Open,
     /// The process has closed the socket at this time. The kernel still sends what was written.
-    Orphaned(u64),
+    Orphaned(TrueTime),
     /// The kernel no longer knows the connection, after a reset, a timeout or a power loss.
     Closed,
 }
 
-/// A period in which acknowledgements do not arrive. Times are in nanoseconds.
+/// A period in which acknowledgements do not arrive.
 pub(crate) struct Stall {
     /// The time at which the oldest unacknowledged segment was sent.
-    pub since_ns: u64,
+    pub since: TrueTime,
     /// The time of the last retransmission, if there has been one.
-    pub last_retry_ns: Option<u64>,
-    pub next_retry_ns: u64,
+    pub last_retry: Option<TrueTime>,
+    pub next_retry: TrueTime,
     /// Whether packets were lost, as opposed to held.
     pub has_losses: bool,
     pub segments: usize,
     pub bytes: usize,
 }
 
-/// The segment that was sent last. Times are in nanoseconds.
+/// The segment that was sent last.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct LastSegment {
     pub bytes: usize,
-    pub sent_ns: u64,
-    pub arrives_ns: u64,
+    pub sent_at: TrueTime,
+    pub arrives_at: TrueTime,
     /// The time at which its acknowledgement arrives, unless a fault prevents that.
-    pub acknowledged_ns: u64,
+    pub acknowledged_at: TrueTime,
 }
 
 /// A received segment. An empty segment marks the end of the stream.
@@ -93,7 +95,7 @@ pub(crate) struct ReceivedSegment {
     pub bytes: Vec<u8>,
     /// The number of bytes already read.
     pub read: usize,
-    pub arrived_ns: u64,
+    pub arrived_at: TrueTime,
     /// The end of the packets that arrive first, until a read has reached it.
     pub split_at: Option<usize>,
     /// The metadata, until the delivery has been recorded.
@@ -114,7 +116,7 @@ pub(crate) enum ReadMode {
     Peek,
 }
 
-/// One end of a connection. Times are in nanoseconds.
+/// One end of a connection.
 #[derive(Default)]
 pub(crate) struct Endpoint {
     pub host: HostId,
@@ -124,11 +126,11 @@ pub(crate) struct Endpoint {
     /// The error that the next call returns.
     pub error: Option<ErrorKind>,
     /// The time of the earliest timer in the run's table.
-    pub timer_ns: Option<u64>,
+    pub timer: Option<TrueTime>,
 
     pub unsent: VecDeque<u8>,
     /// The time since which nothing of `unsent` could be sent.
-    pub waiting_since_ns: u64,
+    pub waiting_since: TrueTime,
     pub is_write_shut_down: bool,
     pub has_sent_end: bool,
     pub sent_segments: u64,
@@ -151,14 +153,14 @@ pub(crate) struct Endpoint {
     pub reader: Option<Waker>,
 
     /// The time at which data last arrived.
-    pub last_data_ns: Option<u64>,
+    pub last_data_at: Option<TrueTime>,
     /// Whether acknowledgements wait for a response to carry them.
     pub delays_acknowledgements: bool,
     /// The time at which anything last arrived from the peer.
-    pub heard_ns: u64,
+    pub heard_at: TrueTime,
     /// The number of unanswered keep-alive probes.
     pub unanswered_probes: u32,
-    pub last_probe_ns: u64,
+    pub last_probe_at: TrueTime,
 }
 
 impl Endpoint {
@@ -207,11 +209,11 @@ impl Endpoint {
     }
 
     /// Returns the time at which the next keep-alive probe is due.
-    pub(crate) fn next_probe_ns(&self) -> u64 {
+    pub(crate) fn next_probe(&self) -> TrueTime {
         if self.unanswered_probes == 0 {
-            self.heard_ns + self.options.keep_alive_idle.as_nanos() as u64
+            self.heard_at + self.options.keep_alive_idle
         } else {
-            self.last_probe_ns + self.options.keep_alive_interval.as_nanos() as u64
+            self.last_probe_at + self.options.keep_alive_interval
         }
     }
 
@@ -224,15 +226,15 @@ impl Endpoint {
         }
     }
 
-    pub(crate) fn hear_peer(&mut self, now_ns: u64) {
-        self.heard_ns = now_ns;
+    pub(crate) fn hear_peer(&mut self, now: TrueTime) {
+        self.heard_at = now;
         self.unanswered_probes = 0;
     }
 
     /// Stores a segment that has arrived.
     pub(crate) fn receive(&mut self, number: u64, segment: ReceivedSegment) {
-        self.hear_peer(segment.arrived_ns);
-        self.last_data_ns = Some(segment.arrived_ns);
+        self.hear_peer(segment.arrived_at);
+        self.last_data_at = Some(segment.arrived_at);
         self.received.insert(number, segment);
 
         while let Some(segment) = self.received.get(&self.first_missing) {
@@ -250,7 +252,7 @@ impl Endpoint {
         &mut self,
         max_bytes: usize,
         mode: ReadMode,
-        now_ns: u64,
+        now: TrueTime,
         mut consume: impl FnMut(&[u8]),
         on_delivery: impl Fn(MessageMeta),
     ) {
@@ -267,7 +269,7 @@ impl Endpoint {
             }
 
             // Just after a segment arrives, only its packets up to `split_at` are there.
-            if now_ns > segment.arrived_ns + SEGMENT_SPREAD_NS {
+            if now > segment.arrived_at + SEGMENT_SPREAD {
                 segment.split_at = None;
             }
             let available_end = segment.split_at.unwrap_or(segment.bytes.len());

@@ -4,7 +4,7 @@
 //! keep-alive probes are not: they succeed if both directions are open and the peer has power. Otherwise the sender
 //! *stalls*, until that holds at the time of a retransmission, or until it gives up.
 
-use super::link_model::{DeliveryPolicy, RETRANSMISSION_TIMEOUT_NS, next_retransmission_ns};
+use super::link_model::{DeliveryPolicy, RETRANSMISSION_TIMEOUT, next_retransmission};
 use super::message::{MessageMeta, OutgoingMessage};
 use super::protocol_message::ProtocolMessage;
 use super::sim_network::Network;
@@ -14,24 +14,26 @@ use super::tcp_endpoint::{
 };
 use crate::fault::active_faults::ProcessState;
 use crate::mutex::lock;
+use schism_trace::time::TrueTime;
 use schism_trace::{HostId, MessageKind, rng};
 use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The largest segment. Several packets travel as one message, as with segmentation offload.
 const MAX_SEGMENT_BYTES: usize = 16_384;
 /// The number of packets that are sent without an acknowledgement (RFC 6928).
 const INITIAL_WINDOW_PACKETS: usize = 10;
-/// The times after which an open and an orphaned socket stop retransmitting, in nanoseconds. See `tcp_retries2` and
+/// The times after which an open and an orphaned socket stop retransmitting. See `tcp_retries2` and
 /// `tcp_orphan_retries` in tcp(7).
-const RETRY_LIMIT_NS: u64 = 924_600_000_000;
-const ORPHAN_RETRY_LIMIT_NS: u64 = 102_200_000_000;
-/// The time for which an acknowledgement waits for a response, in nanoseconds (`TCP_DELACK_MIN` in Linux).
-const ACKNOWLEDGEMENT_DELAY_NS: u64 = 40_000_000;
-const CORK_LIMIT_NS: u64 = 200_000_000;
-/// The duration of `TIME_WAIT`, and of `FIN_WAIT2` for an orphaned socket, in nanoseconds.
-const TIME_WAIT_NS: u64 = 60_000_000_000;
+const RETRY_LIMIT: Duration = Duration::from_millis(924_600);
+const ORPHAN_RETRY_LIMIT: Duration = Duration::from_millis(102_200);
+/// The time for which an acknowledgement waits for a response (`TCP_DELACK_MIN` in Linux).
+const ACKNOWLEDGEMENT_DELAY: Duration = Duration::from_millis(40);
+const CORK_LIMIT: Duration = Duration::from_millis(200);
+/// The duration of `TIME_WAIT`, and of `FIN_WAIT2` for an orphaned socket.
+const TIME_WAIT: Duration = Duration::from_secs(60);
 /// Separates the hash that splits a segment from others with the same seed. The bytes spell `spli`.
 const SPLIT_SALT: u64 = 0x7370_6c69;
 
@@ -64,8 +66,8 @@ impl PacketContent {
 enum SendAction {
     /// Send a segment of this length. An empty segment ends the stream.
     Send(usize),
-    /// Wait until this time, in nanoseconds.
-    WaitUntil(u64),
+    /// Wait until this time.
+    WaitUntil(TrueTime),
     /// Wait for an event, such as a write or an acknowledgement.
     Wait,
 }
@@ -78,8 +80,8 @@ struct Path {
     /// Whether a packet is acknowledged.
     is_open: bool,
     loses_packets: bool,
-    one_way_ns: u64,
-    round_trip_ns: u64,
+    one_way: Duration,
+    round_trip: Duration,
 }
 
 /// One end of a locked connection, at the current time.
@@ -88,7 +90,7 @@ pub(crate) struct Tcp<'a> {
     shared: &'a SharedConnection,
     connection: &'a mut Connection,
     side: Side,
-    pub now_ns: u64,
+    pub now: TrueTime,
 }
 
 impl Tcp<'_> {
@@ -102,7 +104,7 @@ impl Tcp<'_> {
             shared: self.shared,
             connection: self.connection,
             side: self.side.other(),
-            now_ns: self.now_ns,
+            now: self.now,
         }
     }
 
@@ -121,15 +123,15 @@ impl Tcp<'_> {
             let is_off = active.process_state(to) == ProcessState::PoweredOff;
 
             let loses_packets = out.partitioned || back.partitioned || is_off;
-            let one_way_ns = network.one_way_latency(from, to).as_nanos() as u64 + out.extra_ns;
-            let return_ns = network.one_way_latency(to, from).as_nanos() as u64 + back.extra_ns;
+            let one_way = network.one_way_latency(from, to) + out.extra;
+            let way_back = network.one_way_latency(to, from) + back.extra;
 
             Path {
                 is_link_open: !out.partitioned && !out.hold,
                 is_open: !loses_packets && !out.hold && !back.hold,
                 loses_packets,
-                one_way_ns,
-                round_trip_ns: one_way_ns + return_ns,
+                one_way,
+                round_trip: one_way + way_back,
             }
         })
     }
@@ -169,7 +171,7 @@ impl Tcp<'_> {
                 let segment = ReceivedSegment {
                     bytes,
                     read: 0,
-                    arrived_ns: self.now_ns,
+                    arrived_at: self.now,
                     split_at,
                     meta,
                 };
@@ -191,12 +193,12 @@ impl Tcp<'_> {
         }
     }
 
-    /// Sends a message to the peer. Returns the delay that message faults add to it, in nanoseconds.
-    fn transmit(&mut self, payload: Payload, tracing: Tracing) -> u64 {
+    /// Sends a message to the peer. Returns the delay that message faults add to it.
+    fn transmit(&mut self, payload: Payload, tracing: Tracing) -> Duration {
         let (from, to) = self.hosts();
         if from == to {
             self.peer().deliver(payload, None);
-            return 0;
+            return Duration::ZERO;
         }
 
         let policy = DeliveryPolicy::Segment(self.connection.id);
@@ -209,7 +211,7 @@ impl Tcp<'_> {
             self.network
                 .links
                 .send_untraced(from, to, policy, ProtocolMessage::Tcp(packet));
-            return 0;
+            return Duration::ZERO;
         }
 
         let payload = match &packet.payload {
@@ -226,13 +228,13 @@ impl Tcp<'_> {
         };
         let sent = self.network.record_send(message);
 
-        let mut delay_ns = sent.decision.delay_ns + sent.jitter_ns;
+        let mut delay = sent.decision.delay + sent.jitter;
         if sent.decision.lost {
-            delay_ns += RETRANSMISSION_TIMEOUT_NS;
+            delay += RETRANSMISSION_TIMEOUT;
         }
 
         self.network.transmit(sent, policy, ProtocolMessage::Tcp(packet));
-        delay_ns
+        delay
     }
 
     /// Forgets the connection without telling the peer. What has not reached the network is never sent.
@@ -284,7 +286,7 @@ impl Tcp<'_> {
 
     /// Closes the socket of a process. See close(2), and RFC 2525, section 2.17.
     pub(crate) fn close(&mut self) {
-        let now_ns = self.now_ns;
+        let now = self.now;
         let end = self.end();
         if end.state == EndpointState::Closed {
             return;
@@ -297,7 +299,7 @@ impl Tcp<'_> {
         let has_incoming_data = end.window_used > 0;
         let closes_first = !end.has_received_end;
 
-        end.state = EndpointState::Orphaned(now_ns);
+        end.state = EndpointState::Orphaned(now);
         end.is_write_shut_down = true;
         self.advance();
 
@@ -306,20 +308,20 @@ impl Tcp<'_> {
         } else if closes_first && self.side == Side::Server {
             lock(&self.network.streams.ports)
                 .time_waits
-                .insert(port, now_ns + TIME_WAIT_NS);
+                .insert(port, now + TIME_WAIT);
         }
     }
 
     /// Completes a round trip to the peer, which responds with a reset if it cannot accept the packet.
     fn reach_peer(&mut self, content: PacketContent) {
-        let now_ns = self.now_ns;
+        let now = self.now;
         let (end, peer) = self.connection.ends(self.side);
-        end.hear_peer(now_ns);
+        end.hear_peer(now);
 
         let is_refused = match peer.state {
             EndpointState::Open => false,
-            EndpointState::Orphaned(since_ns) => {
-                let has_expired = peer.is_finished() && now_ns > since_ns + TIME_WAIT_NS;
+            EndpointState::Orphaned(since) => {
+                let has_expired = peer.is_finished() && now > since + TIME_WAIT;
                 content == PacketContent::Data || has_expired
             }
             EndpointState::Closed => true,
@@ -331,14 +333,14 @@ impl Tcp<'_> {
 
     /// Records that the last segment is unacknowledged.
     fn stall(&mut self, path: Path) {
-        let now_ns = self.now_ns;
+        let now = self.now;
         let end = self.end();
-        let LastSegment { bytes, sent_ns, .. } = end.last_segment;
+        let LastSegment { bytes, sent_at, .. } = end.last_segment;
 
         let stall = end.stall.get_or_insert(Stall {
-            since_ns: sent_ns,
-            last_retry_ns: None,
-            next_retry_ns: next_retransmission_ns(sent_ns, now_ns + 1),
+            since: sent_at,
+            last_retry: None,
+            next_retry: next_retransmission(sent_at, now + Duration::from_nanos(1)),
             has_losses: false,
             segments: 0,
             bytes: 0,
@@ -349,55 +351,55 @@ impl Tcp<'_> {
     }
 
     /// Ends a stall, or gives up. Returns the time at which to try again.
-    fn retransmit(&mut self, path: Path) -> Option<u64> {
-        let now_ns = self.now_ns;
+    fn retransmit(&mut self, path: Path) -> Option<TrueTime> {
+        let now = self.now;
         let end = self.end();
         let stall = end.stall.as_mut()?;
 
         stall.has_losses |= path.loses_packets;
-        if now_ns >= stall.next_retry_ns {
-            stall.last_retry_ns = Some(now_ns);
-            stall.next_retry_ns = next_retransmission_ns(stall.since_ns, now_ns + 1);
+        if now >= stall.next_retry {
+            stall.last_retry = Some(now);
+            stall.next_retry = next_retransmission(stall.since, now + Duration::from_nanos(1));
         }
 
         // Timers run before the faults of the same instant change, so a retransmission can be tried twice.
-        let retries_now = stall.last_retry_ns == Some(now_ns);
+        let retries_now = stall.last_retry == Some(now);
         if path.is_open && (retries_now || !stall.has_losses) {
             let content = PacketContent::from_length(stall.bytes);
             end.stall = None;
-            end.waiting_since_ns = now_ns;
-            end.last_segment.acknowledged_ns = now_ns;
+            end.waiting_since = now;
+            end.last_segment.acknowledged_at = now;
             self.reach_peer(content);
             return None;
         }
 
-        let timeout_ns = match end.options.user_timeout {
-            Some(timeout) => timeout.as_nanos() as u64,
-            None if end.state == EndpointState::Open => RETRY_LIMIT_NS,
-            None => ORPHAN_RETRY_LIMIT_NS,
+        let timeout = match end.options.user_timeout {
+            Some(timeout) => timeout,
+            None if end.state == EndpointState::Open => RETRY_LIMIT,
+            None => ORPHAN_RETRY_LIMIT,
         };
-        let limit_ns = stall.since_ns + timeout_ns;
-        if now_ns >= limit_ns {
+        let limit = stall.since + timeout;
+        if now >= limit {
             self.fail(Some(ErrorKind::TimedOut));
             return None;
         }
 
-        Some(stall.next_retry_ns.min(limit_ns))
+        Some(stall.next_retry.min(limit))
     }
 
     /// Probes an idle connection, as `tcp_keepalive_timer` does in Linux. Returns the time of the next probe.
-    fn keep_alive(&mut self, path: Path) -> Option<u64> {
-        let now_ns = self.now_ns;
+    fn keep_alive(&mut self, path: Path) -> Option<TrueTime> {
+        let now = self.now;
         let end = self.end();
         if !end.options.keeps_alive || end.state != EndpointState::Open || end.stall.is_some() {
             return None;
         }
-        if now_ns < end.next_probe_ns() {
-            return Some(end.next_probe_ns());
+        if now < end.next_probe() {
+            return Some(end.next_probe());
         }
 
         let has_timed_out = match end.options.user_timeout {
-            Some(timeout) => end.unanswered_probes > 0 && now_ns >= end.heard_ns + timeout.as_nanos() as u64,
+            Some(timeout) => end.unanswered_probes > 0 && now >= end.heard_at + timeout,
             None => end.unanswered_probes >= end.options.keep_alive_probes,
         };
         if has_timed_out {
@@ -406,17 +408,17 @@ impl Tcp<'_> {
         }
 
         end.unanswered_probes += 1;
-        end.last_probe_ns = now_ns;
+        end.last_probe_at = now;
         if path.is_open {
             self.reach_peer(PacketContent::Empty);
         }
 
-        Some(self.end().next_probe_ns())
+        Some(self.end().next_probe())
     }
 
     /// Decides whether to send a segment now, within the congestion window and the peer's receive window.
     fn next_send_action(&mut self, path: Path) -> SendAction {
-        let now_ns = self.now_ns;
+        let now = self.now;
         let (end, peer) = self.connection.ends(self.side);
 
         let must_send_end = end.is_write_shut_down && !end.has_sent_end;
@@ -430,7 +432,7 @@ impl Tcp<'_> {
         if path.is_link_open
             && let Some(stall) = &end.stall
         {
-            let room = congestion_window_room(stall, now_ns);
+            let room = congestion_window_room(stall, now);
             if room == 0 {
                 return SendAction::Wait;
             }
@@ -443,7 +445,7 @@ impl Tcp<'_> {
             let is_window_closed = window < length.min(PACKET_BYTES) && peer.window_used > 0;
             if is_window_closed {
                 return match end.options.user_timeout {
-                    Some(timeout) => SendAction::WaitUntil(end.waiting_since_ns + timeout.as_nanos() as u64),
+                    Some(timeout) => SendAction::WaitUntil(end.waiting_since + timeout),
                     None => SendAction::Wait,
                 };
             }
@@ -453,35 +455,35 @@ impl Tcp<'_> {
         if end.unsent.len() >= PACKET_BYTES || end.is_write_shut_down {
             return SendAction::Send(length);
         }
-        small_segment_action(end, length, now_ns)
+        small_segment_action(end, length, now)
     }
 
     /// Sends the first `length` unsent bytes, or the end of the stream if `length` is 0.
     fn send_segment(&mut self, length: usize, path: Path) {
-        let now_ns = self.now_ns;
+        let now = self.now;
         let end = self.end();
         let bytes = end.unsent.drain(..length).collect();
         let payload = Payload::Segment(end.sent_segments, bytes);
         end.sent_segments += 1;
         end.has_sent_end = length == 0;
-        end.waiting_since_ns = now_ns;
+        end.waiting_since = now;
 
-        let delay_ns = self.transmit(payload, Tracing::Traced);
+        let delay = self.transmit(payload, Tracing::Traced);
         self.update_acknowledgement_delays();
 
         let (end, peer) = self.connection.ends(self.side);
         peer.window_used += length;
 
-        let arrives_ns = now_ns + delay_ns + path.one_way_ns;
-        let mut acknowledged_ns = now_ns + delay_ns + path.round_trip_ns;
+        let arrives_at = now + delay + path.one_way;
+        let mut acknowledged_at = now + delay + path.round_trip;
         if peer.delays_acknowledgements && (1..=PACKET_BYTES).contains(&length) {
-            acknowledged_ns += ACKNOWLEDGEMENT_DELAY_NS;
+            acknowledged_at += ACKNOWLEDGEMENT_DELAY;
         }
         end.last_segment = LastSegment {
             bytes: length,
-            sent_ns: now_ns,
-            arrives_ns,
-            acknowledged_ns,
+            sent_at: now,
+            arrives_at,
+            acknowledged_at,
         };
 
         if !path.is_open || end.stall.is_some() {
@@ -489,8 +491,8 @@ impl Tcp<'_> {
         }
 
         // The segment carries the acknowledgement of what has arrived from the peer.
-        if peer.last_segment.arrives_ns <= now_ns {
-            peer.last_segment.acknowledged_ns = peer.last_segment.acknowledged_ns.min(arrives_ns);
+        if peer.last_segment.arrives_at <= now {
+            peer.last_segment.acknowledged_at = peer.last_segment.acknowledged_at.min(arrives_at);
         }
         self.reach_peer(PacketContent::from_length(length));
     }
@@ -498,32 +500,32 @@ impl Tcp<'_> {
     /// Updates which ends delay their acknowledgements, as this end sends a segment. Linux delays them once it has
     /// responded promptly, and until one has waited in vain.
     fn update_acknowledgement_delays(&mut self) {
-        let now_ns = self.now_ns;
+        let now = self.now;
         let (end, peer) = self.connection.ends(self.side);
 
         let responds_promptly = end
-            .last_data_ns
-            .is_some_and(|data_ns| now_ns < data_ns + ACKNOWLEDGEMENT_DELAY_NS);
+            .last_data_at
+            .is_some_and(|data_at| now < data_at + ACKNOWLEDGEMENT_DELAY);
         if responds_promptly {
             end.delays_acknowledgements = true;
         }
 
         let previous = end.last_segment;
-        let is_acknowledged = now_ns >= previous.acknowledged_ns;
-        let has_waited_in_vain = previous.acknowledged_ns >= previous.arrives_ns + ACKNOWLEDGEMENT_DELAY_NS;
+        let is_acknowledged = now >= previous.acknowledged_at;
+        let has_waited_in_vain = previous.acknowledged_at >= previous.arrives_at + ACKNOWLEDGEMENT_DELAY;
         if is_acknowledged && has_waited_in_vain {
             peer.delays_acknowledgements = false;
         }
     }
 
     /// Sends what may be sent. Returns the time at which to try again.
-    fn send_unsent(&mut self, path: Path) -> Option<u64> {
+    fn send_unsent(&mut self, path: Path) -> Option<TrueTime> {
         loop {
             match self.next_send_action(path) {
                 SendAction::Send(length) => self.send_segment(length, path),
                 // Only the user timeout can be overdue.
-                SendAction::WaitUntil(until_ns) if until_ns <= self.now_ns => self.fail(Some(ErrorKind::TimedOut)),
-                SendAction::WaitUntil(until_ns) => return Some(until_ns),
+                SendAction::WaitUntil(until) if until <= self.now => self.fail(Some(ErrorKind::TimedOut)),
+                SendAction::WaitUntil(until) => return Some(until),
                 SendAction::Wait => return None,
             }
         }
@@ -536,16 +538,17 @@ impl Tcp<'_> {
         }
 
         let path = self.path();
-        let awaits_acknowledgement = self.now_ns < self.end().last_segment.acknowledged_ns;
+        let acknowledged_at = self.end().last_segment.acknowledged_at;
+        let awaits_acknowledgement = self.now < acknowledged_at;
         if awaits_acknowledgement && !path.is_open && self.end().stall.is_none() {
             self.stall(path);
         }
 
         // The end of a stall may allow sending, and sending may start a new stall.
         self.retransmit(path);
-        let send_ns = self.send_unsent(path);
-        let retry_ns = self.retransmit(path);
-        let probe_ns = self.keep_alive(path);
+        let next_send = self.send_unsent(path);
+        let next_retry = self.retransmit(path);
+        let next_probe = self.keep_alive(path);
 
         let end = self.end();
         if end.needs_room && end.has_room() {
@@ -553,24 +556,24 @@ impl Tcp<'_> {
             end.wake_writer();
         }
 
-        let due_ns = [send_ns, retry_ns, probe_ns].into_iter().flatten().min();
-        self.update_timer(due_ns);
+        let due = [next_send, next_retry, next_probe].into_iter().flatten().min();
+        self.update_timer(due);
     }
 
-    /// Forgets an expired timer, and adds one for `due_ns` unless an earlier one is set.
-    fn update_timer(&mut self, due_ns: Option<u64>) {
-        let now_ns = self.now_ns;
+    /// Forgets an expired timer, and adds one for `due` unless an earlier one is set.
+    fn update_timer(&mut self, due: Option<TrueTime>) {
+        let now = self.now;
         let end = self.end();
-        end.timer_ns.take_if(|timer_ns| *timer_ns <= now_ns);
+        end.timer.take_if(|timer| *timer <= now);
 
-        let Some(due_ns) = due_ns else { return };
-        if end.timer_ns.is_some_and(|timer_ns| timer_ns <= due_ns) {
+        let Some(due) = due else { return };
+        if end.timer.is_some_and(|timer| timer <= due) {
             return;
         }
 
-        end.timer_ns = Some(due_ns);
+        end.timer = Some(due);
         lock(&self.network.streams.timers).insert(Timer {
-            due_ns,
+            due,
             connection: self.connection.id,
             side: self.side,
         });
@@ -578,8 +581,8 @@ impl Tcp<'_> {
 }
 
 /// Returns the number of bytes that a stalled sender may still send.
-fn congestion_window_room(stall: &Stall, now_ns: u64) -> usize {
-    let has_timed_out = now_ns >= stall.since_ns + RETRANSMISSION_TIMEOUT_NS;
+fn congestion_window_room(stall: &Stall, now: TrueTime) -> usize {
+    let has_timed_out = now >= stall.since + RETRANSMISSION_TIMEOUT;
     if has_timed_out || stall.segments >= INITIAL_WINDOW_PACKETS {
         return 0;
     }
@@ -588,10 +591,10 @@ fn congestion_window_room(stall: &Stall, now_ns: u64) -> usize {
 }
 
 /// Decides whether less than a packet of data is sent now, or waits for more.
-fn small_segment_action(end: &Endpoint, length: usize, now_ns: u64) -> SendAction {
-    let uncork_ns = end.waiting_since_ns + CORK_LIMIT_NS;
-    if end.options.is_corked && now_ns < uncork_ns {
-        return SendAction::WaitUntil(uncork_ns);
+fn small_segment_action(end: &Endpoint, length: usize, now: TrueTime) -> SendAction {
+    let uncork_at = end.waiting_since + CORK_LIMIT;
+    if end.options.is_corked && now < uncork_at {
+        return SendAction::WaitUntil(uncork_at);
     }
 
     // Nagle's algorithm (RFC 896) allows one small unacknowledged segment.
@@ -602,7 +605,7 @@ fn small_segment_action(end: &Endpoint, length: usize, now_ns: u64) -> SendActio
 
     match end.stall {
         Some(_) => SendAction::Wait,
-        None if now_ns < previous.acknowledged_ns => SendAction::WaitUntil(previous.acknowledged_ns),
+        None if now < previous.acknowledged_at => SendAction::WaitUntil(previous.acknowledged_at),
         None => SendAction::Send(length),
     }
 }
@@ -616,7 +619,7 @@ impl Network {
             shared,
             connection: &mut connection,
             side,
-            now_ns: self.context.recorder().now_ns(),
+            now: self.context.recorder().now(),
         };
 
         let result = change(&mut tcp);
@@ -660,9 +663,9 @@ impl Network {
         }
     }
 
-    /// Runs the timers that are due at `now_ns`.
-    pub(crate) fn run_tcp_timers(&self, now_ns: u64) {
-        while let Some(timer) = self.streams.take_due_timer(now_ns) {
+    /// Runs the timers that are due at `now`.
+    pub(crate) fn run_tcp_timers(&self, now: TrueTime) {
+        while let Some(timer) = self.streams.take_due_timer(now) {
             let connection = lock(&self.streams.connections).get(&timer.connection).cloned();
             if let Some(connection) = connection {
                 self.advance_tcp(&connection, timer.side);

@@ -18,6 +18,7 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use schism_trace::HostId;
 use schism_trace::rng::{self, RngStream};
+use schism_trace::time::{ScenarioTime, TrueTime};
 use std::cell::RefCell;
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -166,7 +167,7 @@ pub(crate) fn run<W: SimWorkload + 'static>(
     let run = event_loop(hosts[1..].to_vec(), workload.clone(), controller.clone(), spec.seed);
     runtime.enter(|| drop(spawn_local(run)));
 
-    while controller.borrow().ended_at == Duration::MAX {
+    while controller.borrow().ended_at == ScenarioTime::NEVER {
         check_continue()?;
         runtime.run_for(CANCEL_CHECK_INTERVAL);
     }
@@ -197,11 +198,11 @@ async fn event_loop<W: SimWorkload>(
 
     let start = Instant::now();
     controller.borrow().sim_state.recorder().set_shared_runtime_start(start);
-    let mut next = Duration::ZERO;
+    let mut next = TrueTime::ZERO;
     let mut timer = pin!(sleep_until(start));
 
     poll_fn(|context| {
-        let now = start.elapsed();
+        let now = TrueTime::ZERO + start.elapsed();
         let mut controller = controller.borrow_mut();
         if now >= next {
             let has_ended = controller.begin_instant(&mut executor, now);
@@ -227,8 +228,9 @@ async fn event_loop<W: SimWorkload>(
 
         next = controller.next_wakeup(now);
         *lock(&executor_waker) = Some(context.waker().clone());
-        if timer.deadline() != start + next {
-            timer.as_mut().reset(start + next);
+        let deadline = start + next.since_start();
+        if timer.deadline() != deadline {
+            timer.as_mut().reset(deadline);
         }
 
         // The deadline is in the future, because the current instant ends only when all hosts are idle.

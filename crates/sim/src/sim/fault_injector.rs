@@ -15,6 +15,7 @@ use crate::fault::schedule::{Fault, FaultSchedule, FaultSubject, IneffectiveFaul
 use crate::fault::timeline::TransitionKind;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
+use schism_trace::time::{ScenarioTime, TrueTime};
 use schism_trace::{EventKind, HostId, HostSet, Trace};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +30,7 @@ pub(crate) enum InstantPhase {
 
 /// The restart of a process that has panicked or exited.
 struct Restart {
-    at: Duration,
+    at: TrueTime,
     /// The time for which the node was down before.
     delay: Duration,
 }
@@ -38,7 +39,7 @@ struct Restart {
 pub(crate) struct FaultInjector {
     /// The pending transitions, in reverse chronological order.
     transitions: Vec<FaultTransition>,
-    duration_ms: u64,
+    workload_end: ScenarioTime,
     triggers: TriggerWatcher,
     patterns: PatternRunner,
     /// Whether triggers or patterns change the schedule during the run.
@@ -48,7 +49,7 @@ pub(crate) struct FaultInjector {
     /// The panics so far.
     pub(super) panics: Vec<NodePanic>,
     /// The restart time of each process that has panicked or exited.
-    restart_times: BTreeMap<HostId, Duration>,
+    restart_times: BTreeMap<HostId, TrueTime>,
     /// The last such restart of each node since a fault has ended.
     last_restarts: BTreeMap<HostId, Restart>,
 }
@@ -62,10 +63,10 @@ impl FaultInjector {
 
         FaultInjector {
             transitions,
-            duration_ms: spec.duration_ms,
+            workload_end: spec.end(),
             is_dynamic: patterns.is_active() || spec.schedule.faults.iter().any(|fault| fault.when.is_some()),
             patterns,
-            triggers: TriggerWatcher::new(&spec.schedule, &spec.topology, spec.duration_ms),
+            triggers: TriggerWatcher::new(&spec.schedule, &spec.topology, spec.end()),
             sim_state,
             hosts,
             panics: Vec::new(),
@@ -78,7 +79,7 @@ impl FaultInjector {
     ///
     /// Triggers and patterns only add transitions to the queue that a replay fills from the recording. They may do so
     /// only before any host has run at `now`, because that is when a replay applies them.
-    pub(crate) fn apply_due(&mut self, processes: &mut impl ProcessControl, now: Duration, phase: InstantPhase) {
+    pub(crate) fn apply_due(&mut self, processes: &mut impl ProcessControl, now: TrueTime, phase: InstantPhase) {
         self.stall_for_disks(processes);
         self.apply_manual_changes(processes);
 
@@ -90,7 +91,7 @@ impl FaultInjector {
 
         if let Some(start) = self.sim_state.recorder().scenario_start() {
             if phase == InstantPhase::BeforeHosts {
-                self.schedule_reactions(now - start);
+                self.schedule_reactions(now.to_scenario(start));
             }
             self.apply_due_transitions(processes, now, start);
         }
@@ -119,9 +120,9 @@ impl FaultInjector {
         }
     }
 
-    fn apply_due_transitions(&mut self, processes: &mut impl ProcessControl, now: Duration, scenario_start: Duration) {
-        let elapsed_ns = (now - scenario_start).as_nanos() as u64;
-        while let Some(transition) = self.transitions.pop_if(|transition| transition.t_ns <= elapsed_ns) {
+    fn apply_due_transitions(&mut self, processes: &mut impl ProcessControl, now: TrueTime, scenario_start: TrueTime) {
+        let scenario_time = now.to_scenario(scenario_start);
+        while let Some(transition) = self.transitions.pop_if(|transition| transition.time <= scenario_time) {
             self.apply(processes, &transition);
 
             // The fault may be why a process could not run, and the system must not be blamed for the back-off.
@@ -135,7 +136,7 @@ impl FaultInjector {
     }
 
     /// Crashes the processes that have panicked, and schedules their restarts.
-    fn crash_panicked(&mut self, processes: &mut impl ProcessControl, now: Duration) {
+    fn crash_panicked(&mut self, processes: &mut impl ProcessControl, now: TrueTime) {
         for panic in self.sim_state.processes().take_panics() {
             let restart = self.next_restart(panic.host, now);
             self.update_faults(processes, |_, restarts| {
@@ -148,7 +149,7 @@ impl FaultInjector {
     }
 
     /// Crashes the processes that have exited, and schedules their restarts.
-    fn crash_exited(&mut self, processes: &mut impl ProcessControl, now: Duration) {
+    fn crash_exited(&mut self, processes: &mut impl ProcessControl, now: TrueTime) {
         for id in (0..self.hosts.len() as u16).map(HostId) {
             let has_exited = self.sim_state.processes().is_halted(id) && !self.sim_state.is_down(id);
             if !has_exited || self.restart_times.contains_key(&id) {
@@ -164,9 +165,9 @@ impl FaultInjector {
     }
 
     /// Restarts the processes whose delay after a panic or an exit has passed.
-    fn restart_due(&mut self, processes: &mut impl ProcessControl, now: Duration) {
+    fn restart_due(&mut self, processes: &mut impl ProcessControl, now: TrueTime) {
         // A process that has shut down stays down until its `stop` fault ends.
-        let is_due = |active: &ActiveFaults, host: HostId, restart: Duration| {
+        let is_due = |active: &ActiveFaults, host: HostId, restart: TrueTime| {
             restart <= now && active.process_state(host) != ProcessState::Stopping
         };
 
@@ -183,7 +184,7 @@ impl FaultInjector {
 
     /// Returns the time at which to restart a process that has ended at `now`. The delay doubles for as long as the
     /// processes of a node run for less time than they waited.
-    fn next_restart(&mut self, host: HostId, now: Duration) -> Duration {
+    fn next_restart(&mut self, host: HostId, now: TrueTime) -> TrueTime {
         let delay = match self.last_restarts.get(&host) {
             Some(last) if (last.at..last.at + last.delay).contains(&now) => 2 * last.delay,
             _ => RESTART_DELAY,
@@ -194,13 +195,13 @@ impl FaultInjector {
         at
     }
 
-    /// Ends the patterns of a run that has ended at scenario time `now`.
-    pub(crate) fn stop_patterns(&mut self, now: Duration) {
+    /// Ends the patterns of a run that has ended at `now`.
+    pub(crate) fn stop_patterns(&mut self, now: ScenarioTime) {
         self.patterns.stop(now);
     }
 
     /// Returns the time of the next scheduled change.
-    pub(crate) fn next_change(&self, now: Duration) -> Option<Duration> {
+    pub(crate) fn next_change(&self, now: TrueTime) -> Option<TrueTime> {
         let restart = self
             .restart_times
             .values()
@@ -211,24 +212,23 @@ impl FaultInjector {
             return restart;
         };
 
-        let scheduled = self.next_fault_change(now - start).map(|elapsed| start + elapsed);
+        let scheduled = self
+            .next_fault_change(now.to_scenario(start))
+            .map(|time| time.to_true(start));
         [scheduled, restart].into_iter().flatten().min()
     }
 
-    /// Returns the next time at which a fault may start or end. Both that time and `now` are scenario times.
-    fn next_fault_change(&self, now: Duration) -> Option<Duration> {
-        let transition = self
-            .transitions
-            .last()
-            .map(|transition| Duration::from_nanos(transition.t_ns));
+    /// Returns the next time at which a fault may start or end.
+    fn next_fault_change(&self, now: ScenarioTime) -> Option<ScenarioTime> {
+        let transition = self.transitions.last().map(|transition| transition.time);
         let pattern = self.patterns.is_active().then_some(now);
         let trigger = self.triggers.next_check(&self.sim_state, now);
 
         [transition, pattern, trigger].into_iter().flatten().min()
     }
 
-    /// Adds the transitions of the triggered faults that fire at scenario time `now`, and those of the current pattern.
-    fn schedule_reactions(&mut self, now: Duration) {
+    /// Adds the transitions of the triggered faults that fire at `now`, and those of the current pattern.
+    fn schedule_reactions(&mut self, now: ScenarioTime) {
         let fired = self.triggers.take_fired(&self.sim_state, &self.hosts, now);
         let from_pattern = self.patterns.poll(now);
         if fired.is_empty() && from_pattern.is_empty() {
@@ -238,7 +238,7 @@ impl FaultInjector {
         self.transitions.extend(from_pattern);
         for (fault, fired) in fired {
             self.transitions
-                .extend(FaultTimeline::fault_transitions(fault, &fired, self.duration_ms));
+                .extend(FaultTimeline::fault_transitions(fault, &fired, self.workload_end));
             self.sim_state
                 .with_active_faults(|active| active.replace_triggered(fault, fired));
         }
@@ -248,7 +248,7 @@ impl FaultInjector {
         let order = self.sim_state.with_active_faults(ActiveFaults::order_by_start);
         let rank = |fault: u32| order.iter().position(|index| *index == fault as usize);
         self.transitions
-            .sort_by_key(|transition| std::cmp::Reverse((transition.t_ns, transition.kind, rank(transition.fault))));
+            .sort_by_key(|transition| std::cmp::Reverse((transition.time, transition.kind, rank(transition.fault))));
     }
 
     /// Returns the schedule as executed, and renumbers the faults in `trace` and `reports` to match it.
@@ -309,7 +309,7 @@ impl FaultInjector {
     fn update_faults(
         &mut self,
         processes: &mut impl ProcessControl,
-        change: impl FnOnce(&mut ActiveFaults, &mut BTreeMap<HostId, Duration>),
+        change: impl FnOnce(&mut ActiveFaults, &mut BTreeMap<HostId, TrueTime>),
     ) {
         let before = self.states();
         self.sim_state

@@ -136,7 +136,7 @@ fn create_state(
 
     let config = SimStateConfig {
         seed: spec.seed,
-        latency_ns: spec.latency_ns.clone(),
+        latency: spec.latency.clone(),
         active_faults: spec.initial_fault_state()?,
         message_faults: spec.message_faults.clone(),
         has_external_network: simulator == Some(SimulatorKind::Turmoil),
@@ -145,7 +145,7 @@ fn create_state(
     };
     let sim_state = SimState::new(recorder, config);
 
-    sim_state.fault_points().allow_until(spec.quiet_period_start_ns());
+    sim_state.fault_points().allow_until(spec.quiet_period_start());
     if spec.may_have_disk_faults() {
         sim_state.expect_disk_faults();
     }
@@ -162,10 +162,10 @@ fn check_not_aborted(sim_state: &SimState) -> Result<(), SimulationError> {
 
 fn check_event_limit(sim_state: &SimState, spec: &SimulationSpec) -> Result<(), SimulationError> {
     if sim_state.recorder().event_count() > MAX_EVENTS {
-        let after_s = sim_state.recorder().scenario_ns() / 1_000_000_000;
+        let after_s = sim_state.recorder().scenario_time().since_start().as_secs();
         return Err(SimulationError::TooManyEvents {
             after_s,
-            duration_s: spec.duration_ms / 1000,
+            duration_s: spec.duration.as_secs(),
         });
     }
 
@@ -209,7 +209,7 @@ fn finish<W: SimWorkload>(
         panics: injector.into_panics(),
         exits: sim_state.processes().exits(),
         limits: sim_state.with_limits(std::mem::take),
-        ended_ns: ended_at.as_nanos() as u64,
+        ended: ended_at,
         bytes_between_nodes: sim_state.network().bytes_between_nodes(),
         inputs: sim_state.with_inputs(std::mem::take),
         program_output: sim_state.take_output(),

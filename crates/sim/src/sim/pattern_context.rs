@@ -9,12 +9,17 @@ use crate::fault::timeline::{FaultTransition, TransitionKind};
 use crate::fault::topology::Topology;
 use crate::fault::trigger::TriggerEvent;
 use crate::host::sim_state::SimState;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, Role, rng};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
+
+/// The resolution of a pattern's clock. A recording cannot hold finer times.
+pub(super) const RESOLUTION: Duration = Duration::from_millis(1);
 
 /// A summary of the first `events` events of the run.
 #[derive(Clone, Copy, Default)]
@@ -39,7 +44,8 @@ pub(super) struct PatternContext {
     pub schedule: PatternSchedule,
     pub topology: Topology,
     pub sim_state: Arc<SimState>,
-    pub now_ms: Cell<u64>,
+    /// The current time, rounded down to the [`RESOLUTION`].
+    pub now: Cell<ScenarioTime>,
     /// The transitions that the injector has not taken yet.
     pub transitions: RefCell<Vec<FaultTransition>>,
     activity: Cell<Activity>,
@@ -52,18 +58,18 @@ pub(super) struct FaultGuard<'a> {
     context: &'a PatternContext,
     /// `None` if the fault was skipped.
     fault: Option<u32>,
-    at_ms: u64,
+    start: ScenarioTime,
 }
 
 impl Drop for FaultGuard<'_> {
     fn drop(&mut self) {
         let Some(fault) = self.fault else { return };
         // A fault's duration must be positive.
-        let end_ms = self.context.now_ms.get().max(self.at_ms + 1);
+        let end = self.context.now.get().max(self.start + RESOLUTION);
         self.context
             .sim_state
-            .with_active_faults(|active| active.set_end(fault, end_ms));
-        self.context.push_transition(fault, TransitionKind::End, end_ms);
+            .with_active_faults(|active| active.set_end(fault, end));
+        self.context.push_transition(fault, TransitionKind::End, end);
     }
 }
 
@@ -73,7 +79,7 @@ impl PatternContext {
             schedule,
             topology,
             sim_state,
-            now_ms: Cell::default(),
+            now: Cell::default(),
             transitions: RefCell::default(),
             activity: Cell::default(),
             seen_triggers: RefCell::default(),
@@ -84,7 +90,7 @@ impl PatternContext {
     /// as are those for which the schedule has no room.
     pub(super) fn inject(&self, kind: impl Into<FaultKind>) -> FaultGuard<'_> {
         let is_excluded = |kind: &FaultKind| self.schedule.excluded_kinds.contains(&kind.id());
-        let at_ms = self.now_ms.get();
+        let start = self.now.get();
 
         let mut kind = kind.into();
         if is_excluded(&kind)
@@ -96,7 +102,7 @@ impl PatternContext {
             return FaultGuard {
                 context: self,
                 fault: None,
-                at_ms,
+                start,
             };
         }
 
@@ -105,15 +111,15 @@ impl PatternContext {
         } else {
             Origin::Enumerated
         };
-        let fault = Fault::new(at_ms, None, kind).with_origin(origin);
+        let fault = Fault::new(start.as_millis(), None, kind).with_origin(origin);
         let index = self.sim_state.with_active_faults(|active| active.register(fault));
         let index = index.expect("a pattern's faults are valid in a cluster that is large enough for it");
-        self.push_transition(index, TransitionKind::Start, at_ms);
+        self.push_transition(index, TransitionKind::Start, start);
 
         FaultGuard {
             context: self,
             fault: Some(index),
-            at_ms,
+            start,
         }
     }
 
@@ -141,12 +147,10 @@ impl PatternContext {
         trigger.firing_host(event).filter(|host| self.sim_state.is_node(*host))
     }
 
-    fn push_transition(&self, fault: u32, kind: TransitionKind, at_ms: u64) {
-        self.transitions.borrow_mut().push(FaultTransition {
-            t_ns: at_ms * 1_000_000,
-            kind,
-            fault,
-        });
+    fn push_transition(&self, fault: u32, kind: TransitionKind, time: ScenarioTime) {
+        self.transitions
+            .borrow_mut()
+            .push(FaultTransition { time, kind, fault });
     }
 
     /// Returns the target that names `host`.
@@ -168,13 +172,14 @@ impl PatternContext {
     /// operations.
     pub(super) fn is_over(&self) -> bool {
         let schedule = &self.schedule;
-        let now_ms = self.now_ms.get();
+        let now = self.now.get();
         let Activity { failures, acks, .. } = self.activity();
 
-        let is_second_half = now_ms > schedule.start_ms.midpoint(schedule.until_ms);
+        let halfway = ScenarioTime::from_millis(schedule.start_ms.midpoint(schedule.until_ms));
+        let is_second_half = now > halfway;
         let is_behind = is_second_half && schedule.min_acks.is_some_and(|min| acks < min.max(failures));
 
-        now_ms >= schedule.until_ms || failures > schedule.max_failures || is_behind || self.is_schedule_full()
+        now >= schedule.until() || failures > schedule.max_failures || is_behind || self.is_schedule_full()
     }
 
     fn is_schedule_full(&self) -> bool {
@@ -192,7 +197,7 @@ impl PatternContext {
                 match event.kind {
                     EventKind::Fail { .. } | EventKind::Info { .. } => activity.failures += 1,
                     // The operations of the warm-up, whose time is 0, do not count.
-                    EventKind::Ok { .. } if event.t_ns > 0 => activity.acks += 1,
+                    EventKind::Ok { .. } if event.time > ScenarioTime::ZERO => activity.acks += 1,
                     EventKind::Role { .. } => activity.has_roles = true,
                     EventKind::Send { to, .. } => {
                         activity.has_peer_messages |= self.sim_state.is_node(event.host) && self.sim_state.is_node(to)
@@ -207,32 +212,32 @@ impl PatternContext {
     }
 
     /// Returns the time to wait for an election. Nodes that never communicate do not hold any.
-    pub(super) fn election_wait_ms(&self) -> u64 {
+    pub(super) fn election_wait(&self) -> Duration {
         if self.activity().has_peer_messages {
-            self.schedule.max_wait_ms
+            self.schedule.max_wait()
         } else {
-            self.schedule.restart_wait_ms
+            self.schedule.restart_wait()
         }
     }
 
-    /// Waits until `condition` returns a value, but for at most `limit_ms`.
-    pub(super) async fn wait<T>(&self, limit_ms: u64, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
-        let deadline_ms = self.now_ms.get() + limit_ms;
+    /// Waits until `condition` returns a value, but for at most `limit`, rounded down to the [`RESOLUTION`].
+    pub(super) async fn wait<T>(&self, limit: Duration, mut condition: impl FnMut() -> Option<T>) -> Option<T> {
+        let deadline = (self.now.get() + limit).round_down(RESOLUTION);
         poll_fn(|_| match condition() {
-            None if self.now_ms.get() < deadline_ms => Poll::Pending,
+            None if self.now.get() < deadline => Poll::Pending,
             result => Poll::Ready(result),
         })
         .await
     }
 
-    pub(super) async fn sleep(&self, duration_ms: u64) {
-        self.wait(duration_ms, || None::<()>).await;
+    pub(super) async fn sleep(&self, duration: Duration) {
+        self.wait(duration, || None::<()>).await;
     }
 
-    /// Waits for the next event for which `select` returns a value, but for at most `limit_ms`.
+    /// Waits for the next event for which `select` returns a value, but for at most `limit`.
     pub(super) async fn wait_for_event<T>(
         &self,
-        limit_ms: u64,
+        limit: Duration,
         mut select: impl FnMut(&Event) -> Option<T>,
     ) -> Option<T> {
         let recorder = self.sim_state.recorder();
@@ -244,12 +249,12 @@ impl PatternContext {
             })
         };
 
-        self.wait(limit_ms, scan).await
+        self.wait(limit, scan).await
     }
 
-    /// Waits for the next event for which `is_wanted` holds, but for at most `limit_ms`, and returns its host.
-    pub(super) async fn wait_for_match(&self, limit_ms: u64, is_wanted: impl Fn(&Event) -> bool) -> Option<HostId> {
-        self.wait_for_event(limit_ms, |event| is_wanted(event).then_some(event.host))
+    /// Waits for the next event for which `is_wanted` holds, but for at most `limit`, and returns its host.
+    pub(super) async fn wait_for_match(&self, limit: Duration, is_wanted: impl Fn(&Event) -> bool) -> Option<HostId> {
+        self.wait_for_event(limit, |event| is_wanted(event).then_some(event.host))
             .await
     }
 
@@ -275,7 +280,7 @@ impl PatternContext {
             };
             (is_wanted_sender && self.sim_state.is_node(to)).then_some((event.host, to))
         };
-        self.wait_for_event(self.election_wait_ms(), select).await
+        self.wait_for_event(self.election_wait(), select).await
     }
 
     /// Waits until `node` has sent a response to a client.
@@ -283,7 +288,7 @@ impl PatternContext {
         let is_response = |event: &Event| {
             event.host == node && self.data_receiver(event).is_some_and(|to| !self.sim_state.is_node(to))
         };
-        self.wait_for_match(self.schedule.attempt_timeout_ms, is_response).await;
+        self.wait_for_match(self.schedule.attempt_timeout(), is_response).await;
     }
 
     /// Waits until `node` has read a client's request, and returns the client's host.
@@ -299,16 +304,16 @@ impl PatternContext {
             EventKind::Deliver { from, message, .. } => sent.contains(&message).then_some(from),
             _ => None,
         };
-        self.wait_for_event(self.schedule.attempt_timeout_ms, select).await
+        self.wait_for_event(self.schedule.attempt_timeout(), select).await
     }
 
     /// Waits until a client learns that a node other than `except` has acknowledged its write, and returns that node.
     pub(super) async fn wait_for_write_ack(&self, except: Option<HostId>) -> Option<HostId> {
-        self.wait_for_write_ack_within(self.election_wait_ms(), except).await
+        self.wait_for_write_ack_within(self.election_wait(), except).await
     }
 
-    /// Like [`Self::wait_for_write_ack`], but waits for at most `limit_ms`.
-    pub(super) async fn wait_for_write_ack_within(&self, limit_ms: u64, except: Option<HostId>) -> Option<HostId> {
+    /// Like [`Self::wait_for_write_ack`], but waits for at most `limit`.
+    pub(super) async fn wait_for_write_ack_within(&self, limit: Duration, except: Option<HostId>) -> Option<HostId> {
         let recorder = self.sim_state.recorder();
         let (before, _) = recorder.write_acks();
         let writer = || {
@@ -320,7 +325,7 @@ impl PatternContext {
             }
         };
 
-        self.wait(limit_ms, writer).await
+        self.wait(limit, writer).await
     }
 
     /// Waits until a node other than `old` reports that it is leader or, in a service without roles, acknowledges a
@@ -342,6 +347,6 @@ impl PatternContext {
     pub(super) async fn wait_for_election(&self, is_wanted: impl Fn(HostId) -> bool) -> Option<HostId> {
         let is_election =
             |event: &Event| matches!(event.kind, EventKind::Role { role: Role::Leader, .. }) && is_wanted(event.host);
-        self.wait_for_match(self.election_wait_ms(), is_election).await
+        self.wait_for_match(self.election_wait(), is_election).await
     }
 }

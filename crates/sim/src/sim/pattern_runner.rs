@@ -1,12 +1,13 @@
 //! The executor of fault patterns. The patterns of a run are one future, which is polled between steps.
 
-use super::pattern_context::PatternContext;
+use super::pattern_context::{PatternContext, RESOLUTION};
 use super::simulation_spec::SimulationSpec;
 use super::{pattern_steps, phase_steps};
 use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::timeline::FaultTransition;
 use crate::host::sim_state::SimState;
 use schism_trace::HostId;
+use schism_trace::time::ScenarioTime;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -47,13 +48,13 @@ impl PatternRunner {
     }
 
     /// Advances the current pattern, and returns the starts and ends of faults that it causes.
-    pub(super) fn poll(&mut self, now: Duration) -> Vec<FaultTransition> {
+    pub(super) fn poll(&mut self, now: ScenarioTime) -> Vec<FaultTransition> {
         let Some(future) = &mut self.future else {
             return Vec::new();
         };
 
-        let now_ms = self.context.schedule.until_ms.min(now.as_millis() as u64);
-        self.context.now_ms.set(now_ms);
+        let now = now.round_down(RESOLUTION).min(self.context.schedule.until());
+        self.context.now.set(now);
 
         let progress = if self.context.is_over() {
             Poll::Ready(())
@@ -69,8 +70,8 @@ impl PatternRunner {
     }
 
     /// Ends the faults of the current pattern just after `now`, so that the schedule of a run that ends early is finite.
-    pub(super) fn stop(&mut self, now: Duration) {
-        self.context.now_ms.set(now.as_millis() as u64 + 1);
+    pub(super) fn stop(&mut self, now: ScenarioTime) {
+        self.context.now.set(now.round_down(RESOLUTION) + RESOLUTION);
         self.future = None;
     }
 }
@@ -82,7 +83,7 @@ async fn run_patterns(context: Rc<PatternContext>) {
     let mut sampler = FaultParameterSampler::with_stream_name("patterns", &context.topology, ranges, seed);
     let mut patterns = context.schedule.patterns.clone();
 
-    context.sleep(context.schedule.start_ms).await;
+    context.sleep(context.schedule.start().since_start()).await;
     if patterns.is_empty() {
         return phase_steps::run(&context).await;
     }
@@ -92,7 +93,7 @@ async fn run_patterns(context: Rc<PatternContext>) {
         for pattern in &patterns {
             context.wait_for_write_ack(None).await;
             let gap_ms = sampler.uniform_in(GAP_MS) * context.schedule.time_scale;
-            context.sleep(gap_ms).await;
+            context.sleep(Duration::from_millis(gap_ms)).await;
 
             let leader = choose_leader(&context, &mut sampler);
             pattern_steps::run(*pattern, &context, leader, &mut sampler).await;

@@ -14,6 +14,7 @@ use crate::fault::pattern::FaultPattern;
 use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::schedule::{MessageChaos, Target};
 use schism_trace::{Event, EventKind, HostId};
+use std::time::Duration;
 
 /// The range of the downtime of a node that a supervisor restarts immediately, in milliseconds.
 const RESTART_MS: [u64; 2] = [MIN_RESTART_MS, 60];
@@ -26,8 +27,9 @@ const MAX_OBSERVATION_MS: u64 = 400;
 
 /// The range of a delay that lets a few messages pass, in milliseconds.
 const ROUND_TRIPS_MS: [u64; 2] = [0, MAX_ROUND_TRIPS_MS];
-/// The time within which a few messages have passed, in milliseconds.
 const MAX_ROUND_TRIPS_MS: u64 = 50;
+/// The time within which a few messages have passed.
+const MAX_ROUND_TRIPS: Duration = Duration::from_millis(MAX_ROUND_TRIPS_MS);
 
 /// Runs `pattern` on a cluster that `leader` leads.
 pub(super) async fn run(
@@ -89,14 +91,14 @@ impl Steps<'_, '_> {
         // A paused leader cannot step down, and finds old responses from its followers when it resumes.
         self.context.wait_for_peer_message(Some(self.leader)).await;
         let pause = self.pause(self.leader);
-        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
+        self.context.sleep(MAX_ROUND_TRIPS).await;
 
         let _isolation = self.isolate(self.leader);
         self.context.wait_for_write_ack(Some(self.leader)).await;
         self.sleep_scaled([0, MIN_OBSERVATION_MS]).await;
 
         drop(pause);
-        self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
+        self.context.sleep(self.context.schedule.attempt_timeout()).await;
         Some(())
     }
 
@@ -153,7 +155,7 @@ impl Steps<'_, '_> {
         if has_longer_log {
             // Delay the election, so that the old leader collects more entries than its successor will.
             let _hold = self.hold(self.context.peers(leader)[0]);
-            self.context.sleep(self.context.schedule.attempt_timeout_ms).await;
+            self.context.sleep(self.context.schedule.attempt_timeout()).await;
         }
 
         let rounds = self.sampler.uniform_between(1, 3);
@@ -293,11 +295,11 @@ impl Steps<'_, '_> {
         } else {
             None
         };
-        self.context.sleep(delay_ms).await;
+        self.context.sleep(Duration::from_millis(delay_ms)).await;
 
         drop(pause);
         drop(partition);
-        self.context.sleep(failover_ms).await;
+        self.context.sleep(self.context.schedule.failover()).await;
         Some(())
     }
 
@@ -421,9 +423,9 @@ impl Steps<'_, '_> {
         };
         let losses = self.power_off_all(nodes, Some(operation));
 
-        let timeout_ms = self.context.schedule.attempt_timeout_ms;
+        let timeout = self.context.schedule.attempt_timeout();
         let is_power_off = |event: &Event| matches!(event.kind, EventKind::PowerOff { .. });
-        self.context.wait_for_match(timeout_ms, is_power_off).await?;
+        self.context.wait_for_match(timeout, is_power_off).await?;
         self.sleep_scaled([MAX_ROUND_TRIPS_MS / 2, MAX_ROUND_TRIPS_MS]).await;
 
         self.power_cycle(losses).await
@@ -478,13 +480,13 @@ impl<'a> Steps<'a, '_> {
     }
 
     async fn sleep(&mut self, range_ms: [u64; 2]) {
-        self.context.sleep(self.sampler.uniform_in(range_ms)).await;
+        self.context.sleep(self.sampler.duration_in(range_ms)).await;
     }
 
     /// Like [`Self::sleep`], for a range that suits a system whose responses take a few round trips.
     async fn sleep_scaled(&mut self, range_ms: [u64; 2]) {
         let duration_ms = self.sampler.uniform_in(range_ms) * self.context.schedule.time_scale;
-        self.context.sleep(duration_ms).await;
+        self.context.sleep(Duration::from_millis(duration_ms)).await;
     }
 
     fn any_node(&mut self) -> HostId {

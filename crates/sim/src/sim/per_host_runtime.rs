@@ -16,6 +16,7 @@ use crate::host::sim_state::SimState;
 use rand::Rng;
 use schism_trace::HostId;
 use schism_trace::rng;
+use schism_trace::time::TrueTime;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,8 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 struct PerHostExecutor<'a> {
-    /// Simulated time since the start.
-    now: Duration,
+    now: TrueTime,
     tick: Duration,
     sim_state: Arc<SimState>,
     hosts: BTreeMap<HostId, IsolatedHost<'a>>,
@@ -39,9 +39,9 @@ struct IsolatedHost<'a> {
     /// The runtime, or `None` while the process is down.
     runtime: Option<OwnedRuntime>,
     /// The time at which the process was paused, if it is paused.
-    paused_since: Option<Duration>,
+    paused_since: Option<TrueTime>,
     /// The start and end of the stall that a slow disk is currently causing, if any.
-    stalled: Option<Range<Duration>>,
+    stalled: Option<Range<TrueTime>>,
 }
 
 impl<'a> IsolatedHost<'a> {
@@ -65,7 +65,7 @@ impl<'a> IsolatedHost<'a> {
     }
 
     /// Ends a stall that is over at `now`, and lets the host's clock catch up.
-    fn end_stall_if_due(&mut self, now: Duration) {
+    fn end_stall_if_due(&mut self, now: TrueTime) {
         let Some(stall) = self.stalled.take_if(|stall| stall.end <= now) else {
             return;
         };
@@ -98,7 +98,6 @@ impl PerHostExecutor<'_> {
     /// Runs each host for one tick, in turn.
     fn step(&mut self) {
         let now = self.now;
-        let now_ns = now.as_nanos() as u64;
         let recorder = self.sim_state.recorder();
 
         for isolated in self.hosts.values_mut() {
@@ -106,21 +105,21 @@ impl PerHostExecutor<'_> {
 
             // Between hosts, no runtime is current to provide the time.
             recorder.set_running_host(HostId::WORLD);
-            let clock_offset_ns = host.wall_at_ns(now_ns).wrapping_sub(now_ns) as i64;
-            interpose::set_simulated_time(now, clock_offset_ns);
+            let offset_ns = host.wall_time_at(now).as_nanos().wrapping_sub(now.as_nanos()) as i64;
+            interpose::set_simulated_time(now.since_start(), offset_ns);
             host.begin_step(now);
             recorder.set_running_host(host.id());
 
             if output_attribution::is_enabled() {
                 // Tasks that were not started with `Host::spawn` do not tag their own output.
-                output_attribution::write_tag(host.name(), now_ns);
+                output_attribution::write_tag(host.name(), now);
             }
 
             isolated.end_stall_if_due(now);
             isolated.step(self.tick);
         }
 
-        interpose::set_simulated_time(now, 0);
+        interpose::set_simulated_time(now.since_start(), 0);
         recorder.set_running_host(HostId::WORLD);
         self.now += self.tick;
     }
@@ -138,7 +137,7 @@ impl ProcessControl for PerHostExecutor<'_> {
     }
 
     fn start(&mut self, id: HostId) {
-        interpose::set_simulated_time(self.now, 0);
+        interpose::set_simulated_time(self.now.since_start(), 0);
         if let Some(isolated) = self.hosts.get_mut(&id) {
             isolated.runtime = Some((isolated.start)());
         }
@@ -183,7 +182,7 @@ pub(crate) fn run<W: SimWorkload>(
     check_continue: &dyn Fn() -> Result<(), SimulationError>,
 ) -> Result<RunController<W>, SimulationError> {
     let mut executor = PerHostExecutor {
-        now: Duration::ZERO,
+        now: TrueTime::ZERO,
         tick: tick_duration(spec),
         sim_state: hosts[0].sim_state().clone(),
         hosts: BTreeMap::new(),
@@ -207,9 +206,8 @@ pub(crate) fn run<W: SimWorkload>(
 
 /// Limits the tick to the lowest latency, so that no message arrives in the tick in which it was sent.
 fn tick_duration(spec: &SimulationSpec) -> Duration {
-    let max_tick = Duration::from_millis(spec.tick_ms);
-    match spec.latency_ns.iter().filter(|ns| **ns > 0).min() {
-        Some(min_latency_ns) => max_tick.min(Duration::from_nanos(*min_latency_ns)),
-        None => max_tick,
+    match spec.latency.iter().filter(|latency| !latency.is_zero()).min() {
+        Some(min_latency) => spec.tick.min(*min_latency),
+        None => spec.tick,
     }
 }

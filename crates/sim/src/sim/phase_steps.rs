@@ -5,14 +5,15 @@ use crate::fault::enumeration::Connectivity;
 use crate::fault::kinds::{Crash, FaultKind, OneWay, Partition};
 use crate::fault::schedule::Target;
 use schism_trace::HostId;
+use std::time::Duration;
 
-/// The downtime of a node that restarts, in milliseconds.
-const RESTART_MS: u64 = 10;
+/// The downtime of a node that restarts.
+const DOWNTIME: Duration = Duration::from_millis(10);
 
 /// Runs each phase in turn. Every node must have its own site.
 pub(super) async fn run(context: &PatternContext) {
     let schedule = &context.schedule;
-    let max_ms = (schedule.until_ms - schedule.start_ms) / schedule.phases.len() as u64;
+    let max_duration = (schedule.until() - schedule.start()) / schedule.phases.len() as u32;
 
     // Phases identify nodes by position, and position 0 is the leader.
     let leader = context.sim_state.recorder().leader().unwrap_or(HostId(1));
@@ -23,7 +24,7 @@ pub(super) async fn run(context: &PatternContext) {
         .collect();
 
     for phase in &schedule.phases {
-        let deadline_ms = context.now_ms.get() + max_ms;
+        let deadline = context.now.get() + max_duration;
         let mut partitions = Vec::new();
         for kind in link_faults(phase.connectivity, &sites) {
             partitions.push(context.inject(kind));
@@ -33,13 +34,13 @@ pub(super) async fn run(context: &PatternContext) {
             let _crash = context.inject(Crash {
                 target: context.target(nodes[position]),
             });
-            context.sleep(RESTART_MS).await;
+            context.sleep(DOWNTIME).await;
         }
 
         // A phase without an event to wait for lasts until its deadline.
-        let remaining_ms = deadline_ms.saturating_sub(context.now_ms.get());
+        let remaining = deadline - context.now.get();
         context
-            .wait_for_event(remaining_ms, |event| context.firing_node(phase.until?, event))
+            .wait_for_event(remaining, |event| context.firing_node(phase.until?, event))
             .await;
         drop(partitions);
     }

@@ -8,6 +8,7 @@ use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
+use schism_trace::time::{ScenarioTime, TrueTime};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,13 +21,13 @@ pub(crate) struct RunController<W> {
     pub sim_state: Arc<SimState>,
     pub injector: FaultInjector,
     workload: Rc<W>,
-    quiet_from: Duration,
+    quiet_from: ScenarioTime,
     /// The time at which the workload was last polled.
-    last_poll: Duration,
-    /// The scenario time at which the workload has requested to be called next.
-    workload_deadline: Option<Duration>,
-    /// The scenario time at which the run ended, or [`Duration::MAX`] while it is running.
-    pub ended_at: Duration,
+    last_poll: TrueTime,
+    /// The time at which the workload has requested to be called next.
+    workload_deadline: Option<ScenarioTime>,
+    /// The time at which the run ended, or [`ScenarioTime::NEVER`] while it is running.
+    pub ended_at: ScenarioTime,
 }
 
 impl<W: SimWorkload> RunController<W> {
@@ -37,31 +38,31 @@ impl<W: SimWorkload> RunController<W> {
         workload: Rc<W>,
     ) -> RunController<W> {
         let injector = FaultInjector::new(spec, sim_state.clone(), hosts);
-        let quiet_from = Duration::from_nanos(spec.quiet_period_start_ns());
+        let quiet_from = spec.quiet_period_start();
 
         RunController {
             sim_state,
             injector,
             workload,
             quiet_from,
-            last_poll: Duration::ZERO,
+            last_poll: TrueTime::ZERO,
             workload_deadline: None,
-            ended_at: Duration::MAX,
+            ended_at: ScenarioTime::NEVER,
         }
     }
 
     /// Applies everything that is due at `now`, before the hosts run. Returns `true` if the run has ended.
-    pub(crate) fn begin_instant(&mut self, processes: &mut impl ProcessControl, now: Duration) -> bool {
+    pub(crate) fn begin_instant(&mut self, processes: &mut impl ProcessControl, now: TrueTime) -> bool {
         self.update(processes, now, InstantPhase::BeforeHosts)
     }
 
     /// Like [`Self::begin_instant`], but after hosts have run at `now`. No fault of the schedule starts or ends.
-    pub(crate) fn continue_instant(&mut self, processes: &mut impl ProcessControl, now: Duration) -> bool {
+    pub(crate) fn continue_instant(&mut self, processes: &mut impl ProcessControl, now: TrueTime) -> bool {
         self.update(processes, now, InstantPhase::AfterHosts)
     }
 
-    fn update(&mut self, processes: &mut impl ProcessControl, now: Duration, phase: InstantPhase) -> bool {
-        self.sim_state.advance_to(now.as_nanos() as u64);
+    fn update(&mut self, processes: &mut impl ProcessControl, now: TrueTime, phase: InstantPhase) -> bool {
+        self.sim_state.advance_to(now);
 
         let recorder = self.sim_state.recorder();
         if recorder.scenario_start().is_none() && self.workload.is_warmed_up() {
@@ -72,17 +73,17 @@ impl<W: SimWorkload> RunController<W> {
             recorder.end_warm_up();
         }
 
-        let elapsed = recorder.scenario_start().map(|start| now - start);
-        if let Some(elapsed) = elapsed {
-            self.workload_deadline = self.workload.begin_instant(elapsed, &self.sim_state);
+        let scenario_time = recorder.scenario_start().map(|start| now.to_scenario(start));
+        if let Some(scenario_time) = scenario_time {
+            self.workload_deadline = self.workload.begin_instant(scenario_time, &self.sim_state);
         }
         self.injector.apply_due(processes, now, phase);
         self.last_poll = now;
 
-        if let Some(elapsed) = elapsed
-            && self.has_ended(elapsed)
+        if let Some(scenario_time) = scenario_time
+            && self.has_ended(scenario_time)
         {
-            self.ended_at = elapsed;
+            self.ended_at = scenario_time;
             return true;
         }
 
@@ -90,24 +91,23 @@ impl<W: SimWorkload> RunController<W> {
         false
     }
 
-    fn has_ended(&self, elapsed: Duration) -> bool {
-        let now_ns = elapsed.as_nanos() as u64;
-        if elapsed >= self.quiet_from {
-            let has_timed_out = elapsed >= self.quiet_from + self.workload.drain_timeout();
-            if has_timed_out || self.workload.is_done(now_ns) {
+    fn has_ended(&self, now: ScenarioTime) -> bool {
+        if now >= self.quiet_from {
+            let has_timed_out = now >= self.quiet_from + self.workload.drain_timeout();
+            if has_timed_out || self.workload.is_done(now) {
                 return true;
             }
         }
 
         self.workload.ends_early(&SimProgress {
             sim_state: &self.sim_state,
-            now_ns,
+            now,
             panics: &self.injector.panics,
         })
     }
 
     /// Returns the next time at which the controller must run.
-    pub(crate) fn next_wakeup(&self, now: Duration) -> Duration {
+    pub(crate) fn next_wakeup(&self, now: TrueTime) -> TrueTime {
         let mut wakeup = self.next_workload_call(now);
         if let Some(change) = self.injector.next_change(now) {
             wakeup = wakeup.min(change);
@@ -120,16 +120,16 @@ impl<W: SimWorkload> RunController<W> {
     }
 
     /// Returns the next time at which the workload must be polled, or has requested to be called.
-    fn next_workload_call(&self, now: Duration) -> Duration {
+    fn next_workload_call(&self, now: TrueTime) -> TrueTime {
         let next_poll = self.last_poll + POLL_INTERVAL;
         let Some(start) = self.sim_state.recorder().scenario_start() else {
             return next_poll;
         };
 
-        let quiet_from = start + self.quiet_from;
+        let quiet_from = self.quiet_from.to_true(start);
         let poll = if now < quiet_from { quiet_from } else { next_poll };
         match self.workload_deadline {
-            Some(deadline) => poll.min(start + deadline),
+            Some(deadline) => poll.min(deadline.to_true(start)),
             None => poll,
         }
     }

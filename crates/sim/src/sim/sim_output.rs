@@ -8,6 +8,7 @@ use crate::host::program_inputs::ProgramInputs;
 use crate::host::program_output::ProgramOutput;
 use crate::host::sdk_assertions::SdkAssertions;
 use crate::host::sim_state::SimState;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{HostId, Trace};
 use std::collections::BTreeMap;
 
@@ -27,8 +28,8 @@ pub struct SimOutput {
     pub message_faults: Vec<MessageFault>,
     /// The faults that could not take effect. The run does not show whether the system tolerates them.
     pub ineffective: Vec<IneffectiveFault>,
-    /// The time in nanoseconds and the host of each injected disk error or corrupt read.
-    pub disk_failures: Vec<(u64, HostId)>,
+    /// The time and the host of each injected disk error or corrupt read.
+    pub disk_failures: Vec<(ScenarioTime, HostId)>,
     /// The number of times that each of the system's operator commands succeeded.
     pub commands: BTreeMap<String, u64>,
     /// Whether any node has a process that faults can target by name.
@@ -39,8 +40,8 @@ pub struct SimOutput {
     pub exits: Vec<NodeExit>,
     /// The limits of the simulator that programs met.
     pub limits: SimulatorLimits,
-    /// The scenario time at which the simulation ended, in nanoseconds.
-    pub ended_ns: u64,
+    /// The scenario time at which the simulation ended.
+    pub ended: ScenarioTime,
     /// The number of bytes sent between nodes. The digest excludes this count, but includes the hash of each message.
     pub bytes_between_nodes: u64,
     /// The inputs of external programs. A replay needs the same ones.
@@ -55,8 +56,8 @@ pub struct SimOutput {
 pub struct SimProgress<'a> {
     /// The state of the simulation.
     pub sim_state: &'a SimState,
-    /// The scenario time, in nanoseconds.
-    pub now_ns: u64,
+    /// The scenario time.
+    pub now: ScenarioTime,
     pub(super) panics: &'a [NodePanic],
 }
 

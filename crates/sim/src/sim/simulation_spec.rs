@@ -6,7 +6,9 @@ use crate::fault::message_chaos::MessageFault;
 use crate::fault::pattern::PatternSchedule;
 use crate::fault::schedule::{FaultSchedule, MessageChaos};
 use schism_trace::HostId;
+use schism_trace::time::{DurationExt, ScenarioTime};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// The simulator that executes a run. Both are deterministic, but they produce different runs for the same seed.
 #[derive(
@@ -28,14 +30,14 @@ pub struct SimulationSpec {
     pub seed: u64,
     /// The simulator to use. On turmoil, latencies must be symmetric and whole milliseconds.
     pub simulator: SimulatorKind,
-    /// The maximum tick length of a tick-driven simulator, in milliseconds.
-    pub tick_ms: u64,
-    /// The duration of the workload, in milliseconds. Faults may last longer.
-    pub duration_ms: u64,
+    /// The maximum tick length of a tick-driven simulator.
+    pub tick: Duration,
+    /// The duration of the workload. Faults may last longer.
+    pub duration: Duration,
     /// The hosts and sites.
     pub topology: Topology,
-    /// The matrix of one-way latencies in nanoseconds, with one row per sender.
-    pub latency_ns: Vec<u64>,
+    /// The matrix of one-way latencies, with one row per sender.
+    pub latency: Vec<Duration>,
     /// The per-message faults that apply throughout the run.
     pub baseline: MessageChaos,
     /// The rules for what survives a power loss in a data directory.
@@ -49,19 +51,24 @@ pub struct SimulationSpec {
 }
 
 impl SimulationSpec {
-    /// Builds the matrix for [`Self::latency_ns`] by calling `one_way_latency_ns` for each pair of distinct hosts. The
+    /// Builds the matrix for [`Self::latency`] by calling `one_way` for each pair of distinct hosts. The
     /// hosts include `HostId::WORLD`, which runs the built-in services for external node programs.
-    pub fn latency_matrix(topology: &Topology, one_way_ns: impl Fn(HostId, HostId) -> u64) -> Vec<u64> {
+    pub fn latency_matrix(topology: &Topology, one_way: impl Fn(HostId, HostId) -> Duration) -> Vec<Duration> {
         let hosts = || (0..topology.host_count() as u16).map(HostId);
         let pairs = hosts().flat_map(|from| hosts().map(move |to| (from, to)));
         pairs
-            .map(|(from, to)| if from == to { 0 } else { one_way_ns(from, to) })
+            .map(|(from, to)| if from == to { Duration::ZERO } else { one_way(from, to) })
             .collect()
+    }
+
+    /// Returns the time at which the workload ends.
+    pub fn end(&self) -> ScenarioTime {
+        ScenarioTime::ZERO + self.duration
     }
 
     /// Returns the timeline of the faults.
     pub fn timeline(&self) -> FaultTimeline {
-        FaultTimeline::from_schedule(&self.schedule, self.duration_ms)
+        FaultTimeline::from_schedule(&self.schedule, self.end())
     }
 
     /// Returns `true` if a fault may affect a disk.
@@ -74,11 +81,17 @@ impl SimulationSpec {
     /// # Errors
     /// Returns an error if the schedule is invalid for the topology.
     pub fn initial_fault_state(&self) -> Result<ActiveFaults, ScheduleError> {
-        ActiveFaults::new(&self.topology, &self.schedule, self.baseline, self.duration_ms)
+        ActiveFaults::new(
+            &self.topology,
+            &self.schedule,
+            self.baseline,
+            self.duration.whole_millis(),
+        )
     }
 
     /// Returns the start of the quiet period, which is when the workload and all faults of finite duration have ended.
-    pub fn quiet_period_start_ns(&self) -> u64 {
-        (self.duration_ms * 1_000_000).max(self.timeline().last_end_ns().unwrap_or(0))
+    pub fn quiet_period_start(&self) -> ScenarioTime {
+        let last_fault_end = self.timeline().last_end().unwrap_or(ScenarioTime::ZERO);
+        self.end().max(last_fault_end)
     }
 }

@@ -11,6 +11,7 @@ use crate::fault::trigger::TriggerEvent;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
 use schism_trace::rng;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, MessageId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,12 +19,12 @@ use std::time::Duration;
 /// A watcher for the triggered faults that have not fired yet.
 pub(crate) struct TriggerWatcher {
     topology: Topology,
-    duration_ms: u64,
+    workload_end: ScenarioTime,
     pending: Vec<PendingTrigger>,
     /// The number of events examined so far.
     examined_events: usize,
-    /// The time at which each node last received a message from another node, in nanoseconds.
-    last_heard_ns: BTreeMap<HostId, u64>,
+    /// The time at which each node last received a message from another node.
+    last_heard: BTreeMap<HostId, ScenarioTime>,
     /// Messages without a payload, which close streams.
     stream_closes: BTreeSet<MessageId>,
     /// The number of writes that clients have seen acknowledged, or `None` if the nodes record their acknowledgements.
@@ -42,12 +43,12 @@ struct PendingTrigger {
 #[derive(Clone, Copy)]
 struct DueFault {
     node: HostId,
-    at: Duration,
+    at: ScenarioTime,
 }
 
 impl PendingTrigger {
-    fn not_before(&self) -> Duration {
-        Duration::from_millis(self.spec.at_ms)
+    fn not_before(&self) -> ScenarioTime {
+        self.spec.start()
     }
 
     fn delay(&self) -> Duration {
@@ -55,7 +56,7 @@ impl PendingTrigger {
     }
 
     /// Returns the time at which this trigger needs attention even if no event is recorded.
-    fn next_check(&self) -> Option<Duration> {
+    fn next_check(&self) -> Option<ScenarioTime> {
         if let Some(due) = self.due {
             return Some(due.at);
         }
@@ -70,7 +71,7 @@ impl PendingTrigger {
 
 impl TriggerWatcher {
     /// Creates a watcher for the triggered faults of a schedule.
-    pub(crate) fn new(schedule: &FaultSchedule, topology: &Topology, duration_ms: u64) -> TriggerWatcher {
+    pub(crate) fn new(schedule: &FaultSchedule, topology: &Topology, workload_end: ScenarioTime) -> TriggerWatcher {
         let triggered = (0u32..).zip(&schedule.faults);
         let triggered = triggered.filter_map(|(fault, spec)| {
             Some(PendingTrigger {
@@ -83,21 +84,21 @@ impl TriggerWatcher {
 
         TriggerWatcher {
             topology: topology.clone(),
-            duration_ms,
+            workload_end,
             pending: triggered.collect(),
             examined_events: 0,
-            last_heard_ns: BTreeMap::new(),
+            last_heard: BTreeMap::new(),
             stream_closes: BTreeSet::new(),
             write_acks: Some(0),
         }
     }
 
-    fn is_active(&self, now: Duration) -> bool {
-        !self.pending.is_empty() && now < Duration::from_millis(self.duration_ms)
+    fn is_active(&self, now: ScenarioTime) -> bool {
+        !self.pending.is_empty() && now < self.workload_end
     }
 
     /// Returns the next time at which to check for trigger events.
-    pub(crate) fn next_check(&self, sim_state: &SimState, now: Duration) -> Option<Duration> {
+    pub(crate) fn next_check(&self, sim_state: &SimState, now: ScenarioTime) -> Option<ScenarioTime> {
         if !self.is_active(now) {
             return None;
         }
@@ -109,7 +110,7 @@ impl TriggerWatcher {
     }
 
     /// Returns the faults that fire now, between two steps.
-    pub(crate) fn take_fired(&mut self, sim_state: &SimState, hosts: &[Host], now: Duration) -> Vec<(u32, Fault)> {
+    pub(crate) fn take_fired(&mut self, sim_state: &SimState, hosts: &[Host], now: ScenarioTime) -> Vec<(u32, Fault)> {
         if !self.is_active(now) {
             return Vec::new();
         }
@@ -118,17 +119,18 @@ impl TriggerWatcher {
         self.poll_conditions(sim_state, hosts, now);
 
         let mut fired = Vec::new();
-        let at_ms = now.as_millis() as u64;
+        let at_ms = now.as_millis();
+        let duration_ms = self.workload_end.as_millis();
         for pending in &mut self.pending {
             let Some(DueFault { node, .. }) = pending.due.take_if(|due| due.at <= now) else {
                 continue;
             };
             let firing = TriggerFiring { at_ms, node };
-            let fault = executed_schedule::to_timed_fault(&pending.spec, firing, &self.topology, self.duration_ms);
+            let fault = executed_schedule::to_timed_fault(&pending.spec, firing, &self.topology, duration_ms);
 
             // The fault may be invalid for this node, such as a one-way partition from n1 to n1. In that case, wait for
             // another event.
-            if validate_schedule(std::slice::from_ref(&fault), &self.topology, self.duration_ms).is_ok() {
+            if validate_schedule(std::slice::from_ref(&fault), &self.topology, duration_ms).is_ok() {
                 fired.push((pending.fault, fault));
             }
         }
@@ -161,11 +163,11 @@ impl TriggerWatcher {
                 self.stream_closes.insert(message);
             }
             EventKind::Deliver { from, .. } if sim_state.is_node(from) => {
-                self.last_heard_ns.insert(event.host, event.t_ns);
+                self.last_heard.insert(event.host, event.time);
             }
             // A leader's own election counts as contact.
             EventKind::Role { .. } => {
-                self.last_heard_ns.insert(event.host, event.t_ns);
+                self.last_heard.insert(event.host, event.time);
             }
             EventKind::Acknowledge { .. } => self.write_acks = None,
             _ => {}
@@ -174,14 +176,14 @@ impl TriggerWatcher {
 
     /// Returns the start of the fault for the earliest of `events` that fires its trigger.
     fn earliest_match(&self, pending: &PendingTrigger, events: &[Event], sim_state: &SimState) -> Option<DueFault> {
-        let from_ns = pending.spec.at_ms * 1_000_000;
+        let not_before = pending.not_before();
         let (event, node) = events
             .iter()
-            .filter(|event| event.t_ns >= from_ns)
+            .filter(|event| event.time >= not_before)
             .filter_map(|event| Some((event, self.firing_node(pending.trigger.event, event, sim_state)?)))
-            .min_by_key(|(event, _)| (event.t_ns, event.host, event.seq))?;
+            .min_by_key(|(event, _)| (event.time, event.host, event.seq))?;
 
-        let at = Duration::from_nanos(event.t_ns) + pending.delay();
+        let at = event.time + pending.delay();
         Some(DueFault { node, at })
     }
 
@@ -205,7 +207,7 @@ impl TriggerWatcher {
     }
 
     /// Checks the pending triggers whose conditions have no event in the trace.
-    fn poll_conditions(&mut self, sim_state: &SimState, hosts: &[Host], now: Duration) {
+    fn poll_conditions(&mut self, sim_state: &SimState, hosts: &[Host], now: ScenarioTime) {
         let leader = sim_state.recorder().leader();
         let writer = self.take_new_writer(sim_state);
 
@@ -227,8 +229,8 @@ impl TriggerWatcher {
                 // The delay of this trigger is the duration of the silence.
                 TriggerEvent::LeaderSilence => {
                     let is_silent = |node: &HostId| {
-                        let heard_ns = self.last_heard_ns.get(node);
-                        heard_ns.is_some_and(|ns| now >= Duration::from_nanos(*ns) + delay)
+                        let heard_at = self.last_heard.get(node);
+                        heard_at.is_some_and(|heard_at| now >= *heard_at + delay)
                     };
                     leader.filter(is_silent).map(|node| DueFault { node, at: now })
                 }

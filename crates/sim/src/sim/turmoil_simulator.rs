@@ -16,6 +16,7 @@ use super::simulation_spec::SimulationSpec;
 use super::workload::SimWorkload;
 use crate::host::Host;
 use schism_trace::HostId;
+use schism_trace::time::{DurationExt, TrueTime};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -44,7 +45,7 @@ pub(crate) fn run<W: SimWorkload>(
 ) -> Result<RunController<W>, SimulationError> {
     let mut cluster = TurmoilCluster::new(spec, hosts, &**workload);
     loop {
-        let now = cluster.sim.elapsed();
+        let now = cluster.now();
         let has_ended = controller.begin_instant(&mut cluster, now);
         if has_ended {
             return Ok(controller);
@@ -56,7 +57,7 @@ pub(crate) fn run<W: SimWorkload>(
             .sim
             .step()
             .map_err(|error| SimulationError::Host(error.to_string()))?;
-        controller.sim_state.network().end_tick(cluster.sim.elapsed());
+        controller.sim_state.network().end_tick(cluster.now());
     }
 }
 
@@ -87,6 +88,10 @@ struct UdpNetwork {
 }
 
 impl<'a> TurmoilCluster<'a> {
+    fn now(&self) -> TrueTime {
+        TrueTime::ZERO + self.sim.elapsed()
+    }
+
     fn new<W: SimWorkload>(spec: &SimulationSpec, hosts: &'a [Host], workload: &'a W) -> TurmoilCluster<'a> {
         let tick = tick_duration(spec);
         let mut sim = turmoil::Builder::new()
@@ -225,11 +230,17 @@ async fn with_host_clock<T>(host: Host, task: impl Future<Output = T>) -> T {
     .await
 }
 
-/// Returns the longest tick that divides every latency and does not exceed `spec.tick_ms`.
+/// Returns the longest tick that divides every latency and does not exceed `spec.tick`.
 ///
 /// turmoil delivers datagrams only at the start of a tick. With this tick length, each datagram reaches its socket in
 /// the tick in which it is due.
 fn tick_duration(spec: &SimulationSpec) -> Duration {
-    let divides_all = |ms: &u64| spec.latency_ns.iter().all(|ns| ns.is_multiple_of(ms * 1_000_000));
-    Duration::from_millis((1..=spec.tick_ms).rev().find(divides_all).unwrap_or(1))
+    let divides_all = |tick: &Duration| {
+        spec.latency
+            .iter()
+            .all(|latency| latency.as_nanos().is_multiple_of(tick.as_nanos()))
+    };
+
+    let mut longest_first = (1..=spec.tick.whole_millis()).rev().map(Duration::from_millis);
+    longest_first.find(divides_all).unwrap_or(Duration::from_millis(1))
 }

@@ -5,6 +5,7 @@ use crate::context::event_recorder::EventRecorder;
 use crate::executor::host_task::ProcessFuture;
 use crate::host::Host;
 use crate::host::sim_state::SimState;
+use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 
 /// The processes that run on the simulated hosts, with their completion condition and result.
@@ -48,12 +49,12 @@ pub trait SimWorkload {
 
     /// Applies external input at the start of an instant. Returns the latest time at which this method must be called
     /// again.
-    fn begin_instant(&self, _now: Duration, _sim_state: &SimState) -> Option<Duration> {
+    fn begin_instant(&self, _now: ScenarioTime, _sim_state: &SimState) -> Option<ScenarioTime> {
         None
     }
 
-    /// Returns `true` if the simulation may end. Polled with the simulated time during the quiet period.
-    fn is_done(&self, _now_ns: u64) -> bool {
+    /// Returns `true` if the simulation may end. Polled during the quiet period.
+    fn is_done(&self, _now: ScenarioTime) -> bool {
         true
     }
 

@@ -265,12 +265,11 @@ impl SessionContext {
     }
 
     fn record_hold(&self, host: HostId, remaining: Duration) {
-        let remaining_ns = remaining.as_nanos() as u64;
         self.sim_state.recorder().record(
             host,
             EventKind::Lock {
                 client: self.client,
-                remaining_ns,
+                remaining,
             },
         );
     }

@@ -21,6 +21,7 @@ use schism::harness::{CallRequest, CallResult, ClusterLayout, Consistency, KeyVa
 use schism::host::Host;
 use schism::kv::{Key, Op, RequestId, Response, Value};
 use schism::systems::OperationText;
+use schism::trace::time::ScenarioTime;
 use schism::trace::{HostId, KeyScope, Role};
 use schism_core::network::ip_address::host_address;
 use std::cell::{Cell, RefCell};
@@ -386,7 +387,7 @@ impl StoreClients {
         let invocation = StoreInvocation::new(call.client_id, client.id(), node, *call.op, call.timeout);
         let result = self.perform(client, &invocation).await;
 
-        let is_warming_up = client.scenario_ns() == 0;
+        let is_warming_up = client.scenario_time() == ScenarioTime::ZERO;
         if is_warming_up {
             self.record_warm_up_exchange(call.request_id, &invocation, &result);
         }

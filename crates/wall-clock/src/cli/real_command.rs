@@ -2,7 +2,7 @@
 
 use super::store_runs::{generate, resolve_system, run_with_progress};
 use crate::run_launcher::{NamedStore, RealRun};
-use crate::scheduling_delay::{TotalDelay, WHOLE_RUN_NS};
+use crate::scheduling_delay::{TotalDelay, WHOLE_RUN};
 use clap::{Args, Subcommand};
 use schism_commands::help::example;
 use schism_commands::output_file_errors::DeferredWriteErrors;
@@ -17,6 +17,7 @@ use schism_core::compare::compare_runs;
 use schism_core::report::html::render_html_report;
 use schism_viewer::command_name;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// The subcommands of `real`.
 #[derive(Subcommand)]
@@ -74,16 +75,16 @@ pub struct RealCompareArgs {
 /// Prints the router's delivery lag, the scheduling delay and the skipped faults.
 fn print_run_notes(real: &RealRun, terminal: &mut Terminal) {
     let lag = real.delivery_lag;
-    let ms = |ns: u64| ns as f64 / 1e6;
+    let ms = |span: Duration| span.div_duration_f64(Duration::from_millis(1));
     terminal.print_note(&format!(
         "routed: {} packets, delivered late by {:.3} ms (median) and {:.3} ms (99th percentile)",
         lag.packets,
-        ms(lag.median_ns),
-        ms(lag.p99_ns)
+        ms(lag.median),
+        ms(lag.p99)
     ));
 
-    let TotalDelay { delay_ns, length_ns } = real.scheduling_delay.during(&WHOLE_RUN_NS);
-    let percent = delay_ns * 100 / length_ns.max(1);
+    let TotalDelay { delay, length } = real.scheduling_delay.during(&WHOLE_RUN);
+    let percent = delay.as_nanos() * 100 / length.as_nanos().max(1);
     terminal.print_note(&format!("load: processes waited for a CPU for {percent} % of the run"));
     print_skipped_faults(real, terminal);
 }

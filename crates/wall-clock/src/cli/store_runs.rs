@@ -73,7 +73,7 @@ pub(super) fn run_with_progress(
     system: &NamedStore,
     terminal: &Terminal,
 ) -> Result<RealRun, CliError> {
-    let seconds = spec.settings.timing.duration_ms / 1000;
+    let seconds = spec.settings.timing.duration().as_secs();
     let bar = terminal.progress_bar(None, &format!("{}: {seconds} s in real time", system.spec.name));
     bar.enable_steady_tick(std::time::Duration::from_millis(500));
 

@@ -8,8 +8,6 @@ use std::io::Write;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-const MS: Duration = Duration::from_millis(1);
-
 #[derive(Clone, Copy)]
 enum Behaviour {
     /// Truncates, writes and closes a file at each start, and notes the length that the previous process left.
@@ -65,7 +63,7 @@ impl Service for Node {
                 file.write_all(&[1; 10_000]).unwrap();
             }
             Behaviour::PanicsOnError => loop {
-                tokio::time::sleep(10 * MS).await;
+                tokio::time::sleep(Duration::from_millis(10)).await;
                 if let Err(error) = File::create(&path).and_then(|file| file.sync_all()) {
                     socket.send_to(b"x", "n2:80").await.unwrap();
                     panic!("fsync failed: {error}");
@@ -89,7 +87,7 @@ fn lengths(cluster: &Cluster<Node>) -> Vec<usize> {
 #[schism::test(nodes = 1, seeds = 1, service = node(Behaviour::Rewrites))]
 async fn rewritten_file_is_torn_deterministically(cluster: Cluster<Node>) {
     for _ in 0..100 {
-        cluster.sleep(10 * MS).await;
+        cluster.sleep(Duration::from_millis(10)).await;
         cluster.inject(PowerLoss {
             target: "n1".into(),
             torn: true,
@@ -108,13 +106,13 @@ async fn rewritten_file_is_torn_deterministically(cluster: Cluster<Node>) {
 #[schism::test(nodes = 1, seeds = 1, service = node(Behaviour::Rewrites))]
 async fn file_survives_a_crash_but_not_a_wipe(cluster: Cluster<Node>) {
     for is_wiped in [false, true, false] {
-        cluster.sleep(10 * MS).await;
+        cluster.sleep(Duration::from_millis(10)).await;
         if is_wiped {
             cluster.inject(Wipe { target: "n1".into() });
         }
         cluster.restart("n1");
     }
-    cluster.sleep(10 * MS).await;
+    cluster.sleep(Duration::from_millis(10)).await;
 
     assert_eq!(lengths(&cluster), [0, 10_000, 0, 10_000]);
 }
@@ -127,19 +125,19 @@ async fn node_without_power_neither_sends_nor_panics(cluster: Cluster<Node>) {
         at_operation: Some(3),
         from_seek: false,
     });
-    cluster.sleep(500 * MS).await;
+    cluster.sleep(Duration::from_millis(500)).await;
 
     assert!(lengths(&cluster).is_empty());
 }
 
 #[schism::test(nodes = 2, seeds = 1, service = node(Behaviour::PanicsOnError))]
 async fn panic_on_a_disk_error_restarts_the_node(cluster: Cluster<Node>) {
-    cluster.sleep(50 * MS).await;
+    cluster.sleep(Duration::from_millis(50)).await;
     cluster.inject(DiskErrors {
         target: "n1".into(),
         at_operation: None,
     });
-    cluster.sleep(1500 * MS).await;
+    cluster.sleep(Duration::from_millis(1500)).await;
 
     assert_eq!(lengths(&cluster), [1, 1]);
 }

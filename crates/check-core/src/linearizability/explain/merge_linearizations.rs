@@ -6,14 +6,15 @@
 
 use crate::history::ColumnarHistory;
 use crate::linearizability::{KeyVerdict, LinearizabilityReport};
+use schism_trace::time::ScenarioTime;
 
 /// An operation and its linearization point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LinearizationPoint {
     /// The operation ID.
     pub id: u32,
-    /// The time at which the operation took effect, in nanoseconds.
-    pub at_ns: u64,
+    /// The time at which the operation took effect.
+    pub at: ScenarioTime,
 }
 
 /// Returns a linearization of the whole history, or `None` unless the history passed and linearizations were recorded.
@@ -28,7 +29,7 @@ pub fn merged_linearization(
 ) -> Option<Vec<LinearizationPoint>> {
     let mut rows: Vec<(u32, usize)> = columns.ids.iter().copied().zip(0..).collect();
     rows.sort();
-    let start_ns = |id: u32| {
+    let start_of = |id: u32| {
         let at = rows
             .binary_search_by_key(&id, |(id, _)| *id)
             .expect("a linearization should refer only to operations of its history");
@@ -42,14 +43,14 @@ pub fn merged_linearization(
             return None;
         };
 
-        let mut at_ns = 0;
+        let mut at = ScenarioTime::ZERO;
         for id in order {
-            at_ns = start_ns(*id).max(at_ns);
-            points.push(LinearizationPoint { id: *id, at_ns });
+            at = start_of(*id).max(at);
+            points.push(LinearizationPoint { id: *id, at });
         }
     }
 
     // A stable sort preserves the order within each key.
-    points.sort_by_key(|point| point.at_ns);
+    points.sort_by_key(|point| point.at);
     Some(points)
 }

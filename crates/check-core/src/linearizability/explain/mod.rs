@@ -12,7 +12,9 @@ pub use text_timeline::{TimelineDetail, linearization_timeline, timeline_operati
 
 use super::violation_witness::{ChainLifetime, RequiredDelete, WitnessReason};
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, INITIAL_CLIENT, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, INITIAL_CLIENT, OperationRow, RegisterCall};
+use schism_trace::time::ScenarioTime;
+use std::time::Duration;
 
 /// Explains a witness in one sentence, with clients, values and times.
 pub(super) fn describe_reason(columns: &ColumnarHistory, key: u32, reason: &WitnessReason) -> String {
@@ -24,13 +26,21 @@ pub(super) fn describe_reason(columns: &ColumnarHistory, key: u32, reason: &Witn
 }
 
 /// Formats a time with as much precision as needed: `4.210 s`, or `17 ns` below one millisecond.
-pub fn format_time_ns(ns: u64) -> String {
-    match ns {
-        NEVER_NS => "never".to_owned(),
-        0..1_000_000 => format!("{ns} ns"),
-        // Parsers may have shifted a time by a few nanoseconds to preserve the order of events.
-        _ if ns % 1_000_000 < 1_000 => format!("{}.{:03} s", ns / 1_000_000_000, ns % 1_000_000_000 / 1_000_000),
-        _ => format!("{}.{:06} s", ns / 1_000_000_000, ns % 1_000_000_000 / 1_000),
+pub fn format_time(time: ScenarioTime) -> String {
+    if time == ScenarioTime::NEVER {
+        return "never".to_owned();
+    }
+    if time < ScenarioTime::from_millis(1) {
+        return format!("{} ns", time.as_nanos());
+    }
+
+    // Parsers may have shifted a time by a few nanoseconds to preserve the order of events.
+    let is_whole_millisecond = time - time.round_down(Duration::from_millis(1)) < Duration::from_micros(1);
+    let elapsed = time.since_start();
+    if is_whole_millisecond {
+        format!("{}.{:03} s", elapsed.as_secs(), elapsed.subsec_millis())
+    } else {
+        format!("{}.{:06} s", elapsed.as_secs(), elapsed.subsec_micros())
     }
 }
 
@@ -139,13 +149,9 @@ impl Explainer<'_> {
     fn describe_with_times(&self, row: &OperationRow) -> String {
         let interval = match row.completion {
             _ if row.client == INITIAL_CLIENT => "from the beginning".to_owned(),
-            CompletionType::Ok => format!(
-                "from {} to {}",
-                format_time_ns(row.start_ns),
-                format_time_ns(row.end_ns)
-            ),
+            CompletionType::Ok => format!("from {} to {}", format_time(row.start), format_time(row.end)),
             CompletionType::Fail | CompletionType::Info => {
-                format!("from {}, outcome unknown", format_time_ns(row.start_ns))
+                format!("from {}, outcome unknown", format_time(row.start))
             }
         };
         format!("{} ({interval})", self.describe_action(row))
@@ -212,8 +218,8 @@ impl Explainer<'_> {
                 operations,
                 since,
                 breaking_operation,
-                until_ns,
-            } => self.describe_no_linearization(operations, *since, *breaking_operation, *until_ns),
+                until,
+            } => self.describe_no_linearization(operations, *since, *breaking_operation, *until),
         }
     }
 
@@ -222,7 +228,7 @@ impl Explainer<'_> {
         operations: &[u32],
         since: Option<u32>,
         breaking_operation: Option<u32>,
-        until_ns: u64,
+        until: ScenarioTime,
     ) -> String {
         let rows: Vec<OperationRow> = operations.iter().map(|id| self.row(*id)).collect();
         let number = match rows.len() {
@@ -241,10 +247,10 @@ impl Explainer<'_> {
             return format!("{action}, but no order of {number} on {key}{from} explains that{note}.");
         }
 
-        let until = if until_ns == u64::MAX {
+        let until = if until == ScenarioTime::NEVER {
             String::new()
         } else {
-            format!(" up to {}", format_time_ns(until_ns))
+            format!(" up to {}", format_time(until))
         };
         format!("No order of {number} on {key}{until}{from} explains what they returned{note}.")
     }
@@ -308,7 +314,7 @@ impl Explainer<'_> {
             Some(failed) => format!(
                 "{action}, but the only write of {value}, by {} at {}, had failed.",
                 self.columns.format_client(failed.client),
-                format_time_ns(failed.start_ns),
+                format_time(failed.start),
             ),
             None => format!("{action}, but no client ever wrote {value} to {}.", self.key),
         }
@@ -318,8 +324,8 @@ impl Explainer<'_> {
     fn describe_out_of_order(&self, later: &OperationRow, earlier: &OperationRow) -> String {
         let earlier_action = self.describe_action(earlier);
         let later_action = self.describe_action(later);
-        let invoked = format_time_ns(earlier.start_ns);
-        let completed = format_time_ns(later.end_ns);
+        let invoked = format_time(earlier.start);
+        let completed = format_time(later.end);
         let old = self.format_state(self.cluster_value(earlier));
         let new = self.format_state(self.cluster_value(later));
         let is_same_value = self.cluster_value(later) == self.cluster_value(earlier);
@@ -398,7 +404,7 @@ impl Explainer<'_> {
         let old_write = self.write_of(old, old_value);
         let new_write = self.write_of(new, new_value)?;
         let replaced = match old_write {
-            Some(old_write) => old_write.end_ns < new_write.start_ns,
+            Some(old_write) => old_write.end < new_write.start,
             None => old_value.is_none(),
         };
         if !replaced {
@@ -407,7 +413,7 @@ impl Explainer<'_> {
 
         let old_text = self.format_state(old_value);
         let new_text = self.format_state(new_value);
-        let proof_time = format_time_ns(proof.end_ns);
+        let proof_time = format_time(proof.end);
         let proof_is_write = matches!(proof.call, RegisterCall::Put(_) | RegisterCall::Cas { .. });
         let is_acknowledged = |row: OperationRow| row.completion == CompletionType::Ok && row.client != INITIAL_CLIENT;
         let replacement = if !proof_is_write {
@@ -422,7 +428,7 @@ impl Explainer<'_> {
         };
 
         let action = self.describe_action(&read);
-        let read_time = format_time_ns(read.start_ns);
+        let read_time = format_time(read.start);
         Some(format!("{action} at {read_time}, but {new_text} {replacement}."))
     }
 
@@ -432,9 +438,9 @@ impl Explainer<'_> {
             (Some(first), Some(last)) => format!(
                 "{} by {}, and {} no earlier than {}",
                 self.describe_action(&first),
-                format_time_ns(first.end_ns),
+                format_time(first.end),
                 self.describe_action(&last),
-                format_time_ns(last.start_ns)
+                format_time(last.start)
             ),
             _ => String::new(),
         };
@@ -476,11 +482,11 @@ mod tests {
 
     #[test]
     fn time_is_formatted_with_necessary_precision() {
-        assert_eq!(format_time_ns(999_999), "999999 ns");
-        assert_eq!(format_time_ns(1_000_000), "0.001 s");
-        assert_eq!(format_time_ns(4_210_000_999), "4.210 s");
-        assert_eq!(format_time_ns(4_210_001_000), "4.210001 s");
-        assert_eq!(format_time_ns(NEVER_NS), "never");
+        assert_eq!(format_time(ScenarioTime::from_nanos(999_999)), "999999 ns");
+        assert_eq!(format_time(ScenarioTime::from_nanos(1_000_000)), "0.001 s");
+        assert_eq!(format_time(ScenarioTime::from_nanos(4_210_000_999)), "4.210 s");
+        assert_eq!(format_time(ScenarioTime::from_nanos(4_210_001_000)), "4.210001 s");
+        assert_eq!(format_time(ScenarioTime::NEVER), "never");
     }
 
     #[test]
@@ -499,8 +505,8 @@ mod tests {
             client: 1,
             key: 7,
             call: RegisterCall::Get(Some(3)),
-            start_ns: 0,
-            end_ns: 5,
+            start: ScenarioTime::ZERO,
+            end: ScenarioTime::from_nanos(5),
             completion,
         };
         let columns = ColumnarHistory::default();

@@ -1,11 +1,12 @@
 //! Text timelines of the operations in a witness or a linearization.
 
 use super::merge_linearizations::LinearizationPoint;
-use super::{format_operation, format_time_ns};
+use super::{format_operation, format_time};
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{INITIAL_CLIENT, NEVER_NS, NemesisEvent, OperationRow, RegisterCall};
+use crate::history::columnar::{INITIAL_CLIENT, NemesisEvent, OperationRow, RegisterCall};
 use crate::linearizability::Witness;
 use crate::linearizability::violation_witness::WitnessReason;
+use schism_trace::time::ScenarioTime;
 use std::fmt::Write;
 
 /// The level of detail at which to render a long witness or linearization.
@@ -84,7 +85,7 @@ pub(super) struct Bar {
 }
 
 impl Bar {
-    fn new(columns: &ColumnarHistory, row: OperationRow, point_ns: Option<u64>, axis: &[Tick]) -> Bar {
+    fn new(columns: &ColumnarHistory, row: OperationRow, point: Option<ScenarioTime>, axis: &[Tick]) -> Bar {
         Bar {
             client: if row.client == INITIAL_CLIENT {
                 "initially".to_owned()
@@ -92,14 +93,14 @@ impl Bar {
                 columns.format_client(row.client)
             },
             description: format_operation(columns, &row),
-            times: match row.end_ns {
+            times: match row.end {
                 _ if row.client == INITIAL_CLIENT => String::new(),
-                NEVER_NS => format!("{}, unknown", format_time_ns(row.start_ns)),
-                end_ns => format!("{} to {}", format_time_ns(row.start_ns), format_time_ns(end_ns)),
+                ScenarioTime::NEVER => format!("{}, unknown", format_time(row.start)),
+                end => format!("{} to {}", format_time(row.start), format_time(end)),
             },
-            from: Tick::start(row.start_ns).step_on(axis),
-            to: (row.end_ns != NEVER_NS).then(|| Tick::end(row.end_ns).step_on(axis)),
-            point: point_ns.map(|at_ns| Tick::start(at_ns).step_on(axis)),
+            from: Tick::start(row.start).step_on(axis),
+            to: (row.end != ScenarioTime::NEVER).then(|| Tick::end(row.end).step_on(axis)),
+            point: point.map(|at| Tick::start(at).step_on(axis)),
             row,
         }
     }
@@ -125,21 +126,21 @@ impl Bar {
 /// An instant on the time axis. Invocations precede completions at equal times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Tick {
-    at_ns: u64,
+    at: ScenarioTime,
     is_completion: bool,
 }
 
 impl Tick {
-    fn start(at_ns: u64) -> Tick {
+    fn start(at: ScenarioTime) -> Tick {
         Tick {
-            at_ns,
+            at,
             is_completion: false,
         }
     }
 
-    fn end(at_ns: u64) -> Tick {
+    fn end(at: ScenarioTime) -> Tick {
         Tick {
-            at_ns,
+            at,
             is_completion: true,
         }
     }
@@ -212,13 +213,14 @@ fn ids_by_priority(columns: &ColumnarHistory, witness: &Witness) -> Vec<u32> {
     } = witness.reason
     {
         // The breaking response is unknown, but it is one of the last.
-        ids.extend(rows.iter().filter(|row| row.end_ns == witness.at_ns).map(|row| row.id));
+        ids.extend(rows.iter().filter(|row| row.end == witness.at).map(|row| row.id));
     }
     ids.extend(witness.reason.essential_operations());
 
     let breaking = ids.first().and_then(row);
-    let at_ns = breaking.map_or(witness.at_ns, |row| row.start_ns);
-    rows.sort_by_key(|row| (row.start_ns.abs_diff(at_ns), row.id));
+    let focus = breaking.map_or(witness.at, |row| row.start);
+    let distance = |time: ScenarioTime| time.max(focus) - time.min(focus);
+    rows.sort_by_key(|row| (distance(row.start), row.id));
 
     let observed = breaking.and_then(|row| match row.call {
         RegisterCall::Get(value)
@@ -245,12 +247,12 @@ const MAX_NEMESIS_EVENTS: usize = 12;
 
 /// Returns the nemesis events to show beside the operations at `ticks`.
 fn nemesis_events_during<'a>(events: &'a [NemesisEvent], ticks: &[Tick]) -> &'a [NemesisEvent] {
-    let first_ns = ticks.iter().min().map_or(0, |tick| tick.at_ns);
-    let last_ns = ticks.iter().max().map_or(0, |tick| tick.at_ns);
+    let first = ticks.iter().min().map_or(ScenarioTime::ZERO, |tick| tick.at);
+    let last = ticks.iter().max().map_or(ScenarioTime::ZERO, |tick| tick.at);
 
     // A fault that started before the first operation may still be active.
-    let start = events.partition_point(|event| event.at_ns < first_ns).saturating_sub(1);
-    let end = events.partition_point(|event| event.at_ns <= last_ns);
+    let start = events.partition_point(|event| event.at < first).saturating_sub(1);
+    let end = events.partition_point(|event| event.at <= last);
     let start = start.clamp(end.saturating_sub(MAX_NEMESIS_EVENTS), end);
     &events[start..end]
 }
@@ -286,7 +288,7 @@ fn rows_with_gaps(all: &[u32], bars: impl Iterator<Item = Bar>, gap_suffix: &str
 impl Timeline {
     /// Creates a timeline of a witness's operations, in order of invocation.
     pub(crate) fn from_witness(columns: &ColumnarHistory, witness: &Witness, detail: TimelineDetail) -> Timeline {
-        let shown: Vec<(u32, Option<u64>)> = timeline_operation_ids(columns, witness, detail)
+        let shown: Vec<(u32, Option<ScenarioTime>)> = timeline_operation_ids(columns, witness, detail)
             .into_iter()
             .map(|id| (id, None))
             .collect();
@@ -305,10 +307,10 @@ impl Timeline {
             TimelineDetail::MAX_OPERATIONS
         };
         let all: Vec<u32> = order.iter().map(|point| point.id).collect();
-        let shown: Vec<(u32, Option<u64>)> = order
+        let shown: Vec<(u32, Option<ScenarioTime>)> = order
             .iter()
             .take(max_shown)
-            .map(|point| (point.id, Some(point.at_ns)))
+            .map(|point| (point.id, Some(point.at)))
             .collect();
         Timeline::new(columns, &all, &shown, "")
     }
@@ -317,33 +319,38 @@ impl Timeline {
     /// of the operations but not their duration.
     ///
     /// `shown` holds the IDs among `all` to draw, each with its linearization point if it has one.
-    fn new(columns: &ColumnarHistory, all: &[u32], shown: &[(u32, Option<u64>)], gap_suffix: &str) -> Timeline {
-        let row = |(id, point): &(u32, Option<u64>)| columns.index_of(*id).map(|at| (columns.row(at), *point));
-        let rows: Vec<(OperationRow, Option<u64>)> = shown.iter().filter_map(row).collect();
+    fn new(
+        columns: &ColumnarHistory,
+        all: &[u32],
+        shown: &[(u32, Option<ScenarioTime>)],
+        gap_suffix: &str,
+    ) -> Timeline {
+        let row = |(id, point): &(u32, Option<ScenarioTime>)| columns.index_of(*id).map(|at| (columns.row(at), *point));
+        let rows: Vec<(OperationRow, Option<ScenarioTime>)> = shown.iter().filter_map(row).collect();
 
         let mut axis = Vec::new();
-        for (row, point_ns) in &rows {
-            axis.push(Tick::start(row.start_ns));
-            if row.end_ns != NEVER_NS {
-                axis.push(Tick::end(row.end_ns));
+        for (row, point) in &rows {
+            axis.push(Tick::start(row.start));
+            if row.end != ScenarioTime::NEVER {
+                axis.push(Tick::end(row.end));
             }
-            if let Some(point_ns) = point_ns {
-                axis.push(Tick::start(*point_ns));
+            if let Some(point) = point {
+                axis.push(Tick::start(*point));
             }
         }
         let nemesis_events = nemesis_events_during(&columns.nemesis_events, &axis);
-        axis.extend(nemesis_events.iter().map(|event| Tick::start(event.at_ns)));
+        axis.extend(nemesis_events.iter().map(|event| Tick::start(event.at)));
         axis.sort();
         axis.dedup();
 
         let nemesis_rows = nemesis_events.iter().map(|event| TimelineRow::Nemesis {
             name: event.name.clone(),
-            time: format_time_ns(event.at_ns),
-            step: Tick::start(event.at_ns).step_on(&axis),
+            time: format_time(event.at),
+            step: Tick::start(event.at).step_on(&axis),
         });
         let bars = rows
             .into_iter()
-            .map(|(row, point_ns)| Bar::new(columns, row, point_ns, &axis));
+            .map(|(row, point)| Bar::new(columns, row, point, &axis));
         Timeline {
             lines: nemesis_rows.chain(rows_with_gaps(all, bars, gap_suffix)).collect(),
             steps: axis.len(),

@@ -1,6 +1,8 @@
 //! Tests of the search on nondeterministic, growing and time-dependent models.
 
 use super::*;
+use schism_trace::time::ScenarioTime;
+use std::time::Duration;
 
 /// A bag, whose elements can be removed in any order. `Some` inserts, and `None` removes and returns an element.
 struct Bag;
@@ -44,10 +46,10 @@ impl Model for Bag {
 
 #[test]
 fn verifier_confirms_only_real_violations() {
-    let verify = |removal_ns| {
+    let verify = |removal| {
         let history = [
-            Invocation::unknown(0, 5, Some(7)),
-            Invocation::ok(1, 0..removal_ns, None, Some(7)),
+            Invocation::unknown(0, ScenarioTime::from_nanos(5), Some(7)),
+            Invocation::ok(1, crate::test_interval(0..removal), None, Some(7)),
         ];
         crate::linearizability::verify::verify_model_violation(&Bag, &history, &ViolationEvidence::new("".into(), &[1]))
     };
@@ -62,8 +64,8 @@ fn machine_reflects_model_properties() {
         client: 0,
         op,
         ret: None,
-        start_ns: 0,
-        end_ns: 0,
+        start: ScenarioTime::ZERO,
+        end: ScenarioTime::ZERO,
     };
     let history = [call(true), call(false)];
     let states = StateCache::new(vec![None], 1 << 20);
@@ -132,8 +134,8 @@ fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
             client: 0,
             op: is_append.then_some(record),
             ret: (!is_unknown).then(|| log.clone()),
-            start_ns: 10 * record + 7 * record % 40,
-            end_ns: 10 * record + 41,
+            start: ScenarioTime::from_nanos(10 * record + 7 * record % 40),
+            end: ScenarioTime::from_nanos(10 * record + 41),
         });
     }
     history
@@ -175,12 +177,12 @@ fn large_states_stay_within_memory_budget() {
 
 #[test]
 fn nondeterministic_model_is_supported() {
-    let call = |op, ret, start_ns| Invocation {
+    let call = |op, ret, start| Invocation {
         client: 0,
         op,
         ret,
-        start_ns,
-        end_ns: start_ns + 1,
+        start: ScenarioTime::from_nanos(start),
+        end: ScenarioTime::from_nanos(start + 1),
     };
     let put = |item, at| call(Some(item), Some(None), at);
     let history = |second| {
@@ -252,12 +254,12 @@ impl Model for Coin {
 
 #[test]
 fn read_narrows_nondeterministic_state() {
-    let call = |op, ret, start_ns| Invocation {
+    let call = |op, ret, start| Invocation {
         client: 0,
         op,
         ret: Some(ret),
-        start_ns,
-        end_ns: start_ns + 1,
+        start: ScenarioTime::from_nanos(start),
+        end: ScenarioTime::from_nanos(start + 1),
     };
 
     for side in [false, true] {
@@ -281,23 +283,23 @@ fn read_narrows_nondeterministic_state() {
 struct Lease;
 
 impl Model for Lease {
-    type State = u64;
+    type State = ScenarioTime;
     type Op = ();
     type Ret = bool;
 
-    fn initial(&self) -> u64 {
-        0
+    fn initial(&self) -> ScenarioTime {
+        ScenarioTime::ZERO
     }
 
-    fn step(&self, _: &u64, (): &(), _: Option<&bool>) -> Option<u64> {
+    fn step(&self, _: &ScenarioTime, (): &(), _: Option<&bool>) -> Option<ScenarioTime> {
         unreachable!("the model depends on times")
     }
 
-    fn steps(&self, ends_ns: &u64, (): &(), ret: Option<&bool>, times: OperationTimes) -> Vec<u64> {
-        let may_have_expired = times.returned_ns.is_none_or(|at_ns| at_ns >= *ends_ns);
+    fn steps(&self, ends: &ScenarioTime, (): &(), ret: Option<&bool>, times: OperationTimes) -> Vec<ScenarioTime> {
+        let may_have_expired = times.returned.is_none_or(|at| at >= *ends);
         match ret {
-            Some(false) => vec![*ends_ns],
-            _ if may_have_expired => vec![times.called_ns + 10],
+            Some(false) => vec![*ends],
+            _ if may_have_expired => vec![times.called + Duration::from_nanos(10)],
             _ => Vec::new(),
         }
     }
@@ -305,12 +307,12 @@ impl Model for Lease {
 
 #[test]
 fn time_dependent_model_is_supported() {
-    let call = |start_ns| Invocation {
+    let call = |start| Invocation {
         client: 0,
         op: (),
         ret: Some(true),
-        start_ns,
-        end_ns: start_ns + 1,
+        start: ScenarioTime::from_nanos(start),
+        end: ScenarioTime::from_nanos(start + 1),
     };
 
     let [(_, SearchVerdict::Linearizable(_))] =

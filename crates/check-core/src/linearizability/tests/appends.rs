@@ -3,6 +3,7 @@
 use super::*;
 use crate::history::columnar::InternedValue;
 use crate::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
+use schism_trace::time::ScenarioTime;
 use verify::ReferenceRegister;
 
 /// Sets of strings to write: distinct, repeated, ambiguous to split, and empty or equal to the text of a number.
@@ -25,7 +26,7 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
     let alphabet = seed as usize % ALPHABETS.len();
     // The higher this number, the more of the kinds below occur in addition to gets and appends.
     let call_kinds = random.random_range(8..=16);
-    let spread_ns = random.random_range(1..8);
+    let spread = random.random_range(1..8);
 
     let mut columns = ColumnarHistory::default();
     let mut states: Vec<Option<u64>> = vec![None];
@@ -66,20 +67,20 @@ fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
         let is_lost = is_unknown && random.random_bool(0.5);
         states.push(if is_lost { current } else { next });
 
-        let effect_ns = spread_ns + at as u64;
-        let start_ns = effect_ns - random.random_range(0..spread_ns);
-        let response_ns = effect_ns + random.random_range(0..spread_ns);
-        let end_ns = if is_unknown { NEVER_NS } else { response_ns };
-        columns.push(row(at as u32, at as u32, call, start_ns, end_ns));
+        let effect = spread + at as u64;
+        let start = effect - random.random_range(0..spread);
+        let response = effect + random.random_range(0..spread);
+        let end = if is_unknown { NO_RESPONSE } else { response };
+        columns.push(row(at as u32, at as u32, call, start, end));
     }
     columns
 }
 
 /// Tries every order of `remaining`, without the memoization and pruning of the verifier's search.
 fn has_linearization(register: &ReferenceRegister, remaining: &[OperationRow]) -> bool {
-    let first_end_ns = remaining.iter().map(|row| row.end_ns).min().unwrap_or(NEVER_NS);
+    let first_end = remaining.iter().map(|row| row.end).min().unwrap_or(ScenarioTime::NEVER);
     let may_be_next = |at: usize| {
-        if remaining[at].start_ns > first_end_ns {
+        if remaining[at].start > first_end {
             return false;
         }
 
@@ -87,7 +88,7 @@ fn has_linearization(register: &ReferenceRegister, remaining: &[OperationRow]) -
         let is_legal = after.apply(remaining[at].call);
         is_legal && has_linearization(&after, &[&remaining[..at], &remaining[at + 1..]].concat())
     };
-    first_end_ns == NEVER_NS || (0..remaining.len()).any(may_be_next)
+    first_end == ScenarioTime::NEVER || (0..remaining.len()).any(may_be_next)
 }
 
 #[test]
@@ -136,14 +137,14 @@ fn no_witness_is_accepted_for_a_linearizable_history() {
                 operations: operations.clone(),
                 since: None,
                 breaking_operation: None,
-                until_ns: u64::MAX,
+                until: ScenarioTime::NEVER,
             };
             let witness = Witness {
                 key: Key(7),
                 operations,
                 reason,
                 explanation: String::new(),
-                at_ns: 0,
+                at: ScenarioTime::ZERO,
             };
 
             assert!(

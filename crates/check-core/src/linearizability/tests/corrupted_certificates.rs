@@ -2,6 +2,7 @@
 //! tests cannot show that the verifier rejects anything.
 
 use super::*;
+use schism_trace::time::ScenarioTime;
 use serde_json::Value as Json;
 
 /// Returns all permutations of all subsets of `ids`.
@@ -111,7 +112,9 @@ fn mutations(value: &Json, numbers: &[u64]) -> Vec<Json> {
 
 /// Returns every well-formed witness that differs from `witness` by one mutation, followed by `witness` itself.
 fn mutated_witnesses(columns: &ColumnarHistory, witness: &Witness) -> Vec<Witness> {
-    let times = columns.rows().flat_map(|row| [row.start_ns, row.end_ns]);
+    let times = columns
+        .rows()
+        .flat_map(|row| [row.start.as_nanos(), row.end.as_nanos()]);
     let mut numbers: Vec<u64> = columns.ids.iter().map(|id| u64::from(*id)).chain(times).collect();
     numbers.sort_unstable();
     numbers.dedup();
@@ -246,7 +249,7 @@ fn tied_times_do_not_cause_a_missing_delete() {
             operations,
             reason,
             explanation: String::new(),
-            at_ns: 0,
+            at: ScenarioTime::ZERO,
         };
         assert!(verify::verify_witness(&columns, &witness).is_err(), "{witness:?}");
     }

@@ -8,6 +8,7 @@
 use super::*;
 use crate::history::columnar::InternedValue;
 use crate::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
+use schism_trace::time::ScenarioTime;
 
 /// A summary of the results for one family of histories.
 #[derive(Default)]
@@ -30,7 +31,7 @@ impl ResultSummary {
         self.steps += report.keys.iter().map(|key| key.steps).sum::<u64>();
 
         let verification = format_verification(&verify::verify_report(columns, &report));
-        let mut text = format!("{report:?}{verification}");
+        let mut text = format!("{}{verification}", with_integer_times(&report));
         for witness in report.witnesses() {
             for detail in [explain::TimelineDetail::Core, explain::TimelineDetail::All] {
                 text += &explain::witness_timeline(columns, witness, 90, true, detail);
@@ -55,10 +56,13 @@ impl ResultSummary {
 /// Rescales the times of a history and gives its key an initial value.
 fn rescaled(columns: &ColumnarHistory, seed: u64) -> ColumnarHistory {
     let unit = [1_000, 300_000, 1_000_000, 250_000_007][seed as usize % 4];
-    let moved = |ns: u64| if ns == NEVER_NS { ns } else { (ns + 1) * unit };
+    let moved = |time: ScenarioTime| match time {
+        ScenarioTime::NEVER => time,
+        _ => ScenarioTime::from_nanos((time.as_nanos() + 1) * unit),
+    };
     let rows = columns.rows().map(|row| OperationRow {
-        start_ns: moved(row.start_ns),
-        end_ns: moved(row.end_ns),
+        start: moved(row.start),
+        end: moved(row.end),
         ..row
     });
     let mut columns: ColumnarHistory = rows.collect();
@@ -176,4 +180,16 @@ fn results_match_snapshot() {
         include_str!("output_snapshot.txt"),
         "the results changed; the new table is:\n{table}"
     );
+}
+
+/// Returns the `Debug` text of `report` with times as the snapshot hashes them, for example `at_ns: 5`.
+fn with_integer_times(report: &LinearizabilityReport) -> String {
+    let typed = format!("{report:?}");
+    let mut parts = typed.split(": ScenarioTime(");
+    let mut text = parts.next().unwrap().to_owned();
+    for part in parts {
+        text += "_ns: ";
+        text += &part.replacen(')', "", 1);
+    }
+    text
 }

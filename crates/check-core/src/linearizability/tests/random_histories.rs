@@ -53,18 +53,18 @@ pub(super) fn small_history_with(seed: u64, kind: HistoryKind) -> ColumnarHistor
     let mut rows: Vec<OperationRow> = Vec::new();
     let mut effects: Vec<(u64, usize)> = Vec::new();
     for at in 0..config.operations {
-        let start_ns = random.random_range(0..span);
-        let end_ns = start_ns + random.random_range(0..=span / 2 + 1);
+        let start = random.random_range(0..span);
+        let end = start + random.random_range(0..=span / 2 + 1);
         let unknown = config.unknown && random.random_bool(0.25);
         let call = random_call(config, &mut random, at);
-        let effect_ns = random.random_range(start_ns..=end_ns);
-        effects.push((effect_ns, at));
+        let effect = random.random_range(start..=end);
+        effects.push((effect, at));
 
         let id = at as u32;
-        let end_ns = if unknown { NEVER_NS } else { end_ns };
+        let end = if unknown { NO_RESPONSE } else { end };
         rows.push(OperationRow {
             key: 3,
-            ..row(id, id, call, start_ns, end_ns)
+            ..row(id, id, call, start, end)
         });
     }
 
@@ -152,11 +152,11 @@ pub(super) fn contradictory_history(seed: u64, contradiction: Contradiction) -> 
 
     let mut columns = ColumnarHistory::default();
     for id in 0..7u32 {
-        let start_ns = 2 * u64::from(id) + random.random_range(0..3);
-        let end_ns = if random.random_bool(0.1) {
-            NEVER_NS
+        let start = 2 * u64::from(id) + random.random_range(0..3);
+        let end = if random.random_bool(0.1) {
+            NO_RESPONSE
         } else {
-            start_ns + random.random_range(0..6)
+            start + random.random_range(0..6)
         };
 
         let written = u64::from(if repeats { id % 3 } else { id });
@@ -170,7 +170,7 @@ pub(super) fn contradictory_history(seed: u64, contradiction: Contradiction) -> 
             _ if repeats => RegisterCall::Get(Some(random.random_range(0..3))),
             _ => RegisterCall::Get(None),
         };
-        columns.push(row(id, id, call, start_ns, end_ns));
+        columns.push(row(id, id, call, start, end));
     }
     columns
 }

@@ -9,7 +9,11 @@ type TimedCall = (RegisterCall, u64, u64);
 const LINEARIZABLE: &[(&str, &[TimedCall])] = &[
     (
         "an observed cas proves the write that it replaced",
-        &[(Put(1), 0, NEVER_NS), (cas(1, 2), 0, NEVER_NS), (Get(Some(2)), 1, 2)],
+        &[
+            (Put(1), 0, NO_RESPONSE),
+            (cas(1, 2), 0, NO_RESPONSE),
+            (Get(Some(2)), 1, 2),
+        ],
     ),
     (
         "a backward zone may start inside a forward zone",
@@ -83,7 +87,7 @@ fn each_rule_of_the_zone_algorithm_decides_a_history() {
         for (rule, calls) in cases {
             let rows = (0..)
                 .zip(*calls)
-                .map(|(id, &(call, start_ns, end_ns))| row(id, id, call, start_ns, end_ns));
+                .map(|(id, &(call, start, end))| row(id, id, call, start, end));
             let columns: ColumnarHistory = rows.collect();
 
             let report = check_columns(&columns, CheckOptions::default());

@@ -9,7 +9,8 @@ use super::{
     precedes, written_state,
 };
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, InternTable, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternTable, OperationRow, RegisterCall};
+use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
@@ -77,11 +78,8 @@ impl<'a> BruteForce<'a> {
     /// the work limit is exceeded.
     fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister<'a>) -> Option<bool> {
         let missing = |at: &usize| !done[*at] && self.rows[*at].completion == CompletionType::Ok;
-        let first_end_ns = (0..self.rows.len())
-            .filter(missing)
-            .map(|at| self.rows[at].end_ns)
-            .min();
-        let Some(first_end_ns) = first_end_ns else {
+        let first_end = (0..self.rows.len()).filter(missing).map(|at| self.rows[at].end).min();
+        let Some(first_end) = first_end else {
             return Some(true);
         };
         self.remaining_work = self.remaining_work.checked_sub(self.rows.len() as u64)?;
@@ -95,7 +93,7 @@ impl<'a> BruteForce<'a> {
 
         for at in 0..self.rows.len() {
             // An operation cannot go next if it was invoked after a remaining operation completed.
-            if done[at] || self.rows[at].start_ns > first_end_ns {
+            if done[at] || self.rows[at].start > first_end {
                 continue;
             }
 
@@ -133,7 +131,7 @@ fn may_be_part_of(interned: &InternTable, write: &OperationRow, value: u64) -> b
 }
 
 /// Verifies that `rows` are not linearizable and that they include every relevant operation of `all`. Operations still
-/// in flight at `until_ns` are treated as indeterminate.
+/// in flight at `until` are treated as indeterminate.
 ///
 /// If `since` is given, the proof starts at that read, which reveals the key's value at its linearization point.
 /// Operations that completed before the read are irrelevant, and operations concurrent with the read may have preceded
@@ -143,14 +141,14 @@ pub(super) fn verify_no_linearization(
     rows: &[OperationRow],
     all: &[OperationRow],
     since: Option<u32>,
-    until_ns: u64,
+    until: ScenarioTime,
 ) -> Result<(), VerifyError> {
-    let start = since.map(|id| starting_write(rows, id, until_ns)).transpose()?;
+    let start = since.map(|id| starting_write(rows, id, until)).transpose()?;
     let is_before_start = |row: &OperationRow| start.is_some_and(|start| precedes(row, &start));
     let rows: Vec<OperationRow> = rows
         .iter()
         .filter(|row| !is_before_start(row))
-        .map(|row| within_bounds(row, start, until_ns))
+        .map(|row| within_bounds(row, start, until))
         .collect();
 
     // An operation that observed a value depends on every write of that value. An operation that only reveals which
@@ -163,8 +161,8 @@ pub(super) fn verify_no_linearization(
         observed => observed == written_state(write),
     };
     for write in all.iter().filter(|row| may_write(row)) {
-        // An operation invoked at `until_ns` may precede a response at the same time.
-        if write.start_ns > until_ns || is_before_start(write) {
+        // An operation invoked at `until` may precede a response at the same time.
+        if write.start > until || is_before_start(write) {
             continue;
         }
         let matters = all_writes_matter || rows.iter().any(|reader| may_observe(reader, write));
@@ -177,11 +175,11 @@ pub(super) fn verify_no_linearization(
 }
 
 /// Returns the read `id` at which a witness starts, as a write of the state that it observed.
-fn starting_write(rows: &[OperationRow], id: u32, until_ns: u64) -> Result<OperationRow, CertificateError> {
+fn starting_write(rows: &[OperationRow], id: u32, until: ScenarioTime) -> Result<OperationRow, CertificateError> {
     let read = rows
         .iter()
         .find(|row| row.id == id)
-        .filter(|row| row.completion == CompletionType::Ok && row.end_ns <= until_ns && !may_write(row))
+        .filter(|row| row.completion == CompletionType::Ok && row.end <= until && !may_write(row))
         .ok_or(CertificateError::StartIsNotARead)?;
 
     let call = match observed_state(read) {
@@ -192,9 +190,9 @@ fn starting_write(rows: &[OperationRow], id: u32, until_ns: u64) -> Result<Opera
     Ok(OperationRow { call, ..*read })
 }
 
-/// Returns `row` as it appears in a proof from the [`starting_write`] `start` to `until_ns`. An operation that is in
+/// Returns `row` as it appears in a proof from the [`starting_write`] `start` to `until`. An operation that is in
 /// flight at either bound becomes indeterminate.
-fn within_bounds(row: &OperationRow, start: Option<OperationRow>, until_ns: u64) -> OperationRow {
+fn within_bounds(row: &OperationRow, start: Option<OperationRow>, until: ScenarioTime) -> OperationRow {
     if let Some(start) = start
         && start.id == row.id
     {
@@ -202,7 +200,7 @@ fn within_bounds(row: &OperationRow, start: Option<OperationRow>, until_ns: u64)
     }
 
     let follows_start = start.is_none_or(|start| precedes(&start, row));
-    let has_completed = row.end_ns <= until_ns && row.end_ns != NEVER_NS;
+    let has_completed = row.end <= until && row.end != ScenarioTime::NEVER;
     if follows_start && has_completed {
         *row
     } else {

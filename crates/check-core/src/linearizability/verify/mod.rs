@@ -18,9 +18,10 @@ pub use error::{CertificateError, TooManyOrders, VerifyError};
 pub use model_search::verify_model_violation;
 
 use super::{KeyVerdict, LinearizabilityReport, Witness, WitnessReason};
-use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternTable, InternedValue, OperationRow, RegisterCall};
 use crate::history::{ColumnarHistory, History, Operation};
 use schism_trace::kv::Response;
+use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
 
 /// Verifies the certificate of every key in `report`. Inconclusive keys are skipped.
@@ -84,7 +85,7 @@ pub fn verify_violations(history: &History, report: &LinearizabilityReport) -> R
 pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &[u32]) -> Result<(), CertificateError> {
     let mut register = ReferenceRegister::new(&columns.interned);
     let mut listed = vec![false; columns.len()];
-    let mut latest_start_ns = 0;
+    let mut latest_start = ScenarioTime::ZERO;
 
     for &id in order {
         let at = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
@@ -94,10 +95,10 @@ pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &
         }
         listed[at] = true;
 
-        if row.end_ns < latest_start_ns {
+        if row.end < latest_start {
             return Err(CertificateError::OutOfOrder(id));
         }
-        latest_start_ns = latest_start_ns.max(row.start_ns);
+        latest_start = latest_start.max(row.start);
 
         let is_legal = register.apply(row.call);
         if !is_legal {
@@ -147,8 +148,8 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
             deletes,
             lifetimes,
         } => too_few_deletes::verify_too_few_deletes(&rows, &all, needs, deletes, lifetimes).map_err(VerifyError::from),
-        WitnessReason::NoLinearization { since, until_ns, .. } => {
-            brute_force_search::verify_no_linearization(columns, &rows, &all, *since, *until_ns)
+        WitnessReason::NoLinearization { since, until, .. } => {
+            brute_force_search::verify_no_linearization(columns, &rows, &all, *since, *until)
         }
         _ => precedence_cycle::verify_contradiction(&rows, &all).map_err(VerifyError::from),
     }
@@ -256,5 +257,5 @@ fn is_append(row: &OperationRow) -> bool {
 
 /// Returns `true` if `first` completed before `second` was invoked.
 fn precedes(first: &OperationRow, second: &OperationRow) -> bool {
-    first.end_ns != NEVER_NS && first.end_ns < second.start_ns
+    first.end != ScenarioTime::NEVER && first.end < second.start
 }

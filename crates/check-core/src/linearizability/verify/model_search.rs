@@ -37,21 +37,21 @@ pub fn verify_model_violation<M: Model>(
         }
 
         let calls = remaining.iter().map(|at| &history[*at]);
-        let ends_ns = calls
+        let ends = calls
             .clone()
             .filter(|call| call.ret.is_some())
-            .map(|call| call.end_ns.max(call.start_ns));
-        let Some(first_end_ns) = ends_ns.min() else {
+            .map(|call| call.end.max(call.start));
+        let Some(first_end) = ends.min() else {
             // Every acknowledged operation has been ordered.
             let claim = evidence.message.clone();
             return Err(CertificateError::OrderExists { claim });
         };
 
         // An operation cannot go next if it was invoked after a remaining operation completed.
-        for (at, call) in calls.enumerate().filter(|(_, call)| call.start_ns <= first_end_ns) {
+        for (at, call) in calls.enumerate().filter(|(_, call)| call.start <= first_end) {
             let times = OperationTimes {
-                called_ns: call.start_ns,
-                returned_ns: call.ret.as_ref().map(|_| call.end_ns),
+                called: call.start,
+                returned: call.ret.as_ref().map(|_| call.end),
             };
             for next in model.steps(&state, &call.op, call.ret.as_ref(), times) {
                 work += remaining.len();

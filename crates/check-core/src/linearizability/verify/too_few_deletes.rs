@@ -3,12 +3,13 @@
 use super::super::{ChainLifetime, RequiredDelete};
 use super::{CertificateError, OperationRow, count_writes, observed_state, precedence_cycle, written_state};
 use crate::history::columnar::CompletionType;
+use schism_trace::time::ScenarioTime;
 
-/// A time interval, in nanoseconds. At equal times, invocations precede completions.
+/// A time interval. At equal times, invocations precede completions.
 #[derive(Debug, Clone, Copy)]
 struct Interval {
-    low: u64,
-    high: u64,
+    low: ScenarioTime,
+    high: ScenarioTime,
 }
 
 /// Verifies that each read in `needs` requires a separate delete, and that too few deletes are available. `rows` holds
@@ -40,7 +41,7 @@ pub(super) fn verify_too_few_deletes(
 
     let mut available = 0;
     for delete in all.iter().filter(|row| written_state(row) == Some(None)) {
-        let interval = outside(&lifetimes, delete.start_ns, delete.end_ns);
+        let interval = outside(&lifetimes, delete.start, delete.end);
         let overlaps = |window: &Interval| interval.low <= window.high && window.low <= interval.high;
         if !windows.iter().any(overlaps) {
             continue;
@@ -61,8 +62,8 @@ pub(super) fn verify_too_few_deletes(
 }
 
 /// Clamps an interval to lie outside `lifetimes`. While a chain is live, only its own operations can take effect.
-fn outside(lifetimes: &[Interval], low: u64, high: u64) -> Interval {
-    let inside = |instant: u64| {
+fn outside(lifetimes: &[Interval], low: ScenarioTime, high: ScenarioTime) -> Interval {
+    let inside = |instant: ScenarioTime| {
         lifetimes
             .iter()
             .find(|lifetime| lifetime.low < instant && instant < lifetime.high)
@@ -85,7 +86,7 @@ fn delete_window(
         return Err(CertificateError::NotAReadOfAbsence(read.id));
     }
 
-    let read = outside(lifetimes, read.start_ns, read.end_ns);
+    let read = outside(lifetimes, read.start, read.end);
     let chain = chain_interval(rows, all, &need.after)?;
     let (follows_chain, delete_after) = if chain.low < chain.high {
         // A forward zone: the read follows the chain if it is invoked at or after the end of the zone.
@@ -137,8 +138,8 @@ fn chain_interval(
     };
 
     Ok(Interval {
-        low: chain_member(lifetime.first_completed)?.end_ns,
-        high: chain_member(lifetime.last_invoked)?.start_ns,
+        low: chain_member(lifetime.first_completed)?.end,
+        high: chain_member(lifetime.last_invoked)?.start,
     })
 }
 

@@ -25,7 +25,7 @@ impl CommitQuorum {
 
         let finding = QuorumViolation::ElectedByMinority {
             winner,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             voted,
             voters,
         };
@@ -63,7 +63,7 @@ impl CommitQuorum {
 
         let finding = QuorumViolation::ElectedNonVoter {
             winner,
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
         };
         Some(violation(
             CheckName::Membership,
@@ -129,7 +129,7 @@ impl CommitQuorum {
         };
 
         let finding = QuorumViolation::UnsafeChange {
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             leader,
             problem,
         };

@@ -17,6 +17,7 @@ use crate::history::History;
 use crate::{AnyFinding, CheckName, Finding, Seconds, Violation};
 use observations::Observations;
 use schism_trace::kv::RequestId;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, Trace};
 use std::collections::BTreeMap;
 
@@ -30,7 +31,7 @@ impl Rule {
     /// Returns the violation in which the host of `event` did `action`, involving `others`.
     fn broken(&self, event: &Event, others: &[HostId], action: impl Finding) -> Option<Violation> {
         let finding = BrokenRule::Action {
-            time: Seconds(event.t_ns),
+            time: Seconds(event.time),
             node: event.host,
             action: action.into(),
             rule: self.text,
@@ -95,7 +96,7 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: boo
         } else {
             &mut reads
         };
-        requests.insert(operation.request_id, operation.start_ns);
+        requests.insert(operation.request_id, operation.start);
     }
     let checks_reads = history.is_some() && is_required;
 
@@ -157,7 +158,7 @@ fn check_invariant(
 fn check_completeness(
     event: &Event,
     seen: &Observations,
-    writes: &BTreeMap<RequestId, u64>,
+    writes: &BTreeMap<RequestId, ScenarioTime>,
     is_required: bool,
 ) -> Option<Violation> {
     match event.kind {
@@ -165,14 +166,14 @@ fn check_completeness(
             REPORT_STATE.broken(event, &[], UnreportedAction::Message)
         }
         // An entry may hold several writes, but none that was invoked after the entry was created.
-        EventKind::Acknowledge { request_id, .. } if is_required || !seen.created_ns.is_empty() => {
-            let invoked_ns = *writes.get(&request_id)?;
-            if seen.newest_committed_ns >= invoked_ns {
+        EventKind::Acknowledge { request_id, .. } if is_required || !seen.created_at.is_empty() => {
+            let invoked = *writes.get(&request_id)?;
+            if seen.newest_committed >= invoked {
                 return None;
             }
 
             let action = UnreportedAction::Write {
-                invoked: Seconds(invoked_ns),
+                invoked: Seconds(invoked),
             };
             COMMIT_BEFORE_RESPONDING.broken(event, &[], action)
         }

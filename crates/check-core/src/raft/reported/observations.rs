@@ -1,6 +1,7 @@
 //! What each node has done, and what it can know about the others from the messages that it has received.
 
 use crate::raft::replicas::{ClusterState, LeaderId, LogEnd, ReplicaState};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, MessageId, Role, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,18 +29,18 @@ pub(super) struct Process {
     /// The number of successive round trips in which the process, as leader, had a response from a higher term.
     pub outdated_rounds: u32,
     /// The time at which the process last became leader.
-    pub elected_ns: u64,
+    pub elected_at: ScenarioTime,
     /// For each node, the time at which it sent the newest message that the process has received.
-    heard_ns: BTreeMap<HostId, u64>,
+    heard_until: BTreeMap<HostId, ScenarioTime>,
     /// For each node, the start of the newest round trip from the process to that node and back.
-    round_trip_ns: BTreeMap<HostId, u64>,
+    round_trip_starts: BTreeMap<HostId, ScenarioTime>,
 }
 
 impl Process {
     /// Returns the latest time since which the process has started and completed round trips to `peers` other nodes.
-    fn newest_round_ns(&self, peers: usize) -> Option<u64> {
-        let starts = || self.round_trip_ns.values().copied();
-        let is_complete = |round: &u64| starts().filter(|start| start >= round).count() >= peers;
+    fn newest_round(&self, peers: usize) -> Option<ScenarioTime> {
+        let starts = || self.round_trip_starts.values().copied();
+        let is_complete = |round: &ScenarioTime| starts().filter(|start| start >= round).count() >= peers;
         starts().filter(is_complete).max()
     }
 }
@@ -56,9 +57,9 @@ struct NodeRecord {
 
 /// The most that a message can tell its receiver.
 struct MessageFacts {
-    sent_ns: u64,
+    sent_at: ScenarioTime,
     /// The time at which the receiver sent the newest message that the sender had received.
-    heard_ns: u64,
+    heard_until: ScenarioTime,
     sender_term: u64,
     sender_commit: u64,
     /// The receiver's term when the message was sent, to which `has_voted` and `matched` refer.
@@ -81,11 +82,11 @@ pub(super) struct Observations {
     /// The end of each candidate's log at the start of its campaign.
     pub campaigns: BTreeMap<LeaderId, LogEnd>,
     /// The time at which each entry was first appended.
-    pub created_ns: BTreeMap<LogPosition, u64>,
+    pub created_at: BTreeMap<LogPosition, ScenarioTime>,
     /// The time at which the newest committed entry was first appended.
-    pub newest_committed_ns: u64,
+    pub newest_committed: ScenarioTime,
     /// The start of the newest round of messages from a leader to a majority and back.
-    pub newest_round_ns: u64,
+    pub newest_round: ScenarioTime,
     processes: Vec<Process>,
     records: Vec<NodeRecord>,
     /// The log with which each former leader ended its term.
@@ -116,13 +117,13 @@ impl Observations {
         nodes.len() * 2 > self.nodes.len()
     }
 
-    /// Returns `node` and the nodes that may have responded to a message that it sent at `since_ns` or later.
-    pub(super) fn responders(&self, node: HostId, since_ns: u64) -> HostSet {
+    /// Returns `node` and the nodes that may have responded to a message that it sent at `since` or later.
+    pub(super) fn responders(&self, node: HostId, since: ScenarioTime) -> HostSet {
         let recent = self
             .node(node)
-            .round_trip_ns
+            .round_trip_starts
             .iter()
-            .filter(|(_, start_ns)| **start_ns >= since_ns);
+            .filter(|(_, start)| **start >= since);
         recent.map(|(peer, _)| *peer).chain([node]).collect()
     }
 
@@ -152,7 +153,7 @@ impl Observations {
                 process.is_candidate = role == Role::Candidate;
                 if role == Role::Leader {
                     process.leader_term = Some(term);
-                    process.elected_ns = event.t_ns;
+                    process.elected_at = event.time;
                     self.leaders.insert(term, host);
                 } else if role == Role::Candidate {
                     let candidate = LeaderId { term, node: host };
@@ -160,12 +161,12 @@ impl Observations {
                 }
             }
             EventKind::Append { at, .. } => {
-                self.created_ns.entry(at).or_insert(event.t_ns);
+                self.created_at.entry(at).or_insert(event.time);
             }
             EventKind::Commit { upto } => {
                 process.commit_index = upto.index;
-                let created_ns = self.created_ns.get(&upto).copied().unwrap_or(event.t_ns);
-                self.newest_committed_ns = self.newest_committed_ns.max(created_ns);
+                let created_at = self.created_at.get(&upto).copied().unwrap_or(event.time);
+                self.newest_committed = self.newest_committed.max(created_at);
             }
             EventKind::Send { to, message, cause, .. } if process.has_reported && self.nodes.contains(to) => {
                 let facts = self.record_send(event, to, cause, before);
@@ -237,8 +238,8 @@ impl Observations {
         }
 
         MessageFacts {
-            sent_ns: event.t_ns,
-            heard_ns: sender.heard_ns.get(&to).copied().unwrap_or(0),
+            sent_at: event.time,
+            heard_until: sender.heard_until.get(&to).copied().unwrap_or(ScenarioTime::ZERO),
             sender_term: sender.term,
             sender_commit: sender.commit_index,
             receiver_term,
@@ -260,22 +261,18 @@ impl Observations {
         };
         let process = &mut self.processes[host.index()];
         let from = message.host;
-        let raise = |values: &mut BTreeMap<HostId, u64>, value: u64| {
-            let known = values.entry(from).or_default();
-            *known = value.max(*known);
-        };
 
-        raise(&mut process.heard_terms, facts.sender_term);
-        raise(&mut process.heard_ns, facts.sent_ns);
-        raise(&mut process.round_trip_ns, facts.heard_ns);
+        raise(&mut process.heard_terms, from, facts.sender_term);
+        raise(&mut process.heard_until, from, facts.sent_at);
+        raise(&mut process.round_trip_starts, from, facts.heard_until);
         process.last_heard_term = facts.sender_term;
         process.heard_commit = process.heard_commit.max(facts.sender_commit);
 
         // With the leader itself, half of the nodes make a majority.
         if process.leader_term.is_some()
-            && let Some(round_ns) = process.newest_round_ns(self.nodes.len() / 2)
+            && let Some(round) = process.newest_round(self.nodes.len() / 2)
         {
-            self.newest_round_ns = self.newest_round_ns.max(round_ns);
+            self.newest_round = self.newest_round.max(round);
         }
 
         // The remaining facts apply only to the term that the receiver had when the message was sent.
@@ -285,7 +282,7 @@ impl Observations {
         if facts.has_voted {
             process.voters.insert(from);
         }
-        raise(&mut process.acknowledged, facts.matched);
+        raise(&mut process.acknowledged, from, facts.matched);
 
         // A response from a higher term to a request that the process sent as leader completes an outdated round.
         let request = facts
@@ -299,4 +296,10 @@ impl Observations {
             process.outdated_rounds = process.outdated_rounds.max(request.outdated_rounds + 1);
         }
     }
+}
+
+/// Raises the entry of `node` to at least `value`.
+fn raise<T: Copy + Default + Ord>(values: &mut BTreeMap<HostId, T>, node: HostId, value: T) {
+    let known = values.entry(node).or_default();
+    *known = value.max(*known);
 }

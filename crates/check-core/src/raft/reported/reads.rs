@@ -4,8 +4,10 @@ use super::{Observations, Rule};
 use crate::raft::ClusterState;
 use crate::{CheckName, Finding, Seconds, Violation};
 use schism_trace::kv::RequestId;
+use schism_trace::time::ScenarioTime;
 use schism_trace::{Event, EventKind};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 const NO_OP: Rule = Rule {
     check: CheckName::CommitQuorum,
@@ -28,7 +30,7 @@ pub(super) fn check(
     event: &Event,
     before: &ClusterState,
     seen: &Observations,
-    reads: &BTreeMap<RequestId, u64>,
+    reads: &BTreeMap<RequestId, ScenarioTime>,
 ) -> Option<Violation> {
     match event.kind {
         EventKind::Deliver { .. } => check_no_op(event, before, seen),
@@ -46,7 +48,7 @@ fn check_no_op(event: &Event, before: &ClusterState, seen: &Observations) -> Opt
     }
 
     // The first round starts at the instant of the election.
-    let responders = seen.responders(event.host, node.elected_ns + 1);
+    let responders = seen.responders(event.host, node.elected_at + Duration::from_nanos(1));
     if !seen.is_majority(responders) {
         return None;
     }
@@ -54,17 +56,17 @@ fn check_no_op(event: &Event, before: &ClusterState, seen: &Observations) -> Opt
 }
 
 /// Checks that a node that serves a read has committed an entry of its term, and has confirmed its leadership since
-/// `invoked_ns`.
-fn check_read(event: &Event, invoked_ns: u64, before: &ClusterState, seen: &Observations) -> Option<Violation> {
+/// `invoked`.
+fn check_read(event: &Event, invoked: ScenarioTime, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     // An entry that was created and committed since the invocation meets both rules.
-    if seen.newest_committed_ns >= invoked_ns {
+    if seen.newest_committed >= invoked {
         return None;
     }
 
     // Any other node may pass on the response of a leader.
     let node = seen.node(event.host);
     let is_leader = seen.leaders.get(&node.term) == Some(&event.host);
-    if !is_leader && seen.newest_round_ns >= invoked_ns {
+    if !is_leader && seen.newest_round >= invoked {
         return None;
     }
 
@@ -73,12 +75,12 @@ fn check_read(event: &Event, invoked_ns: u64, before: &ClusterState, seen: &Obse
         return COMMIT_BEFORE_READING.broken(event, &[], action);
     }
 
-    let responders = seen.responders(event.host, invoked_ns);
+    let responders = seen.responders(event.host, invoked);
     if seen.is_majority(responders) {
         return None;
     }
     let action = ReadAction::ReadUnconfirmed {
-        invoked: Seconds(invoked_ns),
+        invoked: Seconds(invoked),
         count: responders.len(),
         nodes: seen.nodes.len(),
     };

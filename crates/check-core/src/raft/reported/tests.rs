@@ -5,6 +5,7 @@ use super::*;
 use crate::history::{Operation, OperationStatus};
 use crate::raft::testing::{append, at, n, trace, vote};
 use schism_trace::kv::{Key, Op};
+use schism_trace::time::ScenarioTime;
 use schism_trace::{KeyScope, MessageId, MessageKind, Role};
 
 /// The events of a run of five nodes.
@@ -123,7 +124,7 @@ impl Run {
         assert!(certificate.to_string().contains(rule), "{}", certificate);
 
         let last = trace.events.last().unwrap();
-        assert_eq!(certificate.at_ns, Some(last.t_ns));
+        assert_eq!(certificate.at, Some(last.time));
         assert_eq!(certificate.nodes[0], last.host);
     }
 }
@@ -275,8 +276,13 @@ fn leader_steps_down_after_responses_from_a_higher_term() {
 
 /// Returns the broken rule if `node` ends `run` by serving a read that was invoked at the end of `start`.
 fn serve_read(start: &Run, run: impl Fn(Run) -> Run, node: u16) -> Option<String> {
-    let invoked_ns = trace(&start.steps).events.last().unwrap().t_ns;
-    let read = Operation::new(0, Op::Get { key: Key(0) }, invoked_ns..u64::MAX, OperationStatus::Info);
+    let invoked = trace(&start.steps).events.last().unwrap().time;
+    let read = Operation::new(
+        0,
+        Op::Get { key: Key(0) },
+        invoked..ScenarioTime::NEVER,
+        OperationStatus::Info,
+    );
     let response = EventKind::Acknowledge {
         request_id: read.request_id,
         key: Key(0),

@@ -8,6 +8,7 @@ use super::edn_parser::{Edn, EdnReader};
 use super::event_order_recovery::{self, EventPosition, OrderValidator};
 use super::outcome_fields::reports_success;
 use super::raw_history::{EventType, HistoryBuilder, RawEvent, RawHistory, locate_error};
+use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
 
 /// Parses all events in the input of `reader`.
@@ -152,10 +153,13 @@ impl<'a> EventFields<'a> {
             None if is_nemesis => EventType::Info,
             None => return Err(invalid(":type must be :invoke, :ok, :fail or :info")),
         };
-        let time_ns = match &self.time {
+        let time = match &self.time {
             // Jepsen uses -1 for a missing time.
             Edn::Integer(-1) => None,
-            Edn::Integer(time) => Some(u64::try_from(*time).map_err(|_| invalid(":time is negative"))?),
+            Edn::Integer(nanos) => {
+                let nanos = u64::try_from(*nanos).map_err(|_| invalid(":time is negative"))?;
+                Some(ScenarioTime::from_nanos(nanos))
+            }
             _ => None,
         };
         let f = match self.f {
@@ -173,7 +177,7 @@ impl<'a> EventFields<'a> {
             f,
             key: self.key,
             value: self.value,
-            time_ns,
+            time,
             failure: self.failure,
         };
 

@@ -270,7 +270,7 @@ fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuil
         f,
         key: None,
         value,
-        time_ns: None,
+        time: None,
         failure,
     })?;
     Ok(has_error)

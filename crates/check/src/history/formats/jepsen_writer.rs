@@ -2,9 +2,8 @@
 
 use super::format_id;
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{
-    CompletionType, InternTable, InternedValue, NEVER_NS, NemesisEvent, OperationRow, RegisterCall,
-};
+use crate::history::columnar::{CompletionType, InternTable, InternedValue, NemesisEvent, OperationRow, RegisterCall};
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -16,17 +15,17 @@ use std::fmt::Write;
 /// indeterminate outcome, a client continues as a new process.
 pub fn write(columns: &ColumnarHistory) -> String {
     let events = sorted_events(columns);
-    let last_ns = events
+    let last_time = events
         .iter()
-        .rfind(|event| event.time_ns != NEVER_NS)
-        .map_or(0, |event| event.time_ns);
+        .rfind(|event| event.time != ScenarioTime::NEVER)
+        .map_or(ScenarioTime::ZERO, |event| event.time);
 
     let mut processes = ProcessPool::new(columns);
     let mut process_of = vec![0; columns.len()];
     let mut text = String::with_capacity(160 * columns.len());
     let mut nemesis_events = columns.nemesis_events.iter().peekable();
     for (index, event) in events.into_iter().enumerate() {
-        while let Some(nemesis_event) = nemesis_events.next_if(|next| next.at_ns <= event.time_ns) {
+        while let Some(nemesis_event) = nemesis_events.next_if(|next| next.at <= event.time) {
             text.push_str(&format_nemesis_event(nemesis_event));
         }
 
@@ -41,10 +40,10 @@ pub fn write(columns: &ColumnarHistory) -> String {
         let CallFields { f, value, extra } = call_fields(&columns.interned, &row, event.phase);
         let key = format_id(&columns.interned.keys, row.key, format_interned);
         let process = format_id(&columns.interned.clients, process_of[event.row], format_interned);
-        let time_ns = event.time_ns.min(last_ns);
+        let nanos = event.time.min(last_time).as_nanos();
         let _ = writeln!(
             text,
-            "{{:type :{kind}, :f :{f}, :value [{key} {value}], :process {process}, :time {time_ns}, \
+            "{{:type :{kind}, :f :{f}, :value [{key} {value}], :process {process}, :time {nanos}, \
              :index {index}{extra}}}"
         );
     }
@@ -54,7 +53,7 @@ pub fn write(columns: &ColumnarHistory) -> String {
 /// The invocation or the completion of the operation in a row.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Event {
-    time_ns: u64,
+    time: ScenarioTime,
     phase: Phase,
     row: usize,
 }
@@ -69,11 +68,11 @@ enum Phase {
 fn sorted_events(columns: &ColumnarHistory) -> Vec<Event> {
     let mut events = Vec::with_capacity(2 * columns.len());
     for row in 0..columns.len() {
-        for (phase, time_ns) in [
+        for (phase, time) in [
             (Phase::Invocation, columns.starts[row]),
             (Phase::Completion, columns.ends[row]),
         ] {
-            events.push(Event { time_ns, phase, row });
+            events.push(Event { time, phase, row });
         }
     }
     events.sort();
@@ -143,9 +142,9 @@ fn format_interned(interned: &InternedValue) -> String {
 
 /// Formats a nemesis action, which Jepsen logs twice: at its start and at its end.
 fn format_nemesis_event(event: &NemesisEvent) -> String {
-    let NemesisEvent { at_ns, name } = event;
-    let (f, value) = name.split_once(' ').unwrap_or((name, "nil"));
-    format!("{{:type :info, :f :{f}, :value {value}, :process :nemesis, :time {at_ns}}}\n").repeat(2)
+    let nanos = event.at.as_nanos();
+    let (f, value) = event.name.split_once(' ').unwrap_or((&event.name, "nil"));
+    format!("{{:type :info, :f :{f}, :value {value}, :process :nemesis, :time {nanos}}}\n").repeat(2)
 }
 
 /// The idle Jepsen processes of each client. A process runs one operation at a time and is retired after an

@@ -19,7 +19,8 @@ use super::edn_parser::{Edn, EdnReader};
 use super::outcome_fields::{ReportedFailure, check_no_failure, describes_failure};
 use super::{FIRST_NAME_ID, FormatError, Interner, check_time, format_id, sort_by_invocation};
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, InternTable, InternedValue, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternTable, InternedValue, OperationRow, RegisterCall};
+use schism_trace::time::ScenarioTime;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use std::borrow::Cow;
@@ -84,8 +85,8 @@ enum LineError {
     UnknownStatus(String),
     #[error("`op` is \"{0}\", expected get, put, del, cas or append")]
     UnknownOp(String),
-    #[error("`end` {end_ns} is before `start` {start_ns}")]
-    EndBeforeStart { start_ns: u64, end_ns: u64 },
+    #[error("`end` {} is before `start` {}", .end.as_nanos(), .start.as_nanos())]
+    EndBeforeStart { start: ScenarioTime, end: ScenarioTime },
     #[error("an acknowledged operation needs an `end`")]
     MissingEnd,
     #[error("`id` {0} is too large")]
@@ -126,9 +127,9 @@ pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
 
         let row = JsonOperation::parse(line).and_then(|line| line.row(columns.len() as u64, &mut interner));
         let row = row.map_err(|reason| FormatError::new(at + 1, reason))?;
-        check_time(at + 1, row.start_ns)?;
-        if row.end_ns != NEVER_NS {
-            check_time(at + 1, row.end_ns)?;
+        check_time(at + 1, row.start)?;
+        if row.end != ScenarioTime::NEVER {
+            check_time(at + 1, row.end)?;
         }
         columns.push(row);
     }
@@ -206,13 +207,15 @@ impl<'a> JsonOperation<'a> {
             other => return Err(LineError::UnknownStatus(other.to_owned())),
         };
 
-        let start_ns = self.start.number("start")?.ok_or(LineError::Missing("start"))?;
-        let end_ns = match (completion, self.end.number("end")?) {
-            (CompletionType::Info, _) => NEVER_NS,
-            (_, Some(end_ns)) if end_ns < start_ns => return Err(LineError::EndBeforeStart { start_ns, end_ns }),
-            (_, Some(end_ns)) => end_ns,
+        let start = self.start.number("start")?.ok_or(LineError::Missing("start"))?;
+        let start = ScenarioTime::from_nanos(start);
+        let reported_end = self.end.number("end")?.map(ScenarioTime::from_nanos);
+        let end = match (completion, reported_end) {
+            (CompletionType::Info, _) => ScenarioTime::NEVER,
+            (_, Some(end)) if end < start => return Err(LineError::EndBeforeStart { start, end }),
+            (_, Some(end)) => end,
             (CompletionType::Ok, None) => return Err(LineError::MissingEnd),
-            (CompletionType::Fail, None) => start_ns,
+            (CompletionType::Fail, None) => start,
         };
 
         let call = self.call(completion, interner)?;
@@ -240,8 +243,8 @@ impl<'a> JsonOperation<'a> {
             client,
             key,
             call,
-            start_ns,
-            end_ns,
+            start,
+            end,
             completion,
         })
     }
@@ -451,14 +454,15 @@ impl<'de> Visitor<'de> for FieldVisitor {
 pub fn write(columns: &ColumnarHistory) -> String {
     let mut text = String::with_capacity(100 * columns.len());
     for row in columns.rows() {
-        let OperationRow { id, start_ns, .. } = row;
+        let id = row.id;
         let client = format_id(&columns.interned.clients, row.client, format_interned);
         let key = format_id(&columns.interned.keys, row.key, format_interned);
         let call = format_call(&columns.interned, &row);
-        let end = if row.end_ns == NEVER_NS {
+        let start = row.start.as_nanos();
+        let end = if row.end == ScenarioTime::NEVER {
             "null".to_owned()
         } else {
-            row.end_ns.to_string()
+            row.end.as_nanos().to_string()
         };
         let status = match row.completion {
             CompletionType::Ok => "ok",
@@ -468,7 +472,7 @@ pub fn write(columns: &ColumnarHistory) -> String {
 
         let _ = writeln!(
             text,
-            "{{\"id\":{id},\"client\":{client},\"key\":{key},\"op\":{call},\"start\":{start_ns},\"end\":{end},\
+            "{{\"id\":{id},\"client\":{client},\"key\":{key},\"op\":{call},\"start\":{start},\"end\":{end},\
              \"status\":\"{status}\"}}"
         );
     }

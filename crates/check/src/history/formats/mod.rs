@@ -27,9 +27,10 @@ pub use porcupine_json::write as write_porcupine;
 pub use raw_history::{RawHistory, RawOperation};
 
 use super::ColumnarHistory;
-use super::columnar::{InternTable, InternedValue, MAX_TIME_NS};
+use super::columnar::{InternTable, InternedValue, MAX_TIME};
 use edn_parser::EdnReader;
 use json_lines::JsonSchema;
+use schism_trace::time::ScenarioTime;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -235,14 +236,14 @@ fn format_id<N: Ord + ToString>(
 }
 
 /// Rejects timestamps that are too large for safe arithmetic.
-fn check_time(line: usize, time_ns: u64) -> Result<u64, FormatError> {
-    if time_ns > MAX_TIME_NS {
+fn check_time(line: usize, time: ScenarioTime) -> Result<ScenarioTime, FormatError> {
+    if time > MAX_TIME {
         return Err(FormatError::new(
             line,
-            format!("timestamp {time_ns} ns exceeds the maximum of 146 years"),
+            format!("timestamp {} ns exceeds the maximum of 146 years", time.as_nanos()),
         ));
     }
-    Ok(time_ns)
+    Ok(time)
 }
 
 /// Sorts operations by invocation time and then by ID.

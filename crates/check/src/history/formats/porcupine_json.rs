@@ -13,7 +13,8 @@ use super::edn_parser::{Edn, EdnReader};
 use super::outcome_fields::{ReportedFailure, check_no_failure, reports_success};
 use super::{FIRST_NAME_ID, FormatError, Interner, check_time, sort_by_invocation};
 use crate::history::ColumnarHistory;
-use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, InternedValue, OperationRow, RegisterCall};
+use schism_trace::time::ScenarioTime;
 use serde_json::json;
 use std::fmt::Write;
 
@@ -32,9 +33,9 @@ pub fn write(columns: &ColumnarHistory) -> String {
         let operation = json!({
             "ClientId": row.client,
             "Input": format_input(columns, &row),
-            "Call": row.start_ns,
+            "Call": row.start.as_nanos(),
             "Output": format_output(columns, &row),
-            "Return": row.end_ns.min(i64::MAX as u64),
+            "Return": row.end.as_nanos().min(i64::MAX as u64),
         });
         let separator = if index == 0 { "\n" } else { ",\n" };
         let _ = write!(text, "{separator}{operation}");
@@ -100,8 +101,8 @@ enum OperationError {
     InvalidOutput,
     #[error("`ok` must be true or false")]
     InvalidOk,
-    #[error("`Return` {end_ns} is before `Call` {start_ns}")]
-    ReturnBeforeCall { start_ns: u64, end_ns: u64 },
+    #[error("`Return` {} is before `Call` {}", .end.as_nanos(), .start.as_nanos())]
+    ReturnBeforeCall { start: ScenarioTime, end: ScenarioTime },
     #[error("`{0}` in `Output` cannot be checked; remove it if it does not affect the outcome")]
     UnknownResult(String),
     #[error(transparent)]
@@ -117,7 +118,7 @@ pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
         let operation = reader.read_value()?;
         let id = columns.len() as u32;
         let row = parse_row(id, &operation, &mut interner).map_err(|reason| FormatError::new(line, reason))?;
-        check_time(line, row.start_ns)?;
+        check_time(line, row.start)?;
         columns.push(row);
         Ok(())
     })?;
@@ -149,13 +150,13 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
         &Edn::Integer(client @ 0..0x1_0000_0000) => client as u32,
         client => interner.client(client.to_interned()),
     };
-    let start_ns = parse_time(operation, "Call")?;
-    let end_ns = match completion {
-        CompletionType::Info => NEVER_NS,
+    let start = parse_time(operation, "Call")?;
+    let end = match completion {
+        CompletionType::Info => ScenarioTime::NEVER,
         _ => parse_time(operation, "Return")?,
     };
-    if end_ns < start_ns {
-        return Err(OperationError::ReturnBeforeCall { start_ns, end_ns });
+    if end < start {
+        return Err(OperationError::ReturnBeforeCall { start, end });
     }
 
     Ok(OperationRow {
@@ -163,8 +164,8 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
         client,
         key,
         call,
-        start_ns,
-        end_ns,
+        start,
+        end,
         completion,
     })
 }
@@ -173,11 +174,12 @@ fn require<'a>(map: &'a Edn, field: &'static str) -> Result<&'a Edn, OperationEr
     map.get(field).ok_or(OperationError::Missing(field))
 }
 
-fn parse_time(operation: &Edn, field: &'static str) -> Result<u64, OperationError> {
-    match require(operation, field)? {
-        Edn::Integer(time) => u64::try_from(*time).map_err(|_| OperationError::Negative(field)),
-        _ => Err(OperationError::NotAnInteger(field)),
-    }
+fn parse_time(operation: &Edn, field: &'static str) -> Result<ScenarioTime, OperationError> {
+    let Edn::Integer(nanos) = require(operation, field)? else {
+        return Err(OperationError::NotAnInteger(field));
+    };
+    let nanos = u64::try_from(*nanos).map_err(|_| OperationError::Negative(field))?;
+    Ok(ScenarioTime::from_nanos(nanos))
 }
 
 /// Parses a key, where `k7` is the number 7.

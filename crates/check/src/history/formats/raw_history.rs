@@ -7,10 +7,12 @@ use super::completion_check::{UPDATE_OPS, check_completion};
 use super::edn_parser::Edn;
 use super::outcome_fields::{StateError, check_no_failure};
 use super::{FormatError, Interner, check_time};
-use crate::history::columnar::{CompletionType, InternedValue, NEVER_NS, NemesisEvent};
+use crate::history::columnar::{CompletionType, InternedValue, NemesisEvent};
+use schism_trace::time::ScenarioTime;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A parsed history whose operations have not been interpreted by a model.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -65,10 +67,10 @@ pub struct RawOperation {
     pub result: Edn,
     /// The completion type. `Info` if the operation never completed.
     pub completion: CompletionType,
-    /// The invocation time, in nanoseconds.
-    pub start_ns: u64,
-    /// The completion time in nanoseconds, or [`NEVER_NS`] if the outcome is indeterminate.
-    pub end_ns: u64,
+    /// The invocation time.
+    pub start: ScenarioTime,
+    /// The completion time, or [`ScenarioTime::NEVER`] if the outcome is indeterminate.
+    pub end: ScenarioTime,
     /// The error of a failed operation, if it reports the state of the key.
     pub(crate) state_error: Option<StateError>,
 }
@@ -84,16 +86,16 @@ impl RawOperation {
     }
 
     /// Records the operation's completion event.
-    fn complete(&mut self, event: RawEvent<'_>, now_ns: u64) {
+    fn complete(&mut self, event: RawEvent<'_>, now: ScenarioTime) {
         self.result = event.value.unwrap_or_default();
         match event.kind {
             EventType::Ok => {
                 self.completion = CompletionType::Ok;
-                self.end_ns = now_ns;
+                self.end = now;
             }
             EventType::Fail => {
                 self.completion = CompletionType::Fail;
-                self.end_ns = now_ns;
+                self.end = now;
                 self.state_error = event.failure.and_then(|(_, error)| StateError::parse(&error));
             }
             // A pending operation is already indeterminate.
@@ -161,7 +163,7 @@ pub(super) struct RawEvent<'a> {
     pub key: Option<Edn>,
     /// The value, or `None` if the field is missing, which is distinct from nil.
     pub value: Option<Edn>,
-    pub time_ns: Option<u64>,
+    pub time: Option<ScenarioTime>,
     /// The name and value of a field that reports a failure, such as `:error :timeout`.
     pub failure: Option<(Cow<'a, str>, Edn)>,
 }
@@ -225,7 +227,7 @@ pub(super) struct HistoryBuilder {
     /// The nemesis action in progress. The next nemesis event with the same name completes it.
     pending_nemesis: Option<Arc<str>>,
     names: Vec<Arc<str>>,
-    last_ns: Option<u64>,
+    last_time: Option<ScenarioTime>,
 }
 
 impl HistoryBuilder {
@@ -243,11 +245,13 @@ impl HistoryBuilder {
     /// Adds the next event.
     pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
         let event = event.normalize_outcome()?;
-        let earliest_ns = self.last_ns.map_or(0, |last| last + 1);
-        let now_ns = check_time(event.line, event.time_ns.unwrap_or(0).max(earliest_ns))?;
+        let earliest = self
+            .last_time
+            .map_or(ScenarioTime::ZERO, |last| last + Duration::from_nanos(1));
+        let now = check_time(event.line, event.time.unwrap_or(ScenarioTime::ZERO).max(earliest))?;
         let f = self.intern(&event.f);
         if event.is_nemesis() {
-            self.push_nemesis(f, &event.value.unwrap_or_default(), now_ns);
+            self.push_nemesis(f, &event.value.unwrap_or_default(), now);
             return Ok(());
         }
 
@@ -256,14 +260,14 @@ impl HistoryBuilder {
             return Err(FormatError::new(event.line, reason));
         }
 
-        self.last_ns = Some(now_ns);
+        self.last_time = Some(now);
         let process = match &event.process {
             &Edn::Integer(number @ 0..0x8000_0000) => number as u32,
             other => self.processes.client(other.to_interned()),
         };
         match event.kind {
-            EventType::Invoke => self.push_invocation(event, process, f, now_ns),
-            _ => self.push_completion(event, process, now_ns),
+            EventType::Invoke => self.push_invocation(event, process, f, now),
+            _ => self.push_completion(event, process, now),
         }
     }
 
@@ -273,7 +277,7 @@ impl HistoryBuilder {
         event: RawEvent<'_>,
         process: u32,
         f: Arc<str>,
-        now_ns: u64,
+        now: ScenarioTime,
     ) -> Result<(), FormatError> {
         let at = self.history.operations.len();
         let earlier = self.pending.insert(process, at);
@@ -295,15 +299,15 @@ impl HistoryBuilder {
             argument: event.value.unwrap_or_default(),
             result: Edn::Nil,
             completion: CompletionType::Info,
-            start_ns: now_ns,
-            end_ns: NEVER_NS,
+            start: now,
+            end: ScenarioTime::NEVER,
             state_error: None,
         });
         Ok(())
     }
 
     /// Completes the pending operation of `process`, which must have the name and key of `event`.
-    fn push_completion(&mut self, event: RawEvent<'_>, process: u32, now_ns: u64) -> Result<(), FormatError> {
+    fn push_completion(&mut self, event: RawEvent<'_>, process: u32, now: ScenarioTime) -> Result<(), FormatError> {
         let Some(at) = self.pending.remove(&process) else {
             let problem = "completes an operation that it did not invoke; part of the history is missing";
             return Err(event.process_error(problem));
@@ -325,7 +329,7 @@ impl HistoryBuilder {
         if event.value.is_some() {
             self.missing_values.remove(&at);
         }
-        operation.complete(event, now_ns);
+        operation.complete(event, now);
         Ok(())
     }
 
@@ -389,7 +393,7 @@ impl HistoryBuilder {
     }
 
     /// Records a nemesis event. A second event with the same name completes the action.
-    fn push_nemesis(&mut self, f: Arc<str>, value: &Edn, at_ns: u64) {
+    fn push_nemesis(&mut self, f: Arc<str>, value: &Edn, at: ScenarioTime) {
         let pending = self.pending_nemesis.take();
         if pending.as_ref() == Some(&f) {
             return;
@@ -401,7 +405,7 @@ impl HistoryBuilder {
             value => format!("{f} {}", value.to_edn_string()),
         };
         self.pending_nemesis = Some(f);
-        self.history.nemesis_events.push(NemesisEvent { at_ns, name });
+        self.history.nemesis_events.push(NemesisEvent { at, name });
     }
 }
 

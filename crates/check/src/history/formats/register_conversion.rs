@@ -137,8 +137,8 @@ fn to_row(at: usize, operation: &RawOperation, interner: &mut Interner) -> Resul
         client: operation.process,
         key,
         call,
-        start_ns: operation.start_ns,
-        end_ns: operation.end_ns,
+        start: operation.start,
+        end: operation.end,
         completion,
     })
 }

@@ -1,10 +1,11 @@
 //! Tests of parsing, writing, error reporting and robustness for every format.
 
 use super::*;
-use crate::history::columnar::{CompletionType, NEVER_NS, OperationRow, RegisterCall};
+use crate::history::columnar::{CompletionType, OperationRow, RegisterCall};
 use crate::linearizability::history_generator::{GeneratorConfig, OperationMix, generate_history};
 use crate::linearizability::{CheckOptions, check_columns};
 use proptest::prelude::*;
+use schism_trace::time::ScenarioTime;
 
 mod contradictory_completions;
 mod free_text_in_logs;
@@ -199,8 +200,8 @@ fn jepsen_events_with_and_without_independent_keys() {
         (RegisterCall::Get(Some(2)), CompletionType::Ok),
     ];
     assert_eq!(calls, expected);
-    assert_eq!(columns.starts[1], 30);
-    assert_eq!(columns.ends[1], 40);
+    assert_eq!(columns.starts[1], ScenarioTime::from_nanos(30));
+    assert_eq!(columns.ends[1], ScenarioTime::from_nanos(40));
     assert_eq!(verdict(&columns), Some(true));
 
     let keyed = "[{:type :invoke, :f :write, :value [3 1], :process 0}
@@ -328,8 +329,8 @@ fn porcupine_operations_are_json() {
         client: 0,
         key: 0,
         call: RegisterCall::Put(999),
-        start_ns: 9_000,
-        end_ns: 9_001,
+        start: ScenarioTime::from_nanos(9_000),
+        end: ScenarioTime::from_nanos(9_001),
         completion: CompletionType::Fail,
     };
     columns.push(failed);
@@ -337,7 +338,10 @@ fn porcupine_operations_are_json() {
     let operations: Vec<serde_json::Value> = serde_json::from_str(&write_porcupine(&columns)).unwrap();
     assert_eq!(operations.len(), 300);
 
-    let unknown = columns.ends[..300].iter().filter(|end| **end == NEVER_NS).count();
+    let unknown = columns.ends[..300]
+        .iter()
+        .filter(|end| **end == ScenarioTime::NEVER)
+        .count();
     let last = operations
         .iter()
         .filter(|operation| operation["Return"] == i64::MAX)

@@ -3,18 +3,20 @@
 use crate::linearizability::sequential_model::{SearchVerdict, search_linearizations};
 use crate::models::{PerKey, Queue, QueueOp, QueueResponse};
 use crate::{Invocation, SearchBudget};
+use schism_trace::time::ScenarioTime;
 
 #[test]
 fn reordering_queue_fails_and_fifo_queue_passes() {
-    let enqueue = |item, time_ns| Invocation::ok(0, time_ns, (4, QueueOp::Enqueue(item)), QueueResponse::Enqueued);
-    let dequeue = |item| Invocation::ok(1, 10..20, (4, QueueOp::Dequeue), QueueResponse::Item(item));
+    let ns = ScenarioTime::from_nanos;
+    let enqueue = |item, time| Invocation::ok(0, time, (4, QueueOp::Enqueue(item)), QueueResponse::Enqueued);
+    let dequeue = |item| Invocation::ok(1, ns(10)..ns(20), (4, QueueOp::Dequeue), QueueResponse::Item(item));
     let search = |history: &[_]| search_linearizations(&PerKey(Queue), history, SearchBudget::default());
 
-    let mut history = [enqueue(1, 0..5), enqueue(2, 6..9), dequeue(2)];
+    let mut history = [enqueue(1, ns(0)..ns(5)), enqueue(2, ns(6)..ns(9)), dequeue(2)];
     assert_eq!(search(&history), [(4, SearchVerdict::Violation)]);
 
     // If the enqueues overlap, the second can be linearized first.
-    history[0].end_ns = 7;
+    history[0].end = ns(7);
     assert_eq!(search(&history), [(4, SearchVerdict::Linearizable(vec![1, 0, 2]))]);
 
     // An indeterminate enqueue need not have taken effect.

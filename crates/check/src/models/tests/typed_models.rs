@@ -6,7 +6,9 @@ use crate::{Invocation, Model, ModelVerdict, SearchBudget, check};
 use rand::RngExt;
 use schism_trace::kv::{self, Key, Response};
 use schism_trace::rng::{self, RngStream};
+use schism_trace::time::ScenarioTime;
 use std::fmt::Debug;
+use std::time::Duration;
 
 /// Generates a client's next request. The arguments are a unique value to write (`None` for a read) and the last
 /// response that the client received.
@@ -44,9 +46,9 @@ where
         let last = &mut last_responses[client as usize];
         let op = request(is_write.then_some(at + 1), last.as_ref());
 
-        let instant_ns = 10 * at + 100;
-        let start_ns = instant_ns - random.random_range(0..30);
-        let end_ns = instant_ns + random.random_range(0..30);
+        let instant = 10 * at + 100;
+        let start = ScenarioTime::from_nanos(instant - random.random_range(0..30));
+        let end = ScenarioTime::from_nanos(instant + random.random_range(0..30));
 
         let is_known = random.random_range(0..12) > 0;
         let takes_effect = is_known || random.random();
@@ -62,8 +64,8 @@ where
             client,
             op,
             ret,
-            start_ns,
-            end_ns,
+            start,
+            end,
         });
         writes.push(is_write);
     }
@@ -126,7 +128,7 @@ fn check_random_histories<M: Model<Op: Clone + Debug, Ret: Clone + Debug + Parti
             "seed {seed}: {verdict:#?}\n{history:#?}"
         );
 
-        history.sort_by_key(|call| call.start_ns);
+        history.sort_by_key(|call| call.start);
         let decided = model.fast_check(&history.iter().map(Invocation::as_ref).collect::<Vec<_>>(), budget);
         if matches!(decided, Some(ModelVerdict::Valid | ModelVerdict::Invalid(_))) {
             fast += 1;
@@ -261,12 +263,13 @@ fn lock_is_checked_by_search() {
 #[test]
 fn lock_lease_is_honoured_and_expires() {
     let lock = Lock {
-        lease: Some(std::time::Duration::from_nanos(100)),
+        lease: Some(Duration::from_nanos(100)),
     };
-    let granted = |token, start_ns| {
+    let ns = ScenarioTime::from_nanos;
+    let granted = |token, start| {
         Invocation::ok(
             0,
-            start_ns..start_ns + 10,
+            ns(start)..ns(start + 10),
             LockOp::Acquire,
             LockResponse::Granted { token },
         )
@@ -280,10 +283,10 @@ fn lock_lease_is_honoured_and_expires() {
     assert!(!is_valid(granted(2, 80)), "two clients held the lock at the same time");
     assert!(!is_valid(granted(1, 200)), "a token must not be reused");
 
-    let late = |response, start_ns| Invocation {
+    let late = |response, start| Invocation {
         op: LockOp::Release { token: 1 },
         ret: Some(response),
-        ..granted(0, start_ns)
+        ..granted(0, start)
     };
     assert!(is_valid(late(LockResponse::NotHeld, 200)));
     assert!(!is_valid(late(LockResponse::NotHeld, 20)));
@@ -318,8 +321,13 @@ fn log_violation_names_the_conflicting_operations() {
 
 #[test]
 fn search_evidence_uses_original_indices() {
-    let add = |client, time_ns, key, total| Invocation::ok(client, time_ns, (key, CounterOp::Add(1)), Some(total));
-    let history = [add(1, 20..30, 7, 1), add(2, 0..10, 3, 1), add(0, 0..10, 7, 1)];
+    let ns = ScenarioTime::from_nanos;
+    let add = |client, time, key, total| Invocation::ok(client, time, (key, CounterOp::Add(1)), Some(total));
+    let history = [
+        add(1, ns(20)..ns(30), 7, 1),
+        add(2, ns(0)..ns(10), 3, 1),
+        add(0, ns(0)..ns(10), 7, 1),
+    ];
 
     let ModelVerdict::Invalid(evidence) = check(&PerKey(Counter), &history, SearchBudget::default()) else {
         panic!("a lost add should be a violation")

@@ -3,13 +3,15 @@
 use super::super::request_tracing;
 use super::super::simulation_helpers::sleep_until;
 use schism::host::Host;
+use schism::trace::time::ScenarioTime;
 use schism_core::metrics::request_spans::SpanKind;
 use std::cell::Cell;
+use std::time::Duration;
 
 /// A FIFO queue, represented by the time at which its last job completes.
 #[derive(Default)]
 pub(crate) struct FifoQueue {
-    free_ns: Cell<u64>,
+    free_at: Cell<ScenarioTime>,
     is_link: bool,
 }
 
@@ -22,18 +24,17 @@ impl FifoQueue {
         }
     }
 
-    /// Appends a job of `work_ns` to the queue, and returns its completion time in nanoseconds since the start of the
-    /// run.
-    pub(crate) fn enqueue(&self, host: &Host, work_ns: u64) -> u64 {
-        self.free_ns.update(|free_ns| free_ns.max(host.now_ns()) + work_ns);
-        self.free_ns.get()
+    /// Appends a job that takes `work` to the queue, and returns its completion time.
+    pub(crate) fn enqueue(&self, host: &Host, work: Duration) -> ScenarioTime {
+        self.free_at.update(|free_at| free_at.max(host.scenario_time()) + work);
+        self.free_at.get()
     }
 
     /// Queues a job, waits for it to complete, and returns the elapsed time. The job is queued immediately and is
     /// executed even if the caller stops waiting.
-    pub(crate) async fn work(&self, host: &Host, work_ns: u64) -> u64 {
-        let now_ns = host.now_ns();
-        let until_ns = self.enqueue(host, work_ns);
+    pub(crate) async fn work(&self, host: &Host, work: Duration) -> Duration {
+        let now = host.scenario_time();
+        let until = self.enqueue(host, work);
 
         if let Some(context) = request_tracing::current_context() {
             let (kind, label) = if self.is_link {
@@ -41,11 +42,11 @@ impl FifoQueue {
             } else {
                 (SpanKind::Processing, format!("processing on {}", host.name()))
             };
-            context.begin_span(now_ns, SpanKind::Queueing, &format!("queued on {}", host.name()));
-            context.begin_span(until_ns - work_ns, kind, &label);
+            context.begin_span(now, SpanKind::Queueing, &format!("queued on {}", host.name()));
+            context.begin_span(until - work, kind, &label);
         }
 
-        sleep_until(host, until_ns).await;
-        host.now_ns() - now_ns
+        sleep_until(host, until).await;
+        host.scenario_time() - now
     }
 }

@@ -2,6 +2,8 @@
 
 use super::super::evidence_tables::{percent, percentile_ms};
 use super::super::simulation_helpers::Period;
+use schism::trace::time::ScenarioTime;
+use std::time::Duration;
 
 /// One request of the workload. `D` is additional data that the lesson records.
 #[derive(Debug, Clone, Copy, Default)]
@@ -9,9 +11,9 @@ pub(crate) struct RequestRecord<D> {
     /// The kind of request, as in the workload.
     pub kind: u32,
     /// The time at which the client started the request.
-    pub at_ns: u64,
+    pub at: ScenarioTime,
     /// The time at which the request completed or was abandoned, or `None` if the run ended first.
-    pub ended_ns: Option<u64>,
+    pub ended: Option<ScenarioTime>,
     /// Whether the request was served.
     pub ok: bool,
     pub detail: D,
@@ -19,8 +21,8 @@ pub(crate) struct RequestRecord<D> {
 
 impl<D> RequestRecord<D> {
     /// Returns the time until the request completed or was abandoned, or `None` if the run ended first.
-    pub(crate) fn latency_ns(&self) -> Option<u64> {
-        Some(self.ended_ns? - self.at_ns)
+    pub(crate) fn latency(&self) -> Option<Duration> {
+        Some(self.ended? - self.at)
     }
 }
 
@@ -42,12 +44,12 @@ impl<D: Copy> RequestLog<D> {
 
     /// Returns the requests that started in a period.
     pub(crate) fn offered_in(&self, period: Period) -> RequestLog<D> {
-        self.filter(|request| period.contains_ns(request.at_ns))
+        self.filter(|request| period.contains(request.at))
     }
 
     /// Returns the requests that ended in a period.
     pub(crate) fn ended_in(&self, period: Period) -> RequestLog<D> {
-        self.filter(|request| request.ended_ns.is_some_and(|ended_ns| period.contains_ns(ended_ns)))
+        self.filter(|request| request.ended.is_some_and(|ended| period.contains(ended)))
     }
 
     pub(crate) fn served(&self) -> RequestLog<D> {
@@ -68,14 +70,14 @@ impl<D: Copy> RequestLog<D> {
     }
 
     /// Returns the latency of each served request.
-    pub(crate) fn latencies_ns(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn latencies(&self) -> impl Iterator<Item = Duration> {
         self.iter()
             .filter(|request| request.ok)
-            .filter_map(RequestRecord::latency_ns)
+            .filter_map(RequestRecord::latency)
     }
 
     /// Formats a quantile (0 to 1) of the latencies as a table cell.
     pub(crate) fn latency_ms(&self, quantile: f64) -> String {
-        percentile_ms(self.latencies_ns(), quantile)
+        percentile_ms(self.latencies(), quantile)
     }
 }

@@ -1,9 +1,10 @@
 //! Server selection and health checks.
 
 use super::super::http::get_ok;
-use super::super::simulation_helpers::sleep_until;
+use super::super::simulation_helpers::{random_delay, sleep_until};
 use schism::host::Host;
 use schism::rng;
+use schism::trace::time::ScenarioTime;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -68,7 +69,7 @@ pub(crate) fn balancer_name(index: usize) -> String {
 pub(crate) struct HealthCheck {
     pub path: &'static str,
     /// The time between two checks, which is also their timeout.
-    pub interval_s: f64,
+    pub interval: Duration,
     /// The number of consecutive failures after which the server is excluded.
     pub failures: u32,
 }
@@ -79,7 +80,7 @@ pub(crate) struct ServerPicker {
     /// The next server in round-robin order.
     next: Cell<usize>,
     in_flight: Vec<Cell<u32>>,
-    excluded_until_ns: Vec<Cell<u64>>,
+    excluded_until: Vec<Cell<ScenarioTime>>,
 }
 
 impl ServerPicker {
@@ -89,19 +90,19 @@ impl ServerPicker {
             policy,
             next: Cell::new(first),
             in_flight: vec![Cell::new(0); servers],
-            excluded_until_ns: vec![Cell::new(0); servers],
+            excluded_until: vec![Cell::new(ScenarioTime::ZERO); servers],
         }
     }
 
     /// Returns the servers that are not currently excluded.
     pub(crate) fn available(&self, host: &Host) -> Vec<usize> {
         (0..self.in_flight.len())
-            .filter(|server| self.excluded_until_ns[*server].get() <= host.now_ns())
+            .filter(|server| self.excluded_until[*server].get() <= host.scenario_time())
             .collect()
     }
 
-    pub(crate) fn exclude(&self, server: usize, until_ns: u64) {
-        self.excluded_until_ns[server].set(until_ns);
+    pub(crate) fn exclude(&self, server: usize, until: ScenarioTime) {
+        self.excluded_until[server].set(until);
     }
 
     /// Picks one of `candidates` for a client. The request counts as in flight until [`ServerPicker::finish_request`]. If there
@@ -169,18 +170,21 @@ impl ServerPicker {
     }
 
     async fn check(self: Rc<Self>, host: Host, server: usize, check: HealthCheck) {
-        let interval_ns = Duration::from_secs_f64(check.interval_s).as_nanos() as u64;
-        let mut next_ns = host.random_below(interval_ns);
+        let mut next_check = ScenarioTime::ZERO + random_delay(&host, check.interval);
         let mut failures = 0;
 
         loop {
-            sleep_until(&host, next_ns).await;
-            next_ns += interval_ns;
+            sleep_until(&host, next_check).await;
+            next_check += check.interval;
 
-            let reply = get_ok(&host, &server_name(server), check.path, check.interval_s).await;
+            let reply = get_ok(&host, &server_name(server), check.path, check.interval).await;
             failures = if reply.is_some() { 0 } else { failures + 1 };
-            let excluded_until_ns = if failures >= check.failures { u64::MAX } else { 0 };
-            self.exclude(server, excluded_until_ns);
+            let excluded_until = if failures >= check.failures {
+                ScenarioTime::NEVER
+            } else {
+                ScenarioTime::ZERO
+            };
+            self.exclude(server, excluded_until);
         }
     }
 }

@@ -4,12 +4,13 @@ use super::super::evidence_tables::EvidenceTable;
 use super::super::model_trait::{RequestArrival, VariantResults, VariantSetup};
 use super::super::predictions::Measurement;
 use super::super::request_tracing;
-use super::super::simulation_helpers::{SimulationBuilder, sleep_until};
+use super::super::simulation_helpers::{SimulationBuilder, Timing, sleep_until};
 use super::request_log::{RequestLog, RequestRecord};
 use schism::host::Host;
 use schism::run::RunError;
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
+use std::time::Duration;
 
 /// The state that the hosts of a lesson's run share. `P` is the type of the lesson's parameters. The lesson implements
 /// its hosts as methods of this type.
@@ -26,7 +27,8 @@ pub(crate) struct LessonSim<P, L = (), D = ()> {
 }
 
 impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> LessonSim<P, L, D> {
-    /// Prepares a run without hosts. `latency_ms` is the one-way delay between any two hosts.
+    /// Prepares a run without hosts. The times are in the units of the lesson's parameters, and `latency_ms` is the
+    /// one-way delay between any two hosts.
     pub(crate) fn deploy(
         params: &P,
         setup: &VariantSetup,
@@ -51,7 +53,12 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Less
             requests: RefCell::new(requests),
         });
 
-        let builder = SimulationBuilder::new(setup.seed, tick_ms, duration_s, latency_ms).with_faults(&setup.faults);
+        let timing = Timing {
+            tick: Duration::from_millis(tick_ms),
+            duration: Duration::from_millis((duration_s * 1000.0).round() as u64),
+            latency: Duration::from_millis(latency_ms),
+        };
+        let builder = SimulationBuilder::new(setup.seed, timing).with_faults(&setup.faults);
         Deployment { state, builder }
     }
 
@@ -88,7 +95,7 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Less
         task: impl Fn(RequestArrival) -> F,
     ) {
         for arrival in &self.load {
-            sleep_until(host, arrival.at_us * 1000).await;
+            sleep_until(host, arrival.at).await;
             host.spawn(task(*arrival));
         }
         std::future::pending().await
@@ -106,17 +113,17 @@ impl<P: Clone + 'static, L: Default + 'static, D: Copy + Default + 'static> Less
             if !is_selected(arrival.kind) {
                 continue;
             }
-            sleep_until(&host, arrival.at_us * 1000).await;
+            sleep_until(&host, arrival.at).await;
 
             let sim = self.clone();
             let client = host.clone();
             let request = request.clone();
             host.spawn(async move {
-                sim.requests.borrow_mut()[number].at_ns = client.now_ns();
+                sim.requests.borrow_mut()[number].at = client.scenario_time();
                 let ok = request_tracing::trace_request(client.clone(), request(&sim, &client, number)).await;
 
                 let logged = &mut sim.requests.borrow_mut()[number];
-                logged.ended_ns = Some(client.now_ns());
+                logged.ended = Some(client.scenario_time());
                 logged.ok = ok;
             });
         }

@@ -3,10 +3,10 @@
 use super::super::components::{
     self, BalancingPolicy, FifoQueue, HealthCheck, ServerPicker, balancer_name, server_name,
 };
-use super::super::evidence_tables::{EvidenceTable, ns_to_secs_or_nan, percent};
+use super::super::evidence_tables::{EvidenceTable, percent, secs_or_nan};
 use super::super::http::{HttpConnection, HttpResponse, get, parse_numbers, serve};
 use super::super::predictions::Measurement;
-use super::super::simulation_helpers::{Period, secs_to_ns, with_timeout};
+use super::super::simulation_helpers::{Period, span_from_secs, time_from_secs, with_timeout};
 use super::{
     CLIENTS_AFFECTED, CLIENTS_REMAPPED, DEEP_CHECK_PATH, ERROR_RATE, ERRORS_UNTIL_EJECTED, FAILING_SERVER,
     FIRST_TIMEOUT, LoadBalancer, MAINTENANCE_S, SENT_TO_SLOW, SERVED_BALANCER_DOWN, SERVED_IN_SURGE, SERVED_WHILE_SLOW,
@@ -43,7 +43,7 @@ impl Drop for InFlight<'_> {
 }
 
 fn is_during(host: &Host, from_s: f64, for_s: f64) -> bool {
-    Period::starting_at(from_s, for_s).contains_ns(host.now_ns())
+    Period::starting_at(from_s, for_s).contains(host.scenario_time())
 }
 
 impl Sim {
@@ -126,14 +126,16 @@ impl Sim {
             &host,
             HealthCheck {
                 path,
-                interval_s: self.params.check_interval_s,
+                interval: Duration::from_secs_f64(self.params.check_interval_s),
                 failures: self.params.failed_checks,
             },
         );
 
         serve(host, async move |host, path| {
             let [number, client] = parse_numbers(&path);
-            queue.work(host, secs_to_ns(self.params.balancer_work_s(&config))).await;
+            queue
+                .work(host, span_from_secs(self.params.balancer_work_s(&config)))
+                .await;
 
             let picked = picker.pick(client as u32, &self.candidates(host, &picker));
             let _in_flight = InFlight {
@@ -142,7 +144,8 @@ impl Sim {
             };
             self.detail(number as usize).server = Some(picked);
 
-            let response = with_timeout(self.params.timeout_s, get(host, &server_name(picked), "/work")).await;
+            let timeout = Duration::from_secs_f64(self.params.timeout_s);
+            let response = with_timeout(timeout, get(host, &server_name(picked), "/work")).await;
             response
                 .and_then(Result::ok)
                 .unwrap_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT))
@@ -154,7 +157,8 @@ impl Sim {
         let balancers = ServerPicker::new(BalancingPolicy::RoundRobin, variant_config(self.variant).balancers, 0);
         self.offer(host, async move |sim, host, number| {
             let path = format!("/{number}/{}", sim.load[number].kind);
-            let reply = with_timeout(sim.params.timeout_s, sim.request(host, &balancers, &path))
+            let timeout = Duration::from_secs_f64(sim.params.timeout_s);
+            let reply = with_timeout(timeout, sim.request(host, &balancers, &path))
                 .await
                 .flatten();
 
@@ -171,9 +175,10 @@ impl Sim {
         for _ in 0..variant_config(self.variant).balancers {
             let chosen = balancers.pick(0, &balancers.available(host));
             let name = balancer_name(chosen);
-            match with_timeout(self.params.connect_s, HttpConnection::open(host, &name)).await {
+            let timeout = Duration::from_secs_f64(self.params.connect_s);
+            match with_timeout(timeout, HttpConnection::open(host, &name)).await {
                 Some(Ok(mut connection)) => return connection.get(path).await.ok(),
-                _ => balancers.exclude(chosen, host.now_ns() + secs_to_ns(self.params.down_s)),
+                _ => balancers.exclude(chosen, host.scenario_time() + span_from_secs(self.params.down_s)),
             }
         }
         None
@@ -196,8 +201,8 @@ impl Sim {
         let balancer_down = requests.offered_in(params.down_window());
 
         let surge = requests.offered_in(Period::new(params.surge_at_s(), params.surge_ends_s()));
-        let first_timeout_ns = surge.unserved().iter().filter_map(|request| request.ended_ns).min();
-        let until_timeout_ns = first_timeout_ns.map(|ended_ns| ended_ns - secs_to_ns(params.surge_at_s()));
+        let first_timeout = surge.unserved().iter().filter_map(|request| request.ended).min();
+        let until_timeout = first_timeout.map(|ended| ended - time_from_secs(params.surge_at_s()));
         let end_of_surge = surge.offered_in(Period::ending_at(params.surge_ends_s(), WINDOW_S));
 
         vec![
@@ -208,7 +213,7 @@ impl Sim {
             Measurement::new(ERRORS_UNTIL_EJECTED, errors as f64),
             Measurement::new(CLIENTS_REMAPPED, self.percent_remapped()),
             Measurement::new(SERVED_BALANCER_DOWN, balancer_down.percent_served()),
-            Measurement::new(FIRST_TIMEOUT, ns_to_secs_or_nan(until_timeout_ns)),
+            Measurement::new(FIRST_TIMEOUT, secs_or_nan(until_timeout)),
             Measurement::new(SERVED_IN_SURGE, end_of_surge.percent_served()),
         ]
     }

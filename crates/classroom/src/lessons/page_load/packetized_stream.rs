@@ -81,11 +81,12 @@ impl AsyncWrite for PacketizedStream {
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::simulation_helpers::{SharedValue, SimulationBuilder};
+    use super::super::super::simulation_helpers::{SharedValue, SimulationBuilder, Timing};
     use super::*;
     use Step::{Flush, Write};
     use schism::host::Host;
     use std::sync::Arc;
+    use std::time::Duration;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     enum Step {
@@ -132,7 +133,12 @@ mod tests {
         let sender_log = log.clone();
         let receiver_log = log.clone();
 
-        let sim = SimulationBuilder::new(1, 1, 5.0, 2)
+        let timing = Timing {
+            tick: Duration::from_millis(1),
+            duration: Duration::from_secs(5),
+            latency: Duration::from_millis(2),
+        };
+        let sim = SimulationBuilder::new(1, timing)
             .with_host("from", move |host| send(host, steps, sender_log.clone()))
             .with_host("to", move |host| receive(host, receiver_log.clone()));
         sim.run().unwrap();

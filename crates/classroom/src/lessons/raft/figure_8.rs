@@ -9,6 +9,7 @@ use crate::lessons::raft_script::{ELECTED_MS, LOCAL_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism::run::RunError;
 use schism::trace::HostId;
+use schism::trace::time::ScenarioTime;
 use schism_engines::systems::RAFT_PAPER_FIGURE_8;
 use serde::{Deserialize, Serialize};
 
@@ -124,8 +125,9 @@ impl LessonModel for RaftFigure8 {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
+            let n1 = &states_at(&run.trace, ScenarioTime::from_millis(CRASH_MS))[0];
             vec![
-                Measurement::new(COMMIT_INDEX, states_at(&run.trace, CRASH_MS)[0].commit_index as f64),
+                Measurement::new(COMMIT_INDEX, n1.commit_index as f64),
                 Measurement::new(N5_ELECTED, indicator(leader_of(&run.trace, 5) == Some(HostId(5)))),
                 Measurement::new(LOST, run.outcome.lost_acked_writes as f64),
             ]

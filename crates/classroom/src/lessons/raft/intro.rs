@@ -7,6 +7,7 @@ use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{ELECTED_MS, ELECTION_MIN_MS, LOCAL_MS, RaftScript};
 use crate::lessons::replication_helpers::{indicator, majority};
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use serde::{Deserialize, Serialize};
 
 const LEADER_DOWN: &str = "leader-down";
@@ -76,7 +77,7 @@ impl LessonModel for RaftIntro {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let n2 = &states_at(&run.trace, END_MS)[1];
+            let n2 = &states_at(&run.trace, ScenarioTime::from_millis(END_MS))[1];
             // The no-op and the write are both from term 1.
             let has_write = n2.log.starts_with(&[1, 1]);
             vec![

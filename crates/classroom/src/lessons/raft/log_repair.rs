@@ -212,8 +212,8 @@ impl LessonModel for RaftLogRepair {
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         let script = self.script();
         run_script(self, setup, |run| {
-            let before = states_at(&run.trace, script.question_ms);
-            let after = states_at(&run.trace, script.end_ms);
+            let before = states_at(&run.trace, script.question_time());
+            let after = states_at(&run.trace, script.end());
 
             let is_figure_7 = before.iter().map(|state| &state.log[..]).eq(FIGURE_7);
             let mut measured = vec![

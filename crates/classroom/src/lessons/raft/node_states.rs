@@ -1,5 +1,6 @@
 //! The state of the Raft paper's figure 2 on each node, reconstructed from a trace without snapshots.
 
+use schism::trace::time::ScenarioTime;
 use schism::trace::{EventKind, HostId, Role, Trace};
 
 /// The state of one node.
@@ -17,10 +18,10 @@ pub(super) struct NodeState {
     pub commit_index: u64,
 }
 
-/// Returns the state of each node at `at_ms`, starting with `n1`.
-pub(super) fn states_at(trace: &Trace, at_ms: u64) -> Vec<NodeState> {
+/// Returns the state of each node at `time`, starting with `n1`.
+pub(super) fn states_at(trace: &Trace, time: ScenarioTime) -> Vec<NodeState> {
     let mut states = vec![NodeState::default(); trace.nodes];
-    for event in trace.events.iter().take_while(|event| event.t_ns <= at_ms * 1_000_000) {
+    for event in trace.events.iter().take_while(|event| event.time <= time) {
         // Skip the events of the world, which is host 0, and of the clients.
         let Some(state) = states.get_mut(event.host.index().wrapping_sub(1)) else {
             continue;

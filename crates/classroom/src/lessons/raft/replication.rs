@@ -8,8 +8,10 @@ use crate::lessons::predictions::{Measurement, Predictions};
 use crate::lessons::raft_script::{LOCAL_MS, RaftScript, START_MS};
 use crate::lessons::replication_helpers::majority;
 use schism::run::RunError;
+use schism::trace::time::ScenarioTime;
 use schism::trace::{EventKind, Trace};
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 const PARTITIONED: &str = "partitioned";
 const MAJORITY: &str = "majority";
@@ -47,7 +49,8 @@ impl RaftReplication {
 fn follower_commit_index(trace: &Trace) -> Option<u64> {
     let mut events = trace.events.iter();
     let commit = events.find(|event| matches!(event.kind, EventKind::Commit { upto } if upto.index == INDEX))?;
-    Some(states_at(trace, commit.t_ns.div_ceil(1_000_000))[1].commit_index)
+    let committed_at = commit.time.round_up(Duration::from_millis(1));
+    Some(states_at(trace, committed_at)[1].commit_index)
 }
 
 impl LessonModel for RaftReplication {
@@ -97,11 +100,12 @@ impl LessonModel for RaftReplication {
 
     fn run(&self, setup: &VariantSetup) -> Result<VariantResults, RunError> {
         run_script(self, setup, |run| {
-            let copies = states_at(&run.trace, END_MS)
-                .into_iter()
-                .filter(|state| state.log.len() as u64 >= INDEX);
+            let when_healed = states_at(&run.trace, ScenarioTime::from_millis(HEALED_MS));
+            let at_end = states_at(&run.trace, ScenarioTime::from_millis(END_MS));
+            let copies = at_end.iter().filter(|state| state.log.len() as u64 >= INDEX);
+
             vec![
-                Measurement::new(LEADER_COMMIT, states_at(&run.trace, HEALED_MS)[0].commit_index as f64),
+                Measurement::new(LEADER_COMMIT, when_healed[0].commit_index as f64),
                 Measurement::new(
                     FOLLOWER_COMMIT,
                     follower_commit_index(&run.trace).map_or(f64::NAN, |index| index as f64),

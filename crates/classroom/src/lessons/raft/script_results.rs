@@ -6,6 +6,7 @@ use crate::lessons::model_trait::{LessonModel, VariantResults, VariantSetup};
 use crate::lessons::predictions::Measurement;
 use crate::lessons::replication_helpers::request_spans;
 use schism::run::{CompletedRun, RunError};
+use schism::trace::time::ScenarioTime;
 use schism::trace::{Role, Trace};
 
 /// Runs the script of one variant of `model`. The evidence is the state at the moment of the questions.
@@ -21,18 +22,18 @@ pub(super) fn run_script(
     let run = script.run(setup.seed)?;
     Ok(VariantResults {
         measured: measure(&run),
-        evidence: vec![state_table(&run.trace, script.question_ms)],
+        evidence: vec![state_table(&run.trace, script.question_time())],
         timelines: request_spans(&run),
         trace_digest: run.outcome.digest,
         simulated_s: run.outcome.simulated_s,
     })
 }
 
-fn state_table(trace: &Trace, at_ms: u64) -> EvidenceTable {
-    let states = states_at(trace, at_ms);
+fn state_table(trace: &Trace, time: ScenarioTime) -> EvidenceTable {
+    let states = states_at(trace, time);
     let title = format!(
         "the nodes at {:.2} s, with the term of each log entry",
-        at_ms as f64 / 1000.0
+        time.as_secs_f64()
     );
     let mut table = EvidenceTable::new(title, &["node", "role", "term", "vote", "commit"]);
 

@@ -47,7 +47,7 @@ struct SimulatedClock;
 impl TimeProvider for SimulatedClock {
     fn current_time(&self) -> Option<UnixTime> {
         Some(UnixTime::since_unix_epoch(
-            START_TIME + Duration::from_nanos(current_host().now_ns()),
+            START_TIME + current_host().now().since_start(),
         ))
     }
 }
@@ -357,7 +357,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for TappedStream<S> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::simulation_helpers::{SharedValue, SimulationBuilder};
+    use super::super::simulation_helpers::{SharedValue, SimulationBuilder, Timing};
     use super::*;
     use schism::host::Host;
     use schism::host::stream::Stream;
@@ -427,7 +427,12 @@ mod tests {
         let log = SharedValue::new(Vec::new());
         let client_log = log.clone();
 
-        let mut sim = SimulationBuilder::new(seed, 1, 5.0, 5);
+        let timing = Timing {
+            tick: Duration::from_millis(1),
+            duration: Duration::from_secs(5),
+            latency: Duration::from_millis(5),
+        };
+        let mut sim = SimulationBuilder::new(seed, timing);
         for (number, key) in keys.into_iter().enumerate() {
             sim = sim.with_host(&format!("server-{number}"), move |host| server(host, key));
         }

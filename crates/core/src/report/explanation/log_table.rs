@@ -3,7 +3,7 @@
 use super::ViolationContext;
 use crate::check::raft::{NodeSummary, StoredEntry, summarize_nodes};
 use crate::trace::{EventKind, HostId, Role};
-use schism_viewer::terminal_style::format_seconds;
+use schism_viewer::terminal_style::format_time;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -37,7 +37,7 @@ impl LogTable {
         let events = context.earlier_events;
         let panic = events
             .iter()
-            .position(|event| event.kind == EventKind::Panic && event.t_ns == context.at_ns);
+            .position(|event| event.kind == EventKind::Panic && event.time == context.at);
         let summaries = summarize_nodes(&events[..panic.unwrap_or(events.len())], trace.node_ids().collect());
 
         // The nodes that the violation concerns have priority, and then leaders.
@@ -55,7 +55,7 @@ impl LogTable {
         Some(LogTable {
             caption: format!(
                 "logs{shown} just before the violation at {} (T is the term)",
-                format_seconds(context.at_ns)
+                format_time(context.at)
             ),
             rows: [columns.state_rows(), columns.entry_rows()].concat(),
         })

@@ -13,6 +13,7 @@ use crate::check::Violation;
 use crate::history::Operation;
 use crate::kv::RequestId;
 use crate::run::CompletedRun;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, HostSet};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -52,8 +53,8 @@ impl<'a> Explanation<'a> {
 /// The part of a run that precedes a violation.
 struct ViolationContext<'a> {
     run: &'a CompletedRun,
-    /// The time of the violation, in nanoseconds.
-    at_ns: u64,
+    /// The time of the violation.
+    at: ScenarioTime,
     /// The events before the violation.
     earlier_events: &'a [Event],
     /// The event that broke the rule, if the certificate names one.
@@ -68,9 +69,12 @@ struct ViolationContext<'a> {
 impl<'a> ViolationContext<'a> {
     fn new(run: &'a CompletedRun, Violation { certificate, .. }: &Violation) -> ViolationContext<'a> {
         let events = &run.trace.events;
-        let at_ns = certificate.at_ns.or(events.last().map(|event| event.t_ns)).unwrap_or(0);
+        let at = certificate
+            .at
+            .or(events.last().map(|event| event.time))
+            .unwrap_or(ScenarioTime::ZERO);
         let position = events.iter().position(|event| Some(event.id()) == certificate.event);
-        let end = position.unwrap_or_else(|| events.partition_point(|event| event.t_ns <= at_ns));
+        let end = position.unwrap_or_else(|| events.partition_point(|event| event.time <= at));
 
         let history = &run.history.operations;
         let cited: Vec<_> = history
@@ -87,7 +91,7 @@ impl<'a> ViolationContext<'a> {
 
         ViolationContext {
             run,
-            at_ns,
+            at,
             earlier_events: &events[..end],
             violating_event: position.map(|position| &events[position]),
             cited,

@@ -4,13 +4,14 @@
 //! elections, each of which contributes its latest steps. A minimized run usually fits completely.
 
 use super::ViolationContext;
-use crate::history::columnar::MAX_TIME_NS;
+use crate::history::columnar::MAX_TIME;
 use crate::history::{Operation, OperationStatus};
 use crate::kv::{Key, RequestId};
 use crate::metrics::fault_spans::fault_spans;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{DropReason, Event, EventKind, HostId, HostSet, MessageId, MessageKind, Role};
 use schism_viewer::event_format::describe_event_with;
-use schism_viewer::terminal_style::{format_seconds, pluralize};
+use schism_viewer::terminal_style::{format_seconds, format_time, pluralize};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -24,8 +25,9 @@ const MAX_DETAILS: usize = 3;
 /// One line of an explanation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Step {
-    /// The time of an event, the start of a fault or the end of an operation, in nanoseconds.
-    pub t_ns: u64,
+    /// The time of an event, the start of a fault or the end of an operation.
+    #[serde(rename = "t_ns")]
+    pub time: ScenarioTime,
     /// The node or client that acted, or `fault`.
     pub actor: String,
     /// The action.
@@ -44,7 +46,7 @@ enum StepOrder {
     /// The position of an event in the trace.
     Event(usize),
     Operation {
-        start_ns: u64,
+        start: ScenarioTime,
         id: u32,
     },
 }
@@ -74,7 +76,7 @@ pub(super) fn select(context: &ViolationContext) -> (Vec<Step>, Option<String>) 
         }
     }
 
-    steps.sort_by_key(|step| (step.t_ns, step.order));
+    steps.sort_by_key(|step| (step.time, step.order));
     let omitted_operations = context.cited.len().saturating_sub(MAX_CITED_OPERATIONS);
     (steps, describe_omitted(faults.len(), omitted_operations))
 }
@@ -97,7 +99,7 @@ fn move_latest(list: &mut Vec<Step>, selected: &mut Vec<Step>) {
     let Some(step) = list.pop() else { return };
 
     // A leader often sends a heartbeat and its entries at the same instant.
-    let is_repeated = |other: &Step| other.t_ns == step.t_ns && other.actor == step.actor && other.text == step.text;
+    let is_repeated = |other: &Step| other.time == step.time && other.actor == step.actor && other.text == step.text;
     if !selected.iter().any(is_repeated) {
         selected.push(step);
     }
@@ -125,8 +127,8 @@ impl ViolationContext<'_> {
     /// Returns the faults in the order in which they end, so that the active ones are selected first.
     fn faults(&self) -> Vec<Step> {
         let mut spans: Vec<_> = fault_spans(&self.run.trace).into_iter().collect();
-        spans.retain(|(_, span)| span.from_ns <= self.at_ns);
-        spans.sort_by_key(|(_, span)| span.until_ns.min(self.at_ns));
+        spans.retain(|(_, span)| span.from <= self.at);
+        spans.sort_by_key(|(_, span)| span.until.min(self.at));
 
         let mut steps = Vec::new();
         for (index, span) in spans {
@@ -135,12 +137,12 @@ impl ViolationContext<'_> {
             if let Some(node) = kind.role().and_then(|role| span.role_holders.get(role)) {
                 text += &format!(" ({node})");
             }
-            if span.until_ns < u64::MAX {
-                text += &format!(", until {}", format_seconds(span.until_ns));
+            if span.until < ScenarioTime::NEVER {
+                text += &format!(", until {}", format_time(span.until));
             }
 
             steps.push(Step {
-                t_ns: span.from_ns,
+                time: span.from,
                 actor: "fault".into(),
                 text,
                 is_evidence: false,
@@ -189,7 +191,7 @@ impl ViolationContext<'_> {
                 if is_new && at.index > 0 {
                     positions.push(position);
                 }
-            } else if event.t_ns > 0 && self.nodes.contains(event.host) && self.is_notable(event) {
+            } else if event.time > ScenarioTime::ZERO && self.nodes.contains(event.host) && self.is_notable(event) {
                 positions.push(position);
             }
         }
@@ -200,7 +202,7 @@ impl ViolationContext<'_> {
         let faults = self.run.plan.faults();
         match event.kind {
             // A fault that starts with a crash already says so.
-            EventKind::Crash => faults.iter().all(|fault| fault.at_ms * 1_000_000 != event.t_ns),
+            EventKind::Crash => faults.iter().all(|fault| fault.start() != event.time),
             EventKind::Panic
             | EventKind::Wipe
             | EventKind::PowerOff { .. }
@@ -250,14 +252,12 @@ impl ViolationContext<'_> {
             let shares_key = self.cited.is_empty() || self.cited.iter().any(|cited| cited.key() == operation.key());
             let is_served_read = !operation.op.is_write() && operation.outcome().is_some();
             // The operations of the warm-up end at time 0.
-            (1..=self.at_ns).contains(&operation.end_ns)
-                && shares_key
-                && !is_served_read
-                && !self.cited.contains(operation)
+            let has_ended_before = ScenarioTime::ZERO < operation.end && operation.end <= self.at;
+            has_ended_before && shares_key && !is_served_read && !self.cited.contains(operation)
         };
 
         let mut operations: Vec<&Operation> = self.run.history.operations.iter().filter(is_relevant).collect();
-        operations.sort_by_key(|operation| operation.end_ns);
+        operations.sort_by_key(|operation| operation.end);
         last(&operations, MAX_DETAILS)
             .iter()
             .map(|operation| self.operation_step(operation))
@@ -313,7 +313,7 @@ impl ViolationContext<'_> {
 
     fn event_step(&self, position: usize, event: &Event) -> Step {
         Step {
-            t_ns: event.t_ns,
+            time: event.time,
             actor: self.run.trace.name(event.host).to_owned(),
             text: self.describe(event, &self.earlier_events[..position]),
             is_evidence: false,
@@ -349,16 +349,16 @@ impl ViolationContext<'_> {
                 )
             }
             EventKind::Drop { class, to, .. } => format!("loses {class} to {}", trace.name(to)),
-            EventKind::Delay { message, to, by_ns } => {
+            EventKind::Delay { message, to, by } => {
                 format!(
                     "delays {} to {} by {}",
                     class_of(message),
                     trace.name(to),
-                    format_seconds(by_ns)
+                    format_seconds(by)
                 )
             }
-            EventKind::Duplicate { message, to, by_ns } => {
-                let delay = format_seconds(by_ns);
+            EventKind::Duplicate { message, to, by } => {
+                let delay = format_seconds(by);
                 format!(
                     "duplicates {} to {}, the copy {delay} later",
                     class_of(message),
@@ -382,7 +382,7 @@ impl ViolationContext<'_> {
         let mut text = format!(
             "{}, sent at {}: {}",
             self.name_operation(operation),
-            format_seconds(operation.start_ns),
+            format_time(operation.start),
             self.describe_result(operation)
         );
         if operation.attempts > 1 {
@@ -390,17 +390,17 @@ impl ViolationContext<'_> {
         }
 
         // An operation that was in flight at the end of the run has no end time.
-        let t_ns = if operation.end_ns >= MAX_TIME_NS {
-            operation.start_ns
+        let time = if operation.end >= MAX_TIME {
+            operation.start
         } else {
-            operation.end_ns
+            operation.end
         };
         let order = StepOrder::Operation {
-            start_ns: operation.start_ns,
+            start: operation.start,
             id: operation.id,
         };
         Step {
-            t_ns,
+            time,
             actor: format!("client {}", operation.client),
             text,
             is_evidence: false,
@@ -475,7 +475,7 @@ fn describe_sending(events: &[Event], message: MessageId) -> String {
     });
     format!(
         " (sent {}{})",
-        format_seconds(events[position].t_ns),
+        format_time(events[position].time),
         term.unwrap_or_default()
     )
 }

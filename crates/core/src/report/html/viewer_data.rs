@@ -3,14 +3,14 @@
 //! The data is columnar JSON (see [`columns`](schism_viewer::columnar_encoding)), compressed with zlib and encoded as base64. A
 //! new kind of event needs only an [`event_template`], which is embedded with it.
 
-use crate::check::leader_tenures::{LeaderOverlap, concurrent_writers_ns, overlaps};
+use crate::check::leader_tenures::{LeaderOverlap, concurrent_writers, overlaps};
 use crate::check::{Certificate, CheckName};
 use crate::compare::unmet_expectations;
 use crate::fault::active_faults::affected_links;
 use crate::fault::schedule::FaultKind;
 use crate::fault::timeline::TransitionKind;
 use crate::fault::topology::{RoleHolders, Topology};
-use crate::history::columnar::MAX_TIME_NS;
+use crate::history::columnar::MAX_TIME;
 use crate::history::{History, Operation, OperationStatus};
 use crate::kv::{Op, Response};
 use crate::metrics::fault_spans::fault_spans;
@@ -20,6 +20,7 @@ use crate::report::request_span_encoding::RequestSpanTable;
 use crate::report::violation_text;
 use crate::run::{CompletedRun, OperationDifference, RunPlan, SystemComparison};
 use crate::scenario::RunSettings;
+use crate::trace::time::DurationExt;
 use crate::trace::{Event, EventKind, HostId, MessageId};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -68,7 +69,7 @@ pub fn runs_to_json(runs: &[CompletedRun], comparison: Option<&SystemComparison>
             "name": scenario.settings.name,
             "title": scenario.settings.title,
             "description": scenario.settings.description,
-            "duration_ns": scenario.settings.timing.duration_ms * 1_000_000,
+            "duration_ns": scenario.settings.timing.duration().whole_nanos(),
             "sites": sites_to_json(&scenario.settings, &plan.spec.topology),
             "names": scenario.settings.names,
             "sale": scenario.workload.sale,
@@ -115,8 +116,8 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
         // The times at which a flapping link goes up (0) or down (1).
         let edges = timeline.transitions.iter().filter(|edge| edge.fault as usize == index);
         let flaps = edges.filter_map(|edge| match edge.kind {
-            TransitionKind::FlapUp => Some(json!([edge.t_ns, 0])),
-            TransitionKind::FlapDown => Some(json!([edge.t_ns, 1])),
+            TransitionKind::FlapUp => Some(json!([edge.time, 0])),
+            TransitionKind::FlapDown => Some(json!([edge.time, 1])),
             TransitionKind::Start | TransitionKind::End => None,
         });
 
@@ -124,8 +125,8 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
             "name": fault.kind.descriptor().title,
             "kind": fault.kind.name(),
             "text": fault.to_string(),
-            "from_ns": fault.at_ms * 1_000_000,
-            "until_ns": fault.end_ms().map(|ms| ms.saturating_mul(1_000_000)),
+            "from_ns": fault.start(),
+            "until_ns": fault.end(),
             "is_partition": fault.kind.is_partition(),
             "flaps": flaps.collect::<Vec<_>>(),
             "target": fault.kind.target().map(|target| target.0.as_str()).or(fault.kind.role().map(|role| role.name())),
@@ -169,8 +170,8 @@ fn run_to_json(run: &CompletedRun) -> Value {
         // In the order of the operations.
         "spans": RequestSpanTable::from_requests(&operation_timelines(run, &run.history.operations)),
         "overlaps": overlaps(&run.trace).iter().map(|overlap| json!({
-            "from_ns": overlap.from_ns,
-            "until_ns": overlap.until_ns,
+            "from_ns": overlap.from,
+            "until_ns": overlap.until,
             "nodes": overlap.nodes.iter().collect::<Vec<_>>(),
             "is_split_brain": is_split_brain(run, overlap),
         })).collect::<Vec<_>>(),
@@ -186,7 +187,7 @@ fn is_split_brain(run: &CompletedRun, overlap: &LeaderOverlap) -> bool {
         .iter()
         .filter(|violation| violation.check == CheckName::SplitBrain)
         .any(|violation| refers_to(&violation.certificate, overlap, &run.history));
-    is_certified || concurrent_writers_ns(std::slice::from_ref(overlap), &run.history) > 0
+    is_certified || !concurrent_writers(std::slice::from_ref(overlap), &run.history).is_zero()
 }
 
 /// Returns `true` if `certificate` names only leaders of `overlap`, and the span of its operations intersects it.
@@ -197,8 +198,8 @@ fn refers_to(certificate: &Certificate, overlap: &LeaderOverlap, history: &Histo
         .collect();
 
     certificate.nodes.iter().all(|node| overlap.nodes.contains(*node))
-        && cited.iter().any(|operation| operation.start_ns < overlap.until_ns)
-        && cited.iter().any(|operation| operation.end_ns >= overlap.from_ns)
+        && cited.iter().any(|operation| operation.start < overlap.until)
+        && cited.iter().any(|operation| operation.end >= overlap.from)
 }
 
 /// Encodes all events.
@@ -207,7 +208,7 @@ fn refers_to(certificate: &Certificate, overlap: &LeaderOverlap, history: &Histo
 /// table per event name. Two events have the same kind only if they have the same name and the same template.
 fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
     let events = &run.trace.events;
-    let unit_ns = events.iter().fold(0, |unit, event| gcd(unit, event.t_ns)).max(1);
+    let unit_ns = events.iter().map(|event| event.time.as_nanos()).fold(0, gcd).max(1);
     let mut kinds: Vec<(String, &str)> = Vec::new();
     let mut tables: BTreeMap<String, ColumnTable> = BTreeMap::new();
     let mut kind_indices = Vec::with_capacity(events.len());
@@ -235,7 +236,7 @@ fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
         .collect();
     json!({
         "unit_ns": unit_ns,
-        "t": delta_encode(events.iter().map(|event| Some((event.t_ns / unit_ns) as i64))),
+        "t": delta_encode(events.iter().map(|event| Some((event.time.as_nanos() / unit_ns) as i64))),
         "host": events.iter().map(|event| event.host).collect::<Vec<_>>(),
         "kind": kind_indices,
         "kinds": kinds.iter().map(|(name, text)| json!({ "name": name, "template": text })).collect::<Vec<_>>(),
@@ -325,10 +326,10 @@ fn operation_to_row(operation: &Operation) -> Value {
         "key": operation.key(),
         "value": value,
         "expected": expected,
-        "planned_ns": operation.planned_ns,
-        "start_ns": operation.start_ns,
+        "planned_ns": operation.planned,
+        "start_ns": operation.start,
         // An operation that was in flight when the run was aborted has no end time.
-        "end_ns": (operation.end_ns < MAX_TIME_NS).then_some(operation.end_ns),
+        "end_ns": (operation.end < MAX_TIME).then_some(operation.end),
         "status": status,
         "result": result,
         "found": found,

@@ -26,6 +26,7 @@ use crate::scenario::{AckScope, CoveragePoint, FailoverRule, RunSpec};
 use crate::sim::SimOutput;
 use crate::systems::target_and_checker::RunTarget;
 use crate::systems::{Observability, PromisedAvailability, PromisedConsistency, SystemProperties};
+use crate::trace::time::ScenarioTime;
 use fault_status::{FaultEvidence, FaultResult};
 use std::collections::BTreeMap;
 
@@ -90,14 +91,14 @@ impl CheckInput<'_> {
             AckScope::SentOnly => 0,
             AckScope::WholeScript => script.len(),
             AckScope::BeforeFirstFault => {
-                script.partition_point(|op| faults.first().is_none_or(|fault| op.at_us < fault.at_ms * 1000))
+                script.partition_point(|op| faults.first().is_none_or(|fault| op.at() < fault.start()))
             }
         };
 
         let params = too_few_acks::AckRequirements {
             planned: required,
             last_planned: script[..required].last().map_or(u32::MAX, |op| op.id),
-            last_fault_end_ns: self.plan.spec.timeline().last_end_ns().unwrap_or(0),
+            last_fault_end: self.plan.spec.timeline().last_end().unwrap_or(ScenarioTime::ZERO),
             needs_two_leaders: self.must_fail_over(),
         };
         let mut reasons = too_few_acks::check(self.history, &params);
@@ -193,7 +194,7 @@ pub(super) fn find_reasons(
 
 /// Like [`find_reasons`], for a run that has ended early.
 pub(super) fn reasons_for_early_end(input: &CheckInput<'_>, is_checked: bool) -> Vec<InconclusiveReason> {
-    let ended = format_seconds(input.output.ended_ns);
+    let ended = format_seconds(input.output.ended);
     let reason = |subject: &str, check| {
         let message = format!("{subject} was not checked, because the run ended early, at {ended}");
         InconclusiveReason::new(UnmetRequirement::Evidence(check), message)

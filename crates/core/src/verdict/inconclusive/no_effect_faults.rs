@@ -11,6 +11,7 @@ use crate::fault::schedule::Fault;
 use crate::fault::topology::RoleHolders;
 use crate::metrics::fault_spans::{FaultSpan, fault_spans, role_holders};
 use crate::sim::{SimulationSpec, SimulatorKind};
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,10 +28,7 @@ pub(super) fn find(evidence: &FaultEvidence<'_>) -> BTreeMap<usize, FaultStatus>
 
         // turmoil changes its links only between ticks.
         let is_within_tick = output.simulator == Some(SimulatorKind::Turmoil)
-            && fault
-                .kind
-                .flap_intervals()
-                .is_some_and(|flaps| flaps.down_ms < spec.tick_ms);
+            && fault.kind.flap_intervals().is_some_and(|flaps| flaps.down < spec.tick);
 
         let (cause, reason) = if is_within_tick {
             (
@@ -64,19 +62,20 @@ fn has_fired(evidence: &FaultEvidence<'_>, fault: &Fault, span: &FaultSpan) -> b
         return true;
     }
 
-    let is_affected = |t_ns: u64, host: HostId| (span.from_ns..=span.until_ns).contains(&t_ns) && nodes.contains(host);
+    let is_affected =
+        |time: ScenarioTime, host: HostId| (span.from..=span.until).contains(&time) && nodes.contains(host);
     let has_disk_failed = || {
         output
             .disk_failures
             .iter()
-            .any(|(t_ns, host)| is_affected(*t_ns, *host))
+            .any(|(time, host)| is_affected(*time, *host))
     };
     match effect {
         FaultEffect::PowerLoss {
             at_operation: Some(_), ..
         } => {
             let mut events = output.trace.events.iter();
-            events.any(|event| matches!(event.kind, EventKind::PowerOff { .. }) && is_affected(event.t_ns, event.host))
+            events.any(|event| matches!(event.kind, EventKind::PowerOff { .. }) && is_affected(event.time, event.host))
         }
         FaultEffect::DiskError(..) => has_disk_failed(),
         FaultEffect::Disk(_, disk) if disk.fails || disk.full || disk.corrupt_ppm > 0 => has_disk_failed(),
@@ -130,7 +129,7 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
         .collect();
 
     // No host observes the states between the transitions of one instant.
-    for transitions in spec.timeline().transitions.chunk_by(|a, b| a.t_ns == b.t_ns) {
+    for transitions in spec.timeline().transitions.chunk_by(|a, b| a.time == b.time) {
         for transition in transitions {
             active.apply(transition, role_holders(started, transition.fault as usize));
         }

@@ -6,6 +6,7 @@ use crate::check::{format_seconds, leader_tenures};
 use crate::fault::effect::TargetResolver;
 use crate::fault::schedule::Fault;
 use crate::metrics::fault_spans::fault_spans;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{HostSet, Trace};
 
 /// Returns a reason if the scenario requires a leader and the run had another one, or none.
@@ -15,15 +16,12 @@ pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
         return None;
     }
 
-    let at_ns = fault_spans(&input.output.trace)
-        .values()
-        .map(|span| span.from_ns)
-        .min()?;
+    let at = fault_spans(&input.output.trace).values().map(|span| span.from).min()?;
     let resolver = TargetResolver {
         topology: &input.plan.spec.topology,
         role_holders: Default::default(),
     };
-    let leaders = leaders_at(input, at_ns);
+    let leaders = leaders_at(input, at);
     let is_met = !leaders.intersection(resolver.resolve(required)).is_empty();
     if is_met {
         return None;
@@ -36,7 +34,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
     let message = format!(
         "the scenario requires the leader to be {}, but {actual} was the leader when the first fault started at {}",
         required.0,
-        format_seconds(at_ns)
+        format_seconds(at)
     );
     Some(InconclusiveReason::new(UnmetRequirement::RequiredLeader, message))
 }
@@ -51,7 +49,7 @@ pub(super) fn check_replay(input: &CheckInput<'_>) -> Option<InconclusiveReason>
         return None;
     }
 
-    let leaders = reported_leaders(faults, &input.output.trace, u64::MAX);
+    let leaders = reported_leaders(faults, &input.output.trace, ScenarioTime::NEVER);
     let mut pairs = recorded.nodes.iter().zip(&leaders);
     let index = pairs.position(|(recorded, actual)| !recorded.is_empty() && recorded != actual)?;
 
@@ -70,25 +68,25 @@ pub(super) fn check_replay(input: &CheckInput<'_>) -> Option<InconclusiveReason>
 }
 
 /// Returns, for each fault, the name of the newest leader at its start. The name is empty if no node reported that it
-/// was leader, if the fault targets a role, or if it starts after `until_ns`.
-pub(crate) fn reported_leaders(faults: &[Fault], trace: &Trace, until_ns: u64) -> Vec<String> {
+/// was leader, if the fault targets a role, or if it starts after `until`.
+pub(crate) fn reported_leaders(faults: &[Fault], trace: &Trace, until: ScenarioTime) -> Vec<String> {
     let tenures = leader_tenures::tenures(trace);
     let leader = |fault: &Fault| {
-        let at_ns = fault.at_ms * 1_000_000;
-        if at_ns > until_ns || fault.kind.role().is_some() {
+        let at = fault.start();
+        if at > until || fault.kind.role().is_some() {
             return None;
         }
 
         let current = tenures
             .iter()
-            .filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
-        Some(current.max_by_key(|tenure| tenure.from_ns)?.node.to_string())
+            .filter(|tenure| (tenure.from..=tenure.until).contains(&at));
+        Some(current.max_by_key(|tenure| tenure.from)?.node.to_string())
     };
     faults.iter().map(|fault| leader(fault).unwrap_or_default()).collect()
 }
 
-/// Returns the leaders at `at_ns`. If the system reports no roles, that is the last node to acknowledge a write.
-fn leaders_at(input: &CheckInput<'_>, at_ns: u64) -> HostSet {
+/// Returns the leaders at `at`. If the system reports no roles, that is the last node to acknowledge a write.
+fn leaders_at(input: &CheckInput<'_>, at: ScenarioTime) -> HostSet {
     let tenures = leader_tenures::tenures(&input.output.trace);
     if tenures.is_empty() {
         let writes = input
@@ -96,9 +94,7 @@ fn leaders_at(input: &CheckInput<'_>, at_ns: u64) -> HostSet {
             .operations
             .iter()
             .filter(|operation| operation.is_acknowledged_write());
-        let last = writes
-            .filter(|write| write.end_ns <= at_ns)
-            .max_by_key(|write| write.end_ns);
+        let last = writes.filter(|write| write.end <= at).max_by_key(|write| write.end);
         return match last.and_then(|write| write.acknowledger()) {
             Some(by) => HostSet::singleton(by.node),
             None => HostSet::EMPTY,
@@ -107,6 +103,6 @@ fn leaders_at(input: &CheckInput<'_>, at_ns: u64) -> HostSet {
 
     let current = tenures
         .iter()
-        .filter(|tenure| (tenure.from_ns..=tenure.until_ns).contains(&at_ns));
+        .filter(|tenure| (tenure.from..=tenure.until).contains(&at));
     current.map(|tenure| tenure.node).collect()
 }

@@ -3,8 +3,10 @@
 use super::reason::{InconclusiveReason, UnmetRequirement};
 use crate::history::{History, Operation};
 use crate::kv::Key;
+use crate::trace::time::ScenarioTime;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
+use std::time::Duration;
 
 /// At least one in this many scheduled operations must be acknowledged. The threshold is low because long faults block
 /// clients, so many operations may never be sent.
@@ -20,8 +22,8 @@ pub(super) struct AckRequirements {
     pub planned: usize,
     /// The ID of the last scheduled operation. The liveness probes have larger IDs and are not counted.
     pub last_planned: u32,
-    /// The end time of the last fault in nanoseconds, or 0 if there are no faults.
-    pub last_fault_end_ns: u64,
+    /// The end time of the last fault, or zero if there are no faults.
+    pub last_fault_end: ScenarioTime,
     /// Whether at least two leaders must have acknowledged operations. A node that leads in two terms counts as two
     /// leaders.
     pub needs_two_leaders: bool,
@@ -38,7 +40,7 @@ pub(super) fn check(history: &History, params: &AckRequirements) -> Vec<Inconclu
     {
         reasons.push(InconclusiveReason::new(UnmetRequirement::SecondLeader, message));
     }
-    if let Some(message) = describe_untested_recovery(history, params.last_fault_end_ns) {
+    if let Some(message) = describe_untested_recovery(history, params.last_fault_end) {
         reasons.push(InconclusiveReason::new(UnmetRequirement::Acknowledgements, message));
     }
     reasons
@@ -62,7 +64,7 @@ fn describe_too_few_acks(history: &History, params: &AckRequirements) -> Option<
 
     // High load alone can leave operations unsent, which is acceptable. To distinguish that case from blocked clients,
     // compare the time spent on acknowledged and unacknowledged operations.
-    let were_clients_blocked = || total_duration_ns(&unacked) >= total_duration_ns(&acked);
+    let were_clients_blocked = || total_duration(&unacked) >= total_duration(&acked);
     if acked_count * MIN_ACKED_ONE_IN < params.planned && were_clients_blocked() {
         return Some(format!(
             "only {acked_count} of {} planned operations were acknowledged, less than one in {MIN_ACKED_ONE_IN}; most \
@@ -73,9 +75,8 @@ fn describe_too_few_acks(history: &History, params: &AckRequirements) -> Option<
     None
 }
 
-fn total_duration_ns(operations: &[&Operation]) -> u64 {
-    let durations = operations.iter().map(|operation| operation.end_ns - operation.start_ns);
-    durations.fold(0, u64::saturating_add)
+fn total_duration(operations: &[&Operation]) -> Duration {
+    operations.iter().map(|operation| operation.end - operation.start).sum()
 }
 
 fn describe_missing_second_leader(history: &History) -> Option<String> {
@@ -90,12 +91,12 @@ fn describe_missing_second_leader(history: &History) -> Option<String> {
 }
 
 /// Explains the problem if some key has no acknowledged operation after the last fault.
-fn describe_untested_recovery(history: &History, last_fault_end_ns: u64) -> Option<String> {
+fn describe_untested_recovery(history: &History, last_fault_end: ScenarioTime) -> Option<String> {
     let mut keys: BTreeSet<Key> = BTreeSet::new();
     let mut served_keys = BTreeSet::new();
     for operation in &history.operations {
         keys.insert(operation.key());
-        if operation.outcome().is_some() && operation.start_ns >= last_fault_end_ns {
+        if operation.outcome().is_some() && operation.start >= last_fault_end {
             served_keys.insert(operation.key());
         }
     }
@@ -165,7 +166,8 @@ mod tests {
     use crate::kv::{Op, Response};
     use crate::trace::HostId;
 
-    const FAULTS_END_NS: u64 = 100;
+    const FAULTS_END: ScenarioTime = ScenarioTime::from_nanos(100);
+    const MOMENT: Duration = Duration::from_nanos(1);
 
     const FIRST_LEADER: Acknowledger = Acknowledger {
         node: HostId(1),
@@ -176,23 +178,23 @@ mod tests {
         term: 2,
     };
 
-    fn failed_get(key: u32, start_ns: u64) -> Operation {
+    fn failed_get(key: u32, start: ScenarioTime) -> Operation {
         Operation::new(
             0,
             Op::Get { key: Key(key) },
-            start_ns..start_ns + 1,
+            start..start + MOMENT,
             OperationStatus::Fail,
         )
     }
 
-    fn served_get(key: u32, start_ns: u64, by: Acknowledger) -> Operation {
+    fn served_get(key: u32, start: ScenarioTime, by: Acknowledger) -> Operation {
         let status = OperationStatus::Ok {
             outcome: Response::Value(None),
             by: Some(by),
         };
         Operation {
             status,
-            ..failed_get(key, start_ns)
+            ..failed_get(key, start)
         }
     }
 
@@ -206,7 +208,7 @@ mod tests {
         AckRequirements {
             planned,
             last_planned: 0,
-            last_fault_end_ns: FAULTS_END_NS,
+            last_fault_end: FAULTS_END,
             needs_two_leaders: false,
         }
     }
@@ -222,10 +224,10 @@ mod tests {
 
     #[test]
     fn half_of_the_operations_must_be_acknowledged() {
-        let before = served_get(1, 0, FIRST_LEADER);
-        let after = served_get(1, FAULTS_END_NS, SECOND_LEADER);
-        let failed_before = failed_get(1, 0);
-        let failed = failed_get(1, FAULTS_END_NS + 1);
+        let before = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
+        let after = served_get(1, FAULTS_END, SECOND_LEADER);
+        let failed_before = failed_get(1, ScenarioTime::ZERO);
+        let failed = failed_get(1, FAULTS_END + MOMENT);
 
         assert_eq!(count_reasons(&[before, after, failed, failed]), 0);
         assert_eq!(count_reasons(&[before, after, after, failed, failed, failed]), 0);
@@ -238,30 +240,30 @@ mod tests {
 
     #[test]
     fn one_node_counts_as_two_leaders_only_in_two_terms() {
-        let before = served_get(1, 0, FIRST_LEADER);
+        let before = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
         let reelected = Acknowledger {
             term: 3,
             ..FIRST_LEADER
         };
 
-        assert_eq!(count_reasons(&[before, served_get(1, FAULTS_END_NS, reelected)]), 0);
-        assert_eq!(count_reasons(&[before, served_get(1, FAULTS_END_NS, FIRST_LEADER)]), 1);
+        assert_eq!(count_reasons(&[before, served_get(1, FAULTS_END, reelected)]), 0);
+        assert_eq!(count_reasons(&[before, served_get(1, FAULTS_END, FIRST_LEADER)]), 1);
     }
 
     #[test]
     fn every_key_must_be_served_after_the_faults() {
-        let too_early = served_get(2, FAULTS_END_NS - 1, FIRST_LEADER);
+        let too_early = served_get(2, FAULTS_END - MOMENT, FIRST_LEADER);
         let one_unserved = [
-            served_get(1, 0, FIRST_LEADER),
-            served_get(1, FAULTS_END_NS, SECOND_LEADER),
+            served_get(1, ScenarioTime::ZERO, FIRST_LEADER),
+            served_get(1, FAULTS_END, SECOND_LEADER),
             too_early,
         ];
         assert_eq!(count_reasons(&one_unserved), 1);
 
         let two_unserved = [
-            served_get(1, FAULTS_END_NS, FIRST_LEADER),
+            served_get(1, FAULTS_END, FIRST_LEADER),
             too_early,
-            served_get(3, 0, FIRST_LEADER),
+            served_get(3, ScenarioTime::ZERO, FIRST_LEADER),
         ];
         let message =
             "recovery was not tested: no operation on k2 was acknowledged after the last fault (keys affected: 2)";
@@ -274,8 +276,8 @@ mod tests {
         let name = |operation: &Operation| operation.op.to_string()[..3].to_owned();
         let find = |parts: &[&[Operation]]| find_unacknowledged_kinds(&history(&parts.concat()), &name);
 
-        let acked = served_get(1, 0, FIRST_LEADER);
-        let failed = failed_get(1, 0);
+        let acked = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
+        let failed = failed_get(1, ScenarioTime::ZERO);
         let put = Operation {
             op: Op::Put { key: Key(1), value: 1 },
             ..acked
@@ -308,7 +310,7 @@ mod tests {
     /// Returns the reasons for a run in which eight probes succeed after the `scripted` operations.
     fn messages_with_probes(planned: usize, scripted: &[Operation]) -> Vec<String> {
         let mut history = history(scripted);
-        let probe = served_get(1, FAULTS_END_NS, FIRST_LEADER);
+        let probe = served_get(1, FAULTS_END, FIRST_LEADER);
         history.operations.extend((1..9).map(|id| Operation { id, ..probe }));
 
         let reasons = check(&history, &requirements(planned));
@@ -317,8 +319,8 @@ mod tests {
 
     #[test]
     fn probes_after_the_faults_do_not_count_as_acknowledged_operations() {
-        let acked = served_get(1, 0, FIRST_LEADER);
-        let failed = failed_get(1, 0);
+        let acked = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
+        let failed = failed_get(1, ScenarioTime::ZERO);
 
         assert_eq!(
             messages_with_probes(3, &[acked, failed, failed]),

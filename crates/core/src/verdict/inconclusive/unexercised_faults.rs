@@ -15,7 +15,9 @@ use crate::fault::schedule::Fault;
 use crate::history::{History, Operation};
 use crate::kv::{Key, Op};
 use crate::scenario::TimingConfig;
+use crate::trace::time::ScenarioTime;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The context for deciding whether a fault was exercised.
 pub(super) struct ExerciseCheck<'a> {
@@ -27,7 +29,7 @@ pub(super) struct ExerciseCheck<'a> {
     /// Whether there is more than one client.
     has_multiple_clients: bool,
     /// The earliest time at which each key may hold a value.
-    first_write_ns: BTreeMap<Key, u64>,
+    first_write: BTreeMap<Key, ScenarioTime>,
 }
 
 /// The operations on one key since a fault started.
@@ -44,7 +46,7 @@ struct KeyActivity {
     /// Whether a client read the key after it was modified during the fault.
     is_change_read: bool,
     /// The time at which the key was overwritten after the fault. Later reads reveal nothing about the fault.
-    overwritten_ns: Option<u64>,
+    overwritten_at: Option<ScenarioTime>,
 }
 
 impl<'a> ExerciseCheck<'a> {
@@ -56,13 +58,13 @@ impl<'a> ExerciseCheck<'a> {
             ..
         } = *evidence;
 
-        let mut first_write_ns = BTreeMap::new();
+        let mut first_write = BTreeMap::new();
         for operation in history
             .operations
             .iter()
             .filter(|operation| operation.op.written_value().is_some())
         {
-            first_write_ns.entry(operation.key()).or_insert(operation.start_ns);
+            first_write.entry(operation.key()).or_insert(operation.start);
         }
 
         let has_multiple_clients = spec.settings.client_sites().len() > 1;
@@ -71,55 +73,51 @@ impl<'a> ExerciseCheck<'a> {
             history,
             is_key_value,
             has_multiple_clients,
-            first_write_ns,
+            first_write,
         }
     }
 
     /// Returns the status of a fault that has taken effect.
     pub(super) fn status(&self, fault: &Fault) -> FaultStatus {
         let timing = self.timing;
-        let end_ms = fault.end_ms().unwrap_or(u64::MAX).min(timing.duration_ms);
+        let end = fault.end().unwrap_or(ScenarioTime::NEVER).min(timing.end());
 
         // Whether the fault has an effect however short it is.
         let is_immediate = fault.kind.id().timing() != FaultTiming::AfterTimeout;
-        let election_min_ms = timing.election_min_ms;
-        if !is_immediate && self.uninterrupted_ms(fault, end_ms) < election_min_ms {
+        if !is_immediate && self.uninterrupted_duration(fault, end) < timing.election_min() {
+            let election_min_ms = timing.election_min_ms;
             let message =
                 format!("too short to be detected: {fault} (the minimum election timeout is {election_min_ms} ms)");
             return FaultStatus::Untested(Cause::TooShort, message);
         }
 
         // The effects of a crash can last for up to one election timeout after the restart.
-        let until_ms = if is_immediate {
-            end_ms + timing.election_max_ms
-        } else {
-            end_ms
-        };
-        self.status_from_operations(fault, fault.at_ms * 1_000_000, until_ms * 1_000_000)
+        let until = if is_immediate { end + timing.election_max() } else { end };
+        self.status_from_operations(fault, fault.start(), until)
     }
 
-    /// Returns the time for which a fault that ends at `end_ms` acts without a break.
-    fn uninterrupted_ms(&self, fault: &Fault, end_ms: u64) -> u64 {
-        let duration_ms = end_ms - fault.at_ms;
+    /// Returns the time for which a fault that ends at `end` acts without a break.
+    fn uninterrupted_duration(&self, fault: &Fault, end: ScenarioTime) -> Duration {
+        let duration = end - fault.start();
         match fault.kind.flap_intervals() {
             // A link that is up for less than a heartbeat interval at a time counts as down throughout.
-            Some(flaps) if flaps.up_ms >= self.timing.heartbeat_ms => flaps.down_ms.min(duration_ms),
-            _ => duration_ms,
+            Some(flaps) if flaps.up >= self.timing.heartbeat() => flaps.down.min(duration),
+            _ => duration,
         }
     }
 
-    /// Decides whether the operations could have revealed the harm of a fault whose effects last from `from_ns` to `until_ns`.
-    fn status_from_operations(&self, fault: &Fault, from_ns: u64, until_ns: u64) -> FaultStatus {
+    /// Decides whether the operations could have revealed the harm of a fault whose effects last from `from` to `until`.
+    fn status_from_operations(&self, fault: &Fault, from: ScenarioTime, until: ScenarioTime) -> FaultStatus {
         let affects_links = fault.kind.descriptor().family.affects_links();
         let mut keys: BTreeMap<Key, KeyActivity> = BTreeMap::new();
         let mut overlapping = 0;
         let mut has_read_value = false;
 
         let operations = self.history.operations.iter();
-        for operation in operations.filter(|operation| operation.end_ns > from_ns) {
+        for operation in operations.filter(|operation| operation.end > from) {
             let activity = keys.entry(operation.key()).or_default();
-            self.record_operation(activity, operation, until_ns);
-            if operation.start_ns < until_ns {
+            self.record_operation(activity, operation, until);
+            if operation.start < until {
                 overlapping += 1;
             }
             has_read_value |= activity.is_read;
@@ -140,25 +138,21 @@ impl<'a> ExerciseCheck<'a> {
     }
 
     /// Adds an operation to the activity of its key. Operations must be added in order of start time. The fault's
-    /// effects end at `until_ns`.
-    fn record_operation(&self, activity: &mut KeyActivity, operation: &Operation, until_ns: u64) {
+    /// effects end at `until`.
+    fn record_operation(&self, activity: &mut KeyActivity, operation: &Operation, until: ScenarioTime) {
         let Operation {
-            op,
-            start_ns,
-            end_ns,
-            client,
-            ..
+            op, start, end, client, ..
         } = *operation;
 
         // An operation cannot observe its own write.
-        let by_ns = if op.is_write() { start_ns } else { end_ns };
+        let observed_at = if op.is_write() { start } else { end };
         let may_hold_value = self
-            .first_write_ns
+            .first_write
             .get(&op.key())
-            .is_some_and(|since_ns| *since_ns < by_ns);
+            .is_some_and(|written_at| *written_at < observed_at);
 
         let is_read = matches!(op, Op::Get { .. } | Op::Cas { .. });
-        let is_overwritten = activity.overwritten_ns.is_some_and(|ns| start_ns >= ns);
+        let is_overwritten = activity.overwritten_at.is_some_and(|at| start >= at);
         if is_read && !is_overwritten {
             activity.is_read |= may_hold_value;
             if activity.is_changed {
@@ -167,14 +161,14 @@ impl<'a> ExerciseCheck<'a> {
             }
         }
 
-        if start_ns < until_ns {
+        if start < until {
             activity.count += 1;
             activity.clients.insert(client);
             // A delete changes the key only if there is a value to remove.
             activity.is_changed |= op.written_value().is_some() || (op.is_write() && may_hold_value);
         } else if operation.is_acknowledged_write() {
-            let earlier_ns = activity.overwritten_ns.unwrap_or(u64::MAX);
-            activity.overwritten_ns = Some(earlier_ns.min(end_ns));
+            let earlier = activity.overwritten_at.unwrap_or(ScenarioTime::NEVER);
+            activity.overwritten_at = Some(earlier.min(end));
         }
     }
 

@@ -9,6 +9,8 @@ use schism_core::host::Host;
 use schism_core::kv::Value;
 use schism_core::systems::Deployment;
 use schism_core::systems::typed_rows::RowChange;
+use schism_core::trace::time::LocalTime;
+use std::time::Duration;
 
 /// Creates a primary-backup cluster in which every node has `bug`.
 pub(crate) fn buggy_cluster(deployment: &Deployment, policy: ReplicationPolicy, bug: Bug) -> PrimaryBackupCluster {
@@ -31,35 +33,36 @@ impl PrimaryBackupRules for BuggyRules {
         }
     }
 
-    fn now_ns(&self, host: &Host) -> u64 {
+    fn now(&self, host: &Host) -> LocalTime {
         if self.bug == Bug::LeaseByWallClock {
-            host.wall_ns()
+            // Bug: the wall clock can jump, but is used as if it were the monotonic clock.
+            LocalTime::ZERO + host.wall_time().since_start()
         } else {
-            CorrectRules.now_ns(host)
+            CorrectRules.now(host)
         }
     }
 
-    fn leased_from_ns(&self, sent_ns: u64, now_ns: u64) -> u64 {
+    fn leased_from(&self, sent_at: LocalTime, now: LocalTime) -> LocalTime {
         if self.bug == Bug::RenewedFromAnswer {
-            now_ns
+            now
         } else {
-            sent_ns
+            sent_at
         }
     }
 
-    fn first_grant_after_restart_ns(&self, now_ns: u64, lease_ns: u64) -> u64 {
+    fn first_grant_after_restart(&self, now: LocalTime, lease: Duration) -> LocalTime {
         if self.bug == Bug::GrantForgotten {
-            0
+            LocalTime::ZERO
         } else {
-            CorrectRules.first_grant_after_restart_ns(now_ns, lease_ns)
+            CorrectRules.first_grant_after_restart(now, lease)
         }
     }
 
-    fn next_grant_ns(&self, until_ns: u64, lease_ns: u64) -> u64 {
+    fn next_grant(&self, until: LocalTime, lease: Duration) -> LocalTime {
         if self.bug == Bug::EarlyTakeover {
-            until_ns.saturating_sub(lease_ns / 2)
+            until - lease / 2
         } else {
-            until_ns
+            until
         }
     }
 

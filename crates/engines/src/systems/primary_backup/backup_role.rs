@@ -4,8 +4,10 @@ use super::ReplicationPolicy;
 use super::messages::{PeerRequest, PeerResponse};
 use super::node::PrimaryBackupNode;
 use super::replica::{Epoch, Replica, Update, UpdatePosition};
+use schism_core::trace::time::LocalTime;
 use schism_core::trace::{EventKind, HostId, LogPosition, RECORDS_PER_LEASE};
 use std::rc::Rc;
+use std::time::Duration;
 
 /// The number of updates between two recorded state digests.
 const STATE_DIGEST_INTERVAL: u64 = 16;
@@ -80,36 +82,36 @@ impl PrimaryBackupNode {
         self.record_lease(epoch, LeaseChange::Updated);
 
         let mut volatile = self.volatile.borrow_mut();
-        volatile.last_heard_ns = self.host.local_ns();
+        volatile.last_heard = self.host.local_time();
         volatile.primary = Some(from);
     }
 
     /// Returns `true` if this node may grant a lease for `epoch`. It may not while another node could still hold a
     /// lease that this node granted.
     pub(crate) fn can_grant(&self, epoch: Epoch) -> bool {
-        let now_ns = self.host.local_ns();
+        let now = self.host.local_time();
         let promised = self.promised();
         let is_exempt = epoch.node == self.id() && !self.config.rules.needs_own_grant();
-        let is_free = is_exempt || epoch.node == promised.node || now_ns >= self.next_grant_ns();
+        let is_free = is_exempt || epoch.node == promised.node || now >= self.next_grant();
         self.config.policy == ReplicationPolicy::Lease && epoch > promised && is_free
     }
 
     /// Returns the time on this node's clock at which the lease that it granted expires. On a primary, returns the
     /// expiry time of the primary's own lease.
-    pub(crate) fn next_grant_ns(&self) -> u64 {
+    pub(crate) fn next_grant(&self) -> LocalTime {
         let volatile = self.volatile.borrow();
-        let expiry_ns = match &volatile.primary_state {
-            Some(primary_state) => primary_state.leased_until_ns(),
-            None => volatile.granted_until_ns,
+        let expiry = match &volatile.primary_state {
+            Some(primary_state) => primary_state.leased_until(),
+            None => volatile.granted_until,
         };
-        let lease_ns = self.config.takeover_timeout.as_nanos() as u64;
-        self.config.rules.next_grant_ns(expiry_ns, lease_ns)
+        let lease = self.config.takeover_timeout;
+        self.config.rules.next_grant(expiry, lease)
     }
 
     /// Accepts an epoch and grants its primary a lease starting now. The promise is not yet durable.
     pub(crate) fn promise(self: &Rc<Self>, epoch: Epoch) {
-        let until_ns = self.host.local_ns() + self.config.takeover_timeout.as_nanos() as u64;
-        self.volatile.borrow_mut().granted_until_ns = until_ns;
+        let until = self.host.local_time() + self.config.takeover_timeout;
+        self.volatile.borrow_mut().granted_until = until;
 
         if self.promised() < epoch {
             self.replica.borrow_mut().progress.promised = epoch;
@@ -121,7 +123,7 @@ impl PrimaryBackupNode {
     /// Cancels the lease granted for `epoch`, whose node no longer needs it.
     fn release(&self, epoch: Epoch) {
         if self.config.rules.should_release(self.promised(), epoch) {
-            self.volatile.borrow_mut().granted_until_ns = 0;
+            self.volatile.borrow_mut().granted_until = LocalTime::ZERO;
             self.record_lease(epoch, LeaseChange::Updated);
         }
     }
@@ -150,52 +152,52 @@ impl PrimaryBackupNode {
 
     /// Records a lease that this node has granted, extended or cancelled.
     fn record_lease(&self, epoch: Epoch, change: LeaseChange) {
-        let until_ns = self.volatile.borrow().granted_until_ns;
-        self.record_lease_until(epoch, change, until_ns);
+        let until = self.volatile.borrow().granted_until;
+        self.record_lease_until(epoch, change, until);
     }
 
-    /// Records a lease grant that expires at `until_ns` on this node's clock. Small extensions are omitted.
-    pub(super) fn record_lease_until(&self, epoch: Epoch, change: LeaseChange, until_ns: u64) {
+    /// Records a lease grant that expires at `until` on this node's clock. Small extensions are omitted.
+    pub(super) fn record_lease_until(&self, epoch: Epoch, change: LeaseChange, until: LocalTime) {
         if self.config.policy != ReplicationPolicy::Lease {
             return;
         }
 
         let mut volatile = self.volatile.borrow_mut();
-        let (recorded_holder, recorded_ns) = volatile.recorded_lease;
-        let within_one_step = recorded_ns..recorded_ns + self.lease_step_ns();
-        let is_small_extension = recorded_holder == epoch.node && within_one_step.contains(&until_ns);
+        let (recorded_holder, recorded_until) = volatile.recorded_lease;
+        let within_one_step = recorded_until..recorded_until + self.lease_step();
+        let is_small_extension = recorded_holder == epoch.node && within_one_step.contains(&until);
         if change == LeaseChange::Updated && is_small_extension {
             return;
         }
 
-        volatile.recorded_lease = (epoch.node, until_ns);
+        volatile.recorded_lease = (epoch.node, until);
         self.host.record(EventKind::Lease {
             to: epoch.node,
             term: epoch.round,
             requested: change == LeaseChange::Requested,
-            local_ns: self.host.local_ns(),
-            until_ns,
+            local_time: self.host.local_time(),
+            until,
         });
     }
 
-    /// Returns the minimum lease extension that is recorded in the trace, in nanoseconds.
-    fn lease_step_ns(&self) -> u64 {
-        self.config.takeover_timeout.as_nanos() as u64 / RECORDS_PER_LEASE
+    /// Returns the minimum lease extension that is recorded in the trace.
+    fn lease_step(&self) -> Duration {
+        self.config.takeover_timeout / RECORDS_PER_LEASE
     }
 
     /// Records the lease grants that this node relies on as primary.
     pub(crate) fn record_held_leases(&self) {
-        let local_ns = self.host.local_ns();
-        let clock_lag_ns = local_ns.saturating_sub(self.config.rules.now_ns(&self.host));
+        let local_time = self.host.local_time();
+        let clock_lag = local_time - self.config.rules.now(&self.host);
         let extended = match &mut self.volatile.borrow_mut().primary_state {
             Some(primary_state) if self.config.policy == ReplicationPolicy::Lease => {
-                primary_state.take_extended_grants(self.lease_step_ns(), clock_lag_ns)
+                primary_state.take_extended_grants(self.lease_step(), clock_lag)
             }
             _ => return,
         };
 
-        for (by, until_ns) in extended {
-            self.host.record(EventKind::Leased { by, local_ns, until_ns });
+        for (by, until) in extended {
+            self.host.record(EventKind::Leased { by, local_time, until });
         }
     }
 

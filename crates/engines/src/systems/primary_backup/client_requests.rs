@@ -55,7 +55,7 @@ impl PrimaryBackupNode {
 
     /// Executes a write and waits until it is confirmed. Returns `None` if its outcome is unknown.
     async fn write(self: &Rc<Self>, command: &Command, epoch: Epoch) -> Option<Response> {
-        let result = self.replica.borrow().execute(command, epoch, self.host.wall_ns());
+        let result = self.replica.borrow().execute(command, epoch, self.host.wall_time());
         let (outcome, needs_confirmation) = match result {
             ExecutionResult::Fresh(update) => {
                 self.apply_and_replicate(update);

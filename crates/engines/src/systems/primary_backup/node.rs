@@ -10,6 +10,7 @@ use schism_core::network::rpc_transport::RpcRequest;
 use schism_core::systems::row_database::Database;
 use schism_core::systems::typed_rows::RowChange;
 use schism_core::systems::wire_codec::{decode, encode};
+use schism_core::trace::time::LocalTime;
 use schism_core::trace::{EventKind, HostId, KeyScope, MessageKind, Role};
 use schism_kv::storage::node_supervisor;
 use schism_kv::storage::write_queue::WriteQueue;
@@ -17,16 +18,16 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use tokio::sync::Notify;
 
-/// The state of a node that is lost in a crash. Times are on the node's own clock.
+/// The state of a node that is lost in a crash.
 pub(super) struct VolatileState {
     /// The time of the last message from a primary.
-    pub last_heard_ns: u64,
+    pub last_heard: LocalTime,
     /// The primary that sent that message.
     pub primary: Option<HostId>,
     /// The expiry time of the last lease that this node granted.
-    pub granted_until_ns: u64,
+    pub granted_until: LocalTime,
     /// The holder and expiry time of the last recorded lease.
-    pub recorded_lease: (HostId, u64),
+    pub recorded_lease: (HostId, LocalTime),
     /// The primary's state, if this node is primary.
     pub primary_state: Option<PrimaryState>,
     /// The highest round that this process has seen.
@@ -69,31 +70,31 @@ impl PrimaryBackupNode {
         database: Database,
         replica: SharedNodeState<Replica>,
     ) -> Rc<PrimaryBackupNode> {
-        let now_ns = host.local_ns();
+        let now = host.local_time();
         let is_blank = *replica.borrow() == Replica::default();
 
         // A restarted node does not know which lease it granted before.
-        let lease_ns = config.takeover_timeout.as_nanos() as u64;
-        let granted_until_ns = if is_blank {
-            0
+        let lease = config.takeover_timeout;
+        let granted_until = if is_blank {
+            LocalTime::ZERO
         } else {
-            config.rules.first_grant_after_restart_ns(now_ns, lease_ns)
+            config.rules.first_grant_after_restart(now, lease)
         };
         if !is_blank && config.policy == ReplicationPolicy::Lease {
             host.record(EventKind::Lease {
                 to: HostId::WORLD,
                 term: 0,
                 requested: false,
-                local_ns: now_ns,
-                until_ns: granted_until_ns,
+                local_time: now,
+                until: granted_until,
             });
         }
 
         let volatile = VolatileState {
-            last_heard_ns: now_ns,
+            last_heard: now,
             primary: None,
-            granted_until_ns,
-            recorded_lease: (HostId::WORLD, 0),
+            granted_until,
+            recorded_lease: (HostId::WORLD, LocalTime::ZERO),
             primary_state: None,
             highest_round: 0,
             is_serving: false,
@@ -141,7 +142,7 @@ impl PrimaryBackupNode {
         let volatile = self.volatile.borrow();
         let primary_state = volatile.primary_state.as_ref()?;
         let is_leased = self.config.policy != ReplicationPolicy::Lease
-            || self.config.rules.now_ns(&self.host) < primary_state.leased_until_ns();
+            || self.config.rules.now(&self.host) < primary_state.leased_until();
         (is_leased && !self.has_failed()).then_some(primary_state.epoch)
     }
 

@@ -3,7 +3,9 @@
 use super::replica::{Epoch, ReplicaProgress, Update, UpdatePosition};
 use schism_core::kv::{Key, Value};
 use schism_core::trace::HostId;
+use schism_core::trace::time::LocalTime;
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 /// The number of updates kept for lagging backups. A backup that lags further receives the full state.
 const MAX_LOG_LEN: usize = 2000;
@@ -18,9 +20,9 @@ struct BackupProgress {
     /// The number of this history's updates that the backup holds durably.
     acked: u64,
     /// The expiry time of the backup's lease grant, on the primary's clock.
-    granted_until_ns: u64,
+    granted_until: LocalTime,
     /// The expiry time that was last recorded in the trace.
-    recorded_until_ns: u64,
+    recorded_until: LocalTime,
 }
 
 /// An update that may be unconfirmed, and the value that it replaced.
@@ -136,26 +138,26 @@ impl PrimaryState {
         }
     }
 
-    /// Records that a backup has granted the lease until `until_ns` on this node's clock.
-    pub fn record_grant(&mut self, backup: HostId, until_ns: u64) {
+    /// Records that a backup has granted the lease until `until` on this node's clock.
+    pub fn record_grant(&mut self, backup: HostId, until: LocalTime) {
         if let Some(progress) = self.backups.get_mut(&backup) {
-            progress.granted_until_ns = progress.granted_until_ns.max(until_ns);
+            progress.granted_until = progress.granted_until.max(until);
         }
     }
 
-    /// Returns the grantor and expiry time of each grant that has been extended by at least `step_ns` since this method
+    /// Returns the grantor and expiry time of each grant that has been extended by at least `step` since this method
     /// last returned it.
     ///
-    /// `clock_lag_ns` is added to each expiry time. It is the amount by which the clock used for lease checks lags
+    /// `clock_lag` is added to each expiry time. It is the amount by which the clock used for lease checks lags
     /// behind the host's clock.
-    pub(crate) fn take_extended_grants(&mut self, step_ns: u64, clock_lag_ns: u64) -> Vec<(HostId, u64)> {
+    pub(crate) fn take_extended_grants(&mut self, step: Duration, clock_lag: Duration) -> Vec<(HostId, LocalTime)> {
         let mut extended = Vec::new();
         for (backup, progress) in &mut self.backups {
-            let until_ns = progress.granted_until_ns + clock_lag_ns;
-            let is_extended = progress.granted_until_ns > 0 && until_ns >= progress.recorded_until_ns + step_ns;
+            let until = progress.granted_until + clock_lag;
+            let is_extended = progress.granted_until > LocalTime::ZERO && until >= progress.recorded_until + step;
             if is_extended {
-                progress.recorded_until_ns = until_ns;
-                extended.push((*backup, until_ns));
+                progress.recorded_until = until;
+                extended.push((*backup, until));
             }
         }
         extended
@@ -211,13 +213,13 @@ impl PrimaryState {
 
     /// Returns the time on this node's clock at which the majority's lease expires. The primary's own grant never
     /// expires.
-    pub(crate) fn leased_until_ns(&self) -> u64 {
+    pub(crate) fn leased_until(&self) -> LocalTime {
         let grants = self
             .backups
             .values()
-            .map(|backup| backup.granted_until_ns)
-            .chain([u64::MAX]);
-        let mut grants: Vec<u64> = grants.collect();
+            .map(|backup| backup.granted_until)
+            .chain([LocalTime::NEVER]);
+        let mut grants: Vec<LocalTime> = grants.collect();
         grants.sort_unstable();
         grants[grants.len() - self.majority()]
     }

@@ -8,6 +8,7 @@ use schism_core::systems::row_database::DatabaseOpenError;
 use schism_core::systems::typed_rows::{EncodedValue, RowChange};
 use schism_core::trace::HostId;
 use schism_core::trace::postcard_encoding::hash;
+use schism_core::trace::time::WallTime;
 use schism_kv::kv::ClientSession;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -53,7 +54,7 @@ pub struct Update {
     /// The response to the command.
     pub outcome: Response,
     /// The primary's wall-clock time. Correct rules do not depend on it.
-    pub timestamp: u64,
+    pub timestamp: WallTime,
 }
 
 /// The last write to a key.
@@ -62,7 +63,7 @@ pub struct KeyRecord {
     /// The value, or `None` if the key was deleted.
     pub value: Option<Value>,
     /// The primary's wall-clock time of the write.
-    pub timestamp: u64,
+    pub timestamp: WallTime,
     /// The ID of the command that performed the write.
     pub request_id: RequestId,
 }
@@ -183,12 +184,12 @@ impl Replica {
     }
 
     /// Returns the primary's wall-clock time of the last write to a key.
-    pub fn timestamp(&self, key: Key) -> Option<u64> {
+    pub fn timestamp(&self, key: Key) -> Option<WallTime> {
         self.records.get(&key).map(|record| record.timestamp)
     }
 
     /// Evaluates a write command as if it were the next update in `epoch`, without changing the state.
-    pub fn execute(&self, command: &Command, epoch: Epoch, timestamp: u64) -> ExecutionResult {
+    pub fn execute(&self, command: &Command, epoch: Epoch, timestamp: WallTime) -> ExecutionResult {
         let request_id = command.request_id;
         if let Some(SessionRecord { session, .. }) = self.sessions.get(&request_id.session) {
             if request_id.sequence == session.last {

@@ -5,31 +5,31 @@ use super::node::PrimaryBackupNode;
 use super::primary_state::CatchUpPlan;
 use super::replica::{Epoch, ReplicaProgress};
 use schism_core::trace::HostId;
+use schism_core::trace::time::LocalTime;
 use std::rc::Rc;
-use std::time::Duration;
 
 impl PrimaryBackupNode {
     /// Sends missing updates and periodic heartbeats to a backup for as long as this node is primary in `epoch`.
     pub(crate) async fn replicate_to(self: Rc<Self>, peer: HostId, epoch: Epoch) {
-        let mut heartbeat_due_ns = 0;
+        let mut heartbeat_due = LocalTime::ZERO;
         while !self.has_failed() {
             let update_added = self.update_added.notified();
             let Some(message) = self.message_for(peer, epoch) else {
                 return;
             };
 
-            let now_ns = self.host.local_ns();
+            let now = self.host.local_time();
             let is_idle = matches!(&message, PeerRequest::Append { updates, .. } if updates.is_empty());
-            if is_idle && now_ns < heartbeat_due_ns {
+            if is_idle && now < heartbeat_due {
                 tokio::select! {
                     biased;
                     () = update_added => {}
-                    () = self.host.sleep(Duration::from_nanos(heartbeat_due_ns - now_ns)) => {}
+                    () = self.host.sleep(heartbeat_due - now) => {}
                 }
                 continue;
             }
 
-            heartbeat_due_ns = now_ns + self.config.heartbeat.as_nanos() as u64;
+            heartbeat_due = now + self.config.heartbeat;
             let accepted = self.send_to_backup(peer, epoch, &message).await;
             if accepted.is_none() {
                 self.host.sleep(self.config.heartbeat / 4).await;
@@ -58,9 +58,9 @@ impl PrimaryBackupNode {
 
     /// Sends one message. Returns `None` unless the backup accepted it.
     async fn send_to_backup(self: &Rc<Self>, peer: HostId, epoch: Epoch, message: &PeerRequest) -> Option<()> {
-        let sent_ns = self.host.local_ns();
+        let sent_at = self.host.local_time();
         match self.call_peer(peer, message).await? {
-            PeerResponse::Accepted(progress) => self.on_accepted(peer, epoch, &progress, sent_ns),
+            PeerResponse::Accepted(progress) => self.on_accepted(peer, epoch, &progress, sent_at),
             PeerResponse::Refused(promised) => {
                 if promised > epoch && promised > self.promised() {
                     self.yield_to_epoch(promised);
@@ -71,14 +71,14 @@ impl PrimaryBackupNode {
         }
     }
 
-    /// Notes a backup's progress, and extends its grant for a message that was sent at `sent_ns`. Returns `None` if
+    /// Notes a backup's progress, and extends its grant for a message that was sent at `sent_at`. Returns `None` if
     /// this node is no longer primary in `epoch`.
-    fn on_accepted(&self, peer: HostId, epoch: Epoch, progress: &ReplicaProgress, sent_ns: u64) -> Option<()> {
-        let from_ns = self.config.rules.leased_from_ns(sent_ns, self.host.local_ns());
+    fn on_accepted(&self, peer: HostId, epoch: Epoch, progress: &ReplicaProgress, sent_at: LocalTime) -> Option<()> {
+        let lease_start = self.config.rules.leased_from(sent_at, self.host.local_time());
         {
             let mut volatile = self.volatile.borrow_mut();
             let primary_state = volatile.primary_state_in(epoch)?;
-            primary_state.record_grant(peer, from_ns + self.config.takeover_timeout.as_nanos() as u64);
+            primary_state.record_grant(peer, lease_start + self.config.takeover_timeout);
             primary_state.record_progress(peer, progress);
         }
 

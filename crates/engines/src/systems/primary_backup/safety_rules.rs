@@ -6,6 +6,8 @@ use super::replica::{Epoch, Replica, Update};
 use schism_core::host::Host;
 use schism_core::kv::Value;
 use schism_core::systems::typed_rows::RowChange;
+use schism_core::trace::time::LocalTime;
+use std::time::Duration;
 
 /// The safety-critical decisions of a node. Every default implementation is the correct one.
 pub trait PrimaryBackupRules {
@@ -19,25 +21,25 @@ pub trait PrimaryBackupRules {
     }
 
     /// Returns the time against which the primary checks its lease.
-    fn now_ns(&self, host: &Host) -> u64 {
-        host.local_ns()
+    fn now(&self, host: &Host) -> LocalTime {
+        host.local_time()
     }
 
-    /// Returns the start of a lease extension that was requested at `sent_ns` and confirmed at `now_ns`.
-    fn leased_from_ns(&self, sent_ns: u64, _now_ns: u64) -> u64 {
-        sent_ns
+    /// Returns the start of a lease extension that was requested at `sent_at` and confirmed at `now`.
+    fn leased_from(&self, sent_at: LocalTime, _now: LocalTime) -> LocalTime {
+        sent_at
     }
 
     /// Returns the earliest time at which a lease may be granted to another node, given the expiry time and duration of
     /// the current lease.
-    fn next_grant_ns(&self, until_ns: u64, _lease_ns: u64) -> u64 {
-        until_ns
+    fn next_grant(&self, until: LocalTime, _lease: Duration) -> LocalTime {
+        until
     }
 
     /// Returns the earliest time at which a restarted node may grant a lease. The node must wait, because a lease that
     /// it granted before the crash may still be valid.
-    fn first_grant_after_restart_ns(&self, now_ns: u64, lease_ns: u64) -> u64 {
-        now_ns + lease_ns
+    fn first_grant_after_restart(&self, now: LocalTime, lease: Duration) -> LocalTime {
+        now + lease
     }
 
     /// Returns `true` if a candidate must also obtain a grant from itself. This matters because the candidate may have

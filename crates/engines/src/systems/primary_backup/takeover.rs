@@ -9,18 +9,19 @@ use super::replica::{Epoch, Replica};
 use schism_core::rng;
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::HostId;
+use schism_core::trace::time::{DurationExt, LocalTime};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// The number of heartbeat intervals by which each node's takeover follows that of the node before it.
-const HEARTBEATS_PER_RANK: u64 = 3;
+const HEARTBEATS_PER_RANK: u32 = 3;
 
 /// The outcome of a request for a lease.
 struct LeaseResponse {
     peer: HostId,
     /// The lease is measured from before the request is sent.
-    sent_ns: u64,
+    sent_at: LocalTime,
     response: Option<PeerResponse>,
 }
 
@@ -28,14 +29,14 @@ struct LeaseResponse {
 #[derive(Default)]
 struct Grants {
     /// The expiry time of each peer's grant.
-    expiries_ns: Vec<(HostId, u64)>,
+    expiries: Vec<(HostId, LocalTime)>,
     /// The newest state of any of these peers.
     newest_state: Option<Replica>,
 }
 
 impl Grants {
-    fn add(&mut self, peer: HostId, until_ns: u64, state: Replica) {
-        self.expiries_ns.push((peer, until_ns));
+    fn add(&mut self, peer: HostId, until: LocalTime, state: Replica) {
+        self.expiries.push((peer, until));
         if self.newest_state.as_ref().is_none_or(|newest| is_newer(&state, newest)) {
             self.newest_state = Some(state);
         }
@@ -50,14 +51,14 @@ fn is_newer(state: &Replica, other: &Replica) -> bool {
 impl PrimaryBackupNode {
     /// Periodically checks whether this node should become primary.
     pub(crate) async fn failover_loop(self: Rc<Self>) {
-        let mut last_ns = self.host.local_ns();
+        let mut last_check = self.host.local_time();
         while !self.has_failed() {
-            let now_ns = self.host.local_ns();
-            if now_ns - last_ns > 2 * self.config.heartbeat.as_nanos() as u64 {
+            let now = self.host.local_time();
+            if now - last_check > 2 * self.config.heartbeat {
                 // This node was paused, so the lack of messages does not mean that the primary has failed.
-                self.volatile.borrow_mut().last_heard_ns = now_ns;
+                self.volatile.borrow_mut().last_heard = now;
             }
-            last_ns = now_ns;
+            last_check = now;
 
             // The lease may have expired.
             self.record_role();
@@ -67,7 +68,7 @@ impl PrimaryBackupNode {
                     ReplicationPolicy::Synchronous | ReplicationPolicy::Asynchronous => self.take_over().await,
                     ReplicationPolicy::Lease => self.acquire_lease().await,
                 }
-                last_ns = self.host.local_ns();
+                last_check = self.host.local_time();
             }
 
             self.host.sleep(self.next_check_delay()).await;
@@ -78,11 +79,11 @@ impl PrimaryBackupNode {
         let interval = self.config.heartbeat / 2;
         match &self.volatile.borrow().primary_state {
             Some(primary_state) if self.config.policy == ReplicationPolicy::Lease => {
-                let remaining_ns = primary_state.leased_until_ns().saturating_sub(self.host.local_ns());
-                if remaining_ns == 0 {
+                let remaining = primary_state.leased_until() - self.host.local_time();
+                if remaining.is_zero() {
                     interval
                 } else {
-                    interval.min(Duration::from_nanos(remaining_ns))
+                    interval.min(remaining)
                 }
             }
             _ => interval,
@@ -97,25 +98,25 @@ impl PrimaryBackupNode {
 
         let is_first = self.config.nodes.first() == Some(&self.id());
         let promised = self.promised();
-        let heard_ns = self.volatile.borrow().last_heard_ns;
-        let silent_from_ns = match self.config.policy {
+        let last_heard = self.volatile.borrow().last_heard;
+        let silent_from = match self.config.policy {
             ReplicationPolicy::Synchronous => return is_first,
             _ if promised == Epoch::NONE && is_first => return true,
-            ReplicationPolicy::Asynchronous => heard_ns + self.config.takeover_timeout.as_nanos() as u64,
-            ReplicationPolicy::Lease => self.next_grant_ns().max(heard_ns),
+            ReplicationPolicy::Asynchronous => last_heard + self.config.takeover_timeout,
+            ReplicationPolicy::Lease => self.next_grant().max(last_heard),
         };
 
-        let wait_ns = self.takeover_rank(promised.node) * HEARTBEATS_PER_RANK * self.config.heartbeat.as_nanos() as u64;
-        self.host.local_ns() >= silent_from_ns + wait_ns
+        let wait = self.takeover_rank(promised.node) * HEARTBEATS_PER_RANK * self.config.heartbeat;
+        self.host.local_time() >= silent_from + wait
     }
 
     /// Returns this node's place in the cyclic order in which nodes attempt to take over. The last primary goes first,
     /// because it may only have restarted.
-    fn takeover_rank(&self, last_primary: HostId) -> u64 {
+    fn takeover_rank(&self, last_primary: HostId) -> u32 {
         let nodes = &self.config.nodes;
         let index_of = |node| nodes.iter().position(|other| *other == node).unwrap_or(0);
         let rank = (index_of(self.id()) + nodes.len() - index_of(last_primary)) % nodes.len();
-        rank as u64
+        rank as u32
     }
 
     /// Returns a new epoch for this node.
@@ -154,10 +155,10 @@ impl PrimaryBackupNode {
 
         let progress = self.replica.borrow().progress;
         let mut primary_state = PrimaryState::new(&progress, self.peers(), self.config.rules.compares_epochs());
-        for (peer, until_ns) in grants.expiries_ns {
-            primary_state.record_grant(peer, until_ns);
+        for (peer, until) in grants.expiries {
+            primary_state.record_grant(peer, until);
         }
-        let leased_until_ns = primary_state.leased_until_ns();
+        let leased_until = primary_state.leased_until();
         {
             let mut volatile = self.volatile.borrow_mut();
             volatile.primary = Some(self.id());
@@ -165,7 +166,7 @@ impl PrimaryBackupNode {
         }
 
         // Record this node's own grant like any other.
-        self.record_lease_until(epoch, LeaseChange::Requested, leased_until_ns);
+        self.record_lease_until(epoch, LeaseChange::Requested, leased_until);
         self.record_held_leases();
         self.record_role();
 
@@ -197,11 +198,11 @@ impl PrimaryBackupNode {
             let node = self.clone();
             let response_tx = response_tx.clone();
             self.host.spawn(async move {
-                let sent_ns = node.host.local_ns();
+                let sent_at = node.host.local_time();
                 let response = node.call_peer(peer, &PeerRequest::Acquire { epoch }).await;
                 let _ = response_tx.send(LeaseResponse {
                     peer,
-                    sent_ns,
+                    sent_at,
                     response,
                 });
             });
@@ -212,21 +213,21 @@ impl PrimaryBackupNode {
     /// Waits until the grantors form a majority with this node. Returns `None` if the responses end before that.
     async fn collect_majority(&self, responses: &mut mpsc::UnboundedReceiver<LeaseResponse>) -> Option<Grants> {
         let majority = self.config.nodes.len() / 2 + 1;
-        let lease_ns = self.config.takeover_timeout.as_nanos() as u64;
+        let lease = self.config.takeover_timeout;
 
         let mut grants = Grants::default();
         while let Some(LeaseResponse {
             peer,
-            sent_ns,
+            sent_at,
             response,
         }) = responses.recv().await
         {
             match response {
-                Some(PeerResponse::Granted(state)) => grants.add(peer, sent_ns + lease_ns, state),
+                Some(PeerResponse::Granted(state)) => grants.add(peer, sent_at + lease, state),
                 Some(PeerResponse::Refused(promised)) => self.volatile.borrow_mut().observe_epoch(promised),
                 _ => {}
             }
-            if grants.expiries_ns.len() + 1 >= majority {
+            if grants.expiries.len() + 1 >= majority {
                 return Some(grants);
             }
         }
@@ -240,8 +241,8 @@ impl PrimaryBackupNode {
         self.broadcast_release(epoch);
 
         let random = self.host.with_rng(rand::Rng::next_u64);
-        let backoff_ns = rng::scale_below(random, self.config.takeover_timeout.as_nanos() as u64);
-        self.host.sleep(Duration::from_nanos(backoff_ns)).await;
+        let backoff = Duration::from_nanos(rng::scale_below(random, self.config.takeover_timeout.whole_nanos()));
+        self.host.sleep(backoff).await;
     }
 
     /// Asks every peer to cancel its lease grant for `epoch`.

@@ -33,8 +33,8 @@ const STABLE_PROC_ENTRIES: [&str; 9] = [
 const PROC_COPY: &str = "/dev/shm/.proc";
 /// The alignment that `O_DIRECT` requires, in bytes.
 const SECTOR_BYTES: u64 = 512;
-/// The interval between attempts to lock a file, in nanoseconds.
-const LOCK_RETRY_NS: u64 = 10_000_000;
+/// The interval between attempts to lock a file.
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// The duration of a sync that fails. It is short even on a slow disk, as an error excuses only a prompt panic.
 const FAILED_SYNC_LATENCY: Duration = Duration::from_millis(1);
 /// The device numbers of `/dev/random` and `/dev/urandom`.
@@ -328,7 +328,7 @@ impl Thread {
             Err(SyscallError::Errno(Errno::EAGAIN | Errno::EACCES)) if command != nonblocking => {
                 let wait = Wait {
                     is_restartable: true,
-                    ..Wait::until(self.deadline_after(Some(LOCK_RETRY_NS)))
+                    ..Wait::until(self.deadline_after(Some(LOCK_RETRY_INTERVAL)))
                 };
                 self.idle(wait).await?;
                 Ok(Outcome::Retry)

@@ -17,6 +17,7 @@ use nix::libc::{
 use nix::sys::uio::RemoteIoVec;
 use std::net::Ipv4Addr;
 use std::task::Waker;
+use std::time::Duration;
 use syscalls::Sysno;
 
 /// The largest number of buffers in one call (`IOV_MAX`).
@@ -108,10 +109,13 @@ impl Transfer {
 }
 
 /// Returns the timeout that the socket option `name` sets. A value of 0 sets none.
-fn socket_timeout_ns(file: &OpenFile, name: i32) -> Option<u64> {
+fn socket_timeout(file: &OpenFile, name: i32) -> Option<Duration> {
     let bytes = file.option((SOL_SOCKET, name))?;
     let timeval = bytemuck::try_pod_read_unaligned(&bytes).ok()?;
-    Unit::Micros.to_nanos(timeval).ok().filter(|nanos| *nanos > 0)
+    Unit::Micros
+        .to_duration(timeval)
+        .ok()
+        .filter(|timeout| !timeout.is_zero())
 }
 
 fn total_length(buffers: &[RemoteIoVec]) -> usize {
@@ -212,7 +216,7 @@ impl Thread {
             return Ok(attempt(None)?);
         }
 
-        let deadline = self.deadline_after(socket_timeout_ns(file, timeout_option));
+        let deadline = self.deadline_after(socket_timeout(file, timeout_option));
         let wait = Wait {
             ends_after_pause: deadline.is_some(),
             ..Wait::restartable(deadline)
@@ -394,7 +398,7 @@ impl Thread {
         let sent = self.send_all(fd, &file, &mut transfer).await?;
         let has_new_stack_trace = self.process.output.stack_traces.get() > earlier_stack_traces;
         if has_new_stack_trace && matches!(file.object, Object::Output(_)) {
-            self.process.stack_trace_ns.set(Some(self.machine.host.now_ns()));
+            self.process.stack_trace_at.set(Some(self.machine.host.now()));
         }
 
         self.finish_transfer(call, &transfer, sent)

@@ -119,7 +119,7 @@ impl Thread {
     /// Emulates the instruction that has caused `signal` and returns 0, or else returns the signal to deliver.
     async fn handle_signal(&mut self, signal: i32) -> Result<i32, ProcessError> {
         let emulated = match signal {
-            libc::SIGSEGV => image::emulate_instruction(self.tracee, self.machine.clock.now())?,
+            libc::SIGSEGV => image::emulate_instruction(self.tracee, self.machine.clock.uptime())?,
             _ => None,
         };
         if emulated.is_some() {
@@ -151,7 +151,7 @@ impl Thread {
             _ => self.schedule_call().await,
         }
 
-        let started_ns = self.machine.host.now_ns();
+        let started_at = self.machine.host.now();
         let result = match call {
             Some(call) => self.dispatch(call).await,
             // The call is newer than this table, so the program must expect kernels without it.
@@ -160,7 +160,7 @@ impl Thread {
 
         let is_empty_poll = syscall.is_some_and(|syscall| polling::POLLS.contains(&syscall))
             && matches!(result, Ok(Outcome::Return(0)))
-            && self.machine.host.now_ns() == started_ns;
+            && self.machine.host.now() == started_at;
         self.empty_polls = if is_empty_poll { self.empty_polls + 1 } else { 0 };
 
         if matches!(result, Ok(Outcome::ThreadExited)) {
@@ -265,7 +265,7 @@ impl Thread {
         let host = &self.machine.host;
         RefusedCall {
             host: host.id(),
-            t_ns: host.scenario_ns(),
+            time: host.scenario_time(),
             name: name.to_owned(),
             has_fallback: false,
         }

@@ -14,6 +14,7 @@ use nix::libc;
 use nix::poll::PollFlags;
 use std::rc::Rc;
 use std::task::Waker;
+use std::time::Duration;
 use syscalls::Sysno;
 
 /// The largest number of descriptors that a process can have.
@@ -78,7 +79,7 @@ impl DescriptorSet {
 impl Thread {
     /// Returns the deadline for a timeout in milliseconds, where a negative one is infinite.
     fn deadline_after_ms(&self, timeout_ms: i32) -> Option<Deadline> {
-        self.deadline_after(u64::try_from(timeout_ms).ok().map(|millis| millis * 1_000_000))
+        self.deadline_after(u64::try_from(timeout_ms).ok().map(Duration::from_millis))
     }
 
     /// Waits until one of the descriptors has one of its events, and returns the events of each. Negative descriptors

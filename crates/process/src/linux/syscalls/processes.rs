@@ -3,7 +3,6 @@
 use super::time::Unit;
 use super::{Call, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call, start_thread};
 use crate::ProcessError;
-use crate::linux::clock::NANOS_PER_SECOND;
 use crate::linux::hardware::{CPU_COUNT, MEMORY_BYTES};
 use crate::linux::injector::Arg::{Bytes, Int};
 use crate::linux::injector::Injector;
@@ -237,7 +236,7 @@ impl Thread {
         const MEMORY_UNIT: usize = 13;
 
         let mut info = [0; 14];
-        info[UPTIME] = self.machine.clock.now() / NANOS_PER_SECOND;
+        info[UPTIME] = self.machine.clock.uptime().as_secs();
         info[TOTAL_RAM] = MEMORY_BYTES;
         info[FREE_RAM] = MEMORY_BYTES / 2;
         info[MEMORY_UNIT] = 1;

@@ -1,7 +1,7 @@
 //! Clocks, sleeps and timers.
 
 use super::{Call, ClockId, Fd, Outcome, Ptr, SUCCESS, SyscallResult, decode, match_call};
-use crate::linux::clock::{Deadline, NANOS_PER_SECOND, Timer, is_wall_clock};
+use crate::linux::clock::{Deadline, Timer, is_wall_clock};
 use crate::linux::descriptor::Object;
 use crate::linux::signals::SignalTimer;
 use crate::linux::thread::{Thread, Wait, unsupported, yield_now};
@@ -11,49 +11,63 @@ use nix::libc;
 use nix::sys::signal::Signal;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::time::Duration;
 use syscalls::Sysno;
 
 /// The longest duration or latest time, in seconds. A sum of two such values in nanoseconds does not overflow.
 const MAX_SECONDS: u64 = 1 << 32;
-/// The simulated time that `sched_yield` takes, in nanoseconds. A thread that yields in a loop waits for something, so
-/// a long time saves stops.
-const YIELD_NS: u64 = 50_000;
+/// The largest fraction that is accepted, in either [`Unit`].
+const MAX_FRACTION: u64 = 999_999_999;
+/// The simulated time that `sched_yield` takes. A thread that yields in a loop waits for something, so a long time
+/// saves stops.
+const YIELD_DURATION: Duration = Duration::from_micros(50);
 
-/// The unit of the fraction in a `struct timespec` or a `struct timeval`, in nanoseconds.
+/// The unit of the fraction in a `struct timespec` or a `struct timeval`.
 #[derive(Clone, Copy)]
 pub(super) enum Unit {
-    Nanos = 1,
-    Micros = 1000,
+    Nanos,
+    Micros,
 }
 
 impl Unit {
-    pub(super) fn to_nanos(self, [seconds, fraction]: [u64; 2]) -> Result<u64, Errno> {
-        if (seconds as i64) < 0 || fraction >= NANOS_PER_SECOND {
+    pub(super) fn to_duration(self, [seconds, fraction]: [u64; 2]) -> Result<Duration, Errno> {
+        if (seconds as i64) < 0 || fraction > MAX_FRACTION {
             return Err(Errno::EINVAL);
         }
-        Ok(seconds.min(MAX_SECONDS) * NANOS_PER_SECOND + fraction * self as u64)
+
+        let fraction = match self {
+            Unit::Nanos => Duration::from_nanos(fraction),
+            Unit::Micros => Duration::from_micros(fraction),
+        };
+        Ok(Duration::from_secs(seconds.min(MAX_SECONDS)) + fraction)
     }
 
-    pub(super) fn split(self, nanos: u64) -> [u64; 2] {
-        [nanos / NANOS_PER_SECOND, nanos % NANOS_PER_SECOND / self as u64]
+    pub(super) fn split(self, span: Duration) -> [u64; 2] {
+        let fraction = match self {
+            Unit::Nanos => span.subsec_nanos(),
+            Unit::Micros => span.subsec_micros(),
+        };
+        [span.as_secs(), fraction.into()]
     }
 }
 
 impl Thread {
-    pub(super) fn deadline_after(&self, timeout_ns: Option<u64>) -> Option<Deadline> {
-        timeout_ns.map(|timeout_ns| self.machine.clock.after(timeout_ns))
+    pub(super) fn deadline_after(&self, timeout: Option<Duration>) -> Option<Deadline> {
+        timeout.map(|timeout| self.machine.clock.after(timeout))
     }
 
-    pub(super) fn time_left(&self, deadline: Option<Deadline>) -> u64 {
-        deadline
-            .map_or(0, |deadline| self.machine.clock.resolve(deadline))
-            .saturating_sub(self.machine.clock.now())
+    pub(super) fn time_left(&self, deadline: Option<Deadline>) -> Duration {
+        let clock = &self.machine.clock;
+        match deadline {
+            Some(deadline) => clock.resolve(deadline).saturating_sub(clock.uptime()),
+            None => Duration::ZERO,
+        }
     }
 
-    fn read_time(&self, address: Ptr, unit: Unit) -> Result<Option<u64>, Errno> {
+    fn read_time(&self, address: Ptr, unit: Unit) -> Result<Option<Duration>, Errno> {
         self.tracee
             .read_optional(address)?
-            .map(|time| unit.to_nanos(time))
+            .map(|time| unit.to_duration(time))
             .transpose()
     }
 
@@ -64,23 +78,23 @@ impl Thread {
 
     /// Reads an optional time of the clock with this ID.
     pub(super) fn read_deadline(&self, address: Ptr, clock_id: ClockId) -> Result<Option<Deadline>, Errno> {
-        let time_ns = self.read_time(address, Unit::Nanos)?;
-        Ok(time_ns.map(|ns| Deadline::on_clock(clock_id, ns)))
+        let reading = self.read_time(address, Unit::Nanos)?;
+        Ok(reading.map(|reading| Deadline::on_clock(clock_id, reading)))
     }
 
     pub(super) fn read_clock(&self, call: Call) -> SyscallResult {
         let clock = &self.machine.clock;
-        let wall_ns = clock.read(libc::CLOCK_REALTIME);
+        let since_epoch = clock.read(libc::CLOCK_REALTIME);
         match_call!(call, {
             clock_gettime(id: ClockId, time: Ptr) => self.tracee.write(time, Unit::Nanos.split(clock.read(id)))?,
-            gettimeofday(time: Ptr) => self.tracee.write_optional(time, Unit::Micros.split(wall_ns))?,
+            gettimeofday(time: Ptr) => self.tracee.write_optional(time, Unit::Micros.split(since_epoch))?,
             time(seconds: Ptr) => {
-                self.tracee.write_optional(seconds, wall_ns / NANOS_PER_SECOND)?;
-                return Ok(Outcome::Return(wall_ns / NANOS_PER_SECOND));
+                self.tracee.write_optional(seconds, since_epoch.as_secs())?;
+                return Ok(Outcome::Return(since_epoch.as_secs()));
             },
             times(usage: Ptr) => {
                 self.tracee.write_optional(usage, [0u64; 4])?;
-                return Ok(Outcome::Return(clock.now() / (NANOS_PER_SECOND / 100)));
+                return Ok(Outcome::Return(clock.uptime_centis()));
             },
         });
         SUCCESS
@@ -106,16 +120,16 @@ impl Thread {
     }
 
     pub(super) async fn sched_yield(&self) -> SyscallResult {
-        self.machine.clock.spend(YIELD_NS).await;
+        self.machine.clock.spend(YIELD_DURATION).await;
         yield_now().await;
         SUCCESS
     }
 
     /// Returns the interval of a timer and the time until it expires.
-    fn timer_setting(&self, timer: &Option<Timer>) -> [u64; 2] {
+    fn timer_setting(&self, timer: &Option<Timer>) -> [Duration; 2] {
         timer
             .as_ref()
-            .map_or([0, 0], |timer| timer.setting(&self.machine.clock))
+            .map_or([Duration::ZERO; 2], |timer| timer.setting(&self.machine.clock))
     }
 
     /// Replaces a timer with the one that the `struct itimerspec` at `new` describes, unless that is null. Writes the
@@ -129,25 +143,23 @@ impl Thread {
         old: Ptr,
         on_expiry: impl Fn(u64) + 'static,
     ) -> SyscallResult {
-        let previous = self
-            .timer_setting(&timer.borrow())
-            .map(|nanos| Unit::Nanos.split(nanos));
+        let previous = self.timer_setting(&timer.borrow()).map(|span| Unit::Nanos.split(span));
 
         if let Some([interval, first]) = self.tracee.read_optional::<[[u64; 2]; 2]>(new)? {
             let clock = &self.machine.clock;
-            let interval_ns = Unit::Nanos.to_nanos(interval)?;
-            let first_ns = Unit::Nanos.to_nanos(first)?;
+            let interval = Unit::Nanos.to_duration(interval)?;
+            let first = Unit::Nanos.to_duration(first)?;
             let is_absolute = flags & libc::TIMER_ABSTIME != 0;
             let deadline = if is_absolute {
-                Deadline::on_clock(clock_id, first_ns)
+                Deadline::on_clock(clock_id, first)
             } else {
-                clock.after(first_ns)
+                clock.after(first)
             };
 
             // A first expiry of 0 disarms the timer.
-            let replacement = match first_ns {
-                0 => None,
-                _ => Some(Timer::start(clock, deadline, interval_ns, on_expiry)),
+            let replacement = match first {
+                Duration::ZERO => None,
+                _ => Some(Timer::start(clock, deadline, interval, on_expiry)),
             };
             timer.replace(replacement);
         }
@@ -272,9 +284,14 @@ impl Thread {
     }
 
     pub(super) fn alarm(&self, seconds: u32) -> SyscallResult {
-        let [_, remaining_ns] = self.timer_setting(&self.process.alarm.borrow());
-        self.set_alarm(0, u64::from(seconds) * NANOS_PER_SECOND);
-        Ok(Outcome::Return(remaining_ns.div_ceil(NANOS_PER_SECOND)))
+        let [_, remaining] = self.timer_setting(&self.process.alarm.borrow());
+        self.set_alarm(Duration::ZERO, Duration::from_secs(seconds.into()));
+
+        let rounded_up = match remaining.subsec_nanos() {
+            0 => remaining.as_secs(),
+            _ => remaining.as_secs() + 1,
+        };
+        Ok(Outcome::Return(rounded_up))
     }
 
     /// Handles setitimer(2), or getitimer(2) if `new` is `None`.
@@ -286,15 +303,15 @@ impl Thread {
 
         if let Some(new) = new {
             let [interval, first] = self.tracee.read_optional::<[[u64; 2]; 2]>(new)?.unwrap_or_default();
-            self.set_alarm(Unit::Micros.to_nanos(interval)?, Unit::Micros.to_nanos(first)?);
+            self.set_alarm(Unit::Micros.to_duration(interval)?, Unit::Micros.to_duration(first)?);
         }
         self.tracee
-            .write_optional(old, previous.map(|nanos| Unit::Micros.split(nanos)))?;
+            .write_optional(old, previous.map(|span| Unit::Micros.split(span)))?;
         SUCCESS
     }
 
-    fn set_alarm(&self, interval_ns: u64, first_ns: u64) {
-        if first_ns == 0 {
+    fn set_alarm(&self, interval: Duration, first: Duration) {
+        if first.is_zero() {
             self.process.alarm.take();
             return;
         }
@@ -306,7 +323,7 @@ impl Thread {
             machine.signals.events.notify();
         };
         let clock = &self.machine.clock;
-        let timer = Timer::start(clock, clock.after(first_ns), interval_ns, on_expiry);
+        let timer = Timer::start(clock, clock.after(first), interval, on_expiry);
         self.process.alarm.replace(Some(timer));
     }
 }

@@ -42,7 +42,7 @@ impl<F: Fn(&RunSpec) -> Option<Evidence> + Sync> ShrinkOracle for HashingOracle<
         }];
         TrialResult {
             failed,
-            at_ns: at_ms.map(|ms| ms * 1_000_000),
+            at: at_ms.map(ScenarioTime::from_millis),
             ..trial
         }
     }
@@ -194,7 +194,7 @@ fn needs_long_fault(spec: &RunSpec) -> Option<Evidence> {
         .find(|fault| fault.for_ms.is_some_and(|length| length > 700) && fault.at_ms >= 1500)?;
 
     let soon_ms = long_fault.at_ms..long_fault.at_ms + 2500;
-    let mut operations = spec.script.iter().filter(|op| soon_ms.contains(&(op.at_us / 1000)));
+    let mut operations = spec.script.iter().filter(|op| soon_ms.contains(&op.at().as_millis()));
     let first = operations.next()?;
     let other = operations.find(|op| op.client != first.client && op.op.key() != first.op.key())?;
 

@@ -9,9 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-const MS: Duration = Duration::from_millis(1);
-/// The duration of the workload in the scenario.
-const DURATION_MS: u64 = 1000;
+/// The end of the workload in the scenario.
+const WORKLOAD_END: ScenarioTime = ScenarioTime::from_secs(1);
 
 #[derive(Clone, Copy, Default, PartialEq)]
 enum Bug {
@@ -33,8 +32,8 @@ struct Instrumented {
     total: AtomicU64,
     applied: Mutex<BTreeSet<RequestId>>,
     holders: Mutex<BTreeSet<String>>,
-    /// The times at which n1's fault point fired, in milliseconds.
-    fired_ms: Arc<Mutex<Vec<u64>>>,
+    /// The times at which n1's fault point fired.
+    firing_times: Arc<Mutex<Vec<ScenarioTime>>>,
     has_no_fault_point: bool,
 }
 
@@ -55,35 +54,36 @@ impl Service for Instrumented {
     }
 
     async fn run_node(self: Arc<Self>, host: Host) {
-        let held_ms = match (host.name(), self.bug) {
-            ("n1", _) => 0..100,
-            (_, Bug::SharesToken) => 98..200,
-            (_, Bug::KeepsToken) => 100..u64::MAX,
-            _ => 100..DURATION_MS + 500,
+        let handover = ScenarioTime::from_millis(100);
+        let held = match (host.name(), self.bug) {
+            ("n1", _) => ScenarioTime::ZERO..handover,
+            (_, Bug::SharesToken) => ScenarioTime::from_millis(98)..ScenarioTime::from_millis(200),
+            (_, Bug::KeepsToken) => handover..ScenarioTime::NEVER,
+            _ => handover..WORKLOAD_END + Duration::from_millis(500),
         };
 
         loop {
-            let now_ms = host.now_ns() / 1_000_000;
-            if held_ms.contains(&now_ms) {
+            let now = host.scenario_time();
+            if held.contains(&now) {
                 self.holders.lock().unwrap().insert(host.name().to_owned());
             } else {
                 self.holders.lock().unwrap().remove(host.name());
             }
 
             if host.name() == "n1" && !self.has_no_fault_point && buggify!("tick", 0.1) {
-                self.fired_ms.lock().unwrap().push(now_ms);
+                self.firing_times.lock().unwrap().push(now);
             }
 
             // The trace shows whether the fault point has changed the host's random numbers.
             host.record(schism::trace::EventKind::Sync {
                 writes: host.random() as u32,
             });
-            host.sleep(2 * MS).await;
+            host.sleep(Duration::from_millis(2)).await;
         }
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, CounterOp>) -> CallResult<Option<u64>> {
-        client.sleep(MS).await;
+        client.sleep(Duration::from_millis(1)).await;
         let CounterOp::Add(amount) = *call.op else {
             return CallResult::Ok(Some(self.total.load(Relaxed)));
         };
@@ -118,16 +118,16 @@ fn outcome(service: Instrumented, seed: u64) -> RunOutcome {
 }
 
 /// Returns the times at which n1's fault point fires in a run.
-fn fired_ms(seed: u64) -> Vec<u64> {
+fn firing_times(seed: u64) -> Vec<ScenarioTime> {
     let service = Instrumented::default();
-    let fired_ms = service.fired_ms.clone();
+    let firing_times = service.firing_times.clone();
     assert_eq!(outcome(service, seed).verdict, Verdict::Pass);
-    fired_ms.lock().unwrap().clone()
+    firing_times.lock().unwrap().clone()
 }
 
 /// Returns those of the first eight seeds in which n1's fault point fires.
 fn seeds_that_fire() -> Vec<u64> {
-    (0..8).filter(|seed| !fired_ms(*seed).is_empty()).collect()
+    (0..8).filter(|seed| !firing_times(*seed).is_empty()).collect()
 }
 
 #[test]
@@ -136,10 +136,10 @@ fn fault_point_fires_in_some_runs_and_never_during_recovery() {
     assert!((2..=6).contains(&seeds.len()), "{seeds:?}");
 
     for seed in seeds {
-        let times_ms = fired_ms(seed);
+        let times = firing_times(seed);
         // Each run reaches the fault point 500 times before the recovery period.
-        assert!((25..=75).contains(&times_ms.len()), "{times_ms:?}");
-        assert!(times_ms.iter().all(|at_ms| *at_ms < DURATION_MS), "{times_ms:?}");
+        assert!((25..=75).contains(&times.len()), "{times:?}");
+        assert!(times.iter().all(|time| *time < WORKLOAD_END), "{times:?}");
     }
 }
 
@@ -147,8 +147,8 @@ fn fault_point_fires_in_some_runs_and_never_during_recovery() {
 fn fault_point_has_its_own_seeded_random_numbers() {
     let seeds = seeds_that_fire();
     let seed = seeds[0];
-    assert_eq!(fired_ms(seed), fired_ms(seed));
-    assert_ne!(fired_ms(seed), fired_ms(seeds[1]));
+    assert_eq!(firing_times(seed), firing_times(seed));
+    assert_ne!(firing_times(seed), firing_times(seeds[1]));
 
     let without_fault_point = Instrumented {
         has_no_fault_point: true,
@@ -247,19 +247,19 @@ async fn script_controls_fault_points(cluster: Cluster<Instrumented>) {
         assert_eq!(fired.contains(&true), may_fire);
         cluster.set_fault_points(!may_fire);
     }
-    cluster.sleep(2000 * MS).await;
+    cluster.sleep(Duration::from_millis(2000)).await;
 }
 
 #[schism::test(nodes = 2, seeds = 1, service = Instrumented { bug: Bug::SharesToken, ..Default::default() })]
 #[ignore = "expected to fail; run as a subprocess by another test"]
 async fn scripted_invariant(cluster: Cluster<Instrumented>) {
-    cluster.sleep(300 * MS).await;
+    cluster.sleep(Duration::from_millis(300)).await;
 }
 
 #[schism::test(nodes = 2, seeds = 1)]
 #[ignore = "expected to fail; run as a subprocess by another test"]
 async fn scripted_final_state(cluster: Cluster<Instrumented>) {
-    cluster.sleep(300 * MS).await;
+    cluster.sleep(Duration::from_millis(300)).await;
 }
 
 #[test]

@@ -73,7 +73,7 @@ struct Node {
     leader: Option<String>,
     votes: BTreeSet<String>,
     /// The local time at which the node last heard from a leader or granted a vote.
-    last_contact_ns: u64,
+    last_contact: LocalTime,
     store: KvStore,
     /// The results of the committed entries.
     applied: Vec<Option<ApplyResult>>,
@@ -86,7 +86,7 @@ struct Follower {
     next_index: usize,
     match_index: usize,
     /// The send time of the latest request to which the follower responded.
-    confirmed_ns: u64,
+    confirmed_at: LocalTime,
 }
 
 /// The end of a prefix of a log. The greater one is more up to date.
@@ -197,8 +197,8 @@ impl Node {
     }
 
     /// Returns the greatest value that a majority has reached, where `own` is this node's value.
-    fn majority_value(&self, own: u64, value_of: impl Fn(&Follower) -> u64) -> u64 {
-        let mut all: Vec<u64> = self.followers.values().map(value_of).chain([own]).collect();
+    fn majority_value<T: Copy + Ord>(&self, own: T, value_of: impl Fn(&Follower) -> T) -> T {
+        let mut all: Vec<T> = self.followers.values().map(value_of).chain([own]).collect();
         all.sort_unstable();
         all[(all.len() - 1) / 2]
     }
@@ -241,10 +241,14 @@ impl Process {
 
         // After a restart, the node does not know to which leader it granted a lease. It therefore refuses all
         // votes until any such lease has expired.
-        let last_contact_ns = if self.uses_leases() { self.host.local_ns() } else { 0 };
+        let last_contact = if self.uses_leases() {
+            self.host.local_time()
+        } else {
+            LocalTime::ZERO
+        };
         *node = Node {
             persistent,
-            last_contact_ns,
+            last_contact,
             ..Node::default()
         };
     }
@@ -255,8 +259,8 @@ impl Process {
             self.host.sleep(election_timeout / 4).await;
 
             let mut node = self.node();
-            let deadline_ns = node.last_contact_ns + election_timeout.as_nanos() as u64;
-            if !node.is_leader && self.host.local_ns() >= deadline_ns {
+            let deadline = node.last_contact + election_timeout;
+            if !node.is_leader && self.host.local_time() >= deadline {
                 self.start_election(&mut node);
             }
         }
@@ -268,7 +272,7 @@ impl Process {
         node.observe_term(term);
         node.persistent.vote = Some(candidate.clone());
         node.votes = BTreeSet::from([candidate]);
-        node.last_contact_ns = self.host.local_ns();
+        node.last_contact = self.host.local_time();
 
         for peer in self.peers() {
             self.host.spawn(self.clone().request_vote(peer, term, node.log_end()));
@@ -310,7 +314,7 @@ impl Process {
         let follower = Follower {
             next_index: node.persistent.log.len(),
             match_index: 0,
-            confirmed_ns: 0,
+            confirmed_at: LocalTime::ZERO,
         };
         node.followers = self.peers().map(|peer| (peer, follower)).collect();
         node.persistent.log.push(Entry { term, command: None });
@@ -353,14 +357,14 @@ impl Process {
             let replicate_now = self.replicate_now.notified();
             let request = self.append_request(&to);
             let sent_length = self.node().persistent.log.len();
-            let sent_ns = self.host.local_ns();
+            let sent_at = self.host.local_time();
 
             let rpc = self.call_peer(&to, &mut stream, &request);
             match timeout(ELECTION_TIMEOUT, rpc).await {
                 Ok(Some(RpcResponse::Appended {
                     term: peer_term,
                     result,
-                })) => self.handle_append_response(&to, term, peer_term, result, sent_ns),
+                })) => self.handle_append_response(&to, term, peer_term, result, sent_at),
                 _ => self.host.sleep(HEARTBEAT_INTERVAL / 4).await,
             }
 
@@ -381,7 +385,7 @@ impl Process {
         term: u64,
         peer_term: u64,
         matched: Result<usize, usize>,
-        sent_ns: u64,
+        sent_at: LocalTime,
     ) {
         let mut node = self.node();
         node.observe_term(peer_term);
@@ -389,13 +393,13 @@ impl Process {
             return;
         }
 
-        let confirmed_ns = if self.variant == Variant::LeasesTooLong {
-            self.host.local_ns()
+        let confirmed_at = if self.variant == Variant::LeasesTooLong {
+            self.host.local_time()
         } else {
-            sent_ns
+            sent_at
         };
         let follower = node.followers.get_mut(peer).unwrap();
-        follower.confirmed_ns = confirmed_ns;
+        follower.confirmed_at = confirmed_at;
         match matched {
             Ok(matched) => {
                 follower.next_index = matched;
@@ -404,8 +408,8 @@ impl Process {
             Err(next) => follower.next_index = next,
         }
 
-        let own_length = node.persistent.log.len() as u64;
-        let upto = node.majority_value(own_length, |follower| follower.match_index as u64) as usize;
+        let own_length = node.persistent.log.len();
+        let upto = node.majority_value(own_length, |follower| follower.match_index);
         // An entry from an earlier term can still be overwritten even if a majority has it.
         if upto > 0 && node.persistent.log[upto - 1].term == term {
             node.commit(upto);
@@ -417,10 +421,10 @@ impl Process {
 
     fn handle_vote(&self, term: u64, candidate: String, last: LogEnd) -> RpcResponse {
         let mut node = self.node();
-        let now_ns = self.host.local_ns();
+        let now = self.host.local_time();
 
         // While a leader may hold a lease from this node, the request is ignored.
-        let has_recent_contact = now_ns < node.last_contact_ns + ELECTION_TIMEOUT.as_nanos() as u64;
+        let has_recent_contact = now < node.last_contact + ELECTION_TIMEOUT;
         let is_promised = self.uses_leases() && (node.is_leader || has_recent_contact);
         if !is_promised {
             node.observe_term(term);
@@ -430,7 +434,7 @@ impl Process {
         let is_granted = !is_promised && term == node.persistent.term && is_free && last >= node.log_end();
         if is_granted {
             node.persistent.vote = Some(candidate);
-            node.last_contact_ns = now_ns;
+            node.last_contact = now;
         }
         RpcResponse::Vote {
             term: node.persistent.term,
@@ -448,7 +452,7 @@ impl Process {
         }
 
         node.leader = Some(request.leader);
-        node.last_contact_ns = self.host.local_ns();
+        node.last_contact = self.host.local_time();
         if !node.has_prefix(request.before) {
             return respond(Err(node.applied.len()));
         }
@@ -474,8 +478,8 @@ impl Process {
             self.replicate_until(term, |node| node.write_response(index)).await
         } else {
             let key = command.op.key();
-            let received_ns = self.host.local_ns();
-            self.replicate_until(term, |node| self.read_response(node, key, received_ns))
+            let received_at = self.host.local_time();
+            self.replicate_until(term, |node| self.read_response(node, key, received_at))
                 .await
         }
     }
@@ -496,17 +500,17 @@ impl Process {
     }
 
     /// Returns the response to a read, once a majority has confirmed this node's leadership recently enough.
-    fn read_response(&self, node: &Node, key: kv::Key, received_ns: u64) -> Option<RpcResponse> {
+    fn read_response(&self, node: &Node, key: kv::Key, received_at: LocalTime) -> Option<RpcResponse> {
         let has_committed_in_term = node.end_of_prefix(node.applied.len()).term == node.persistent.term;
-        let now_ns = self.host.local_ns();
-        let confirmed_ns = node.majority_value(now_ns, |follower| follower.confirmed_ns);
-        let needed_ns = match self.variant {
-            Variant::UnconfirmedReads => 0,
-            _ if self.uses_leases() => now_ns.saturating_sub(LEASE.as_nanos() as u64),
-            _ => received_ns,
+        let now = self.host.local_time();
+        let confirmed_at = node.majority_value(now, |follower| follower.confirmed_at);
+        let oldest_allowed = match self.variant {
+            Variant::UnconfirmedReads => LocalTime::ZERO,
+            _ if self.uses_leases() => now - LEASE,
+            _ => received_at,
         };
 
-        if !has_committed_in_term || confirmed_ns < needed_ns {
+        if !has_committed_in_term || confirmed_at < oldest_allowed {
             return None;
         }
         Some(RpcResponse::Done(Response::Value(node.store.get(key))))

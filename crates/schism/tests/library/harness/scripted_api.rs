@@ -13,7 +13,6 @@ use std::error::Error;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-const MS: Duration = Duration::from_millis(1);
 const LEADER: &str = "n1";
 const CLIENT_PORT: u16 = 7;
 const REPLICATION_PORT: u16 = 8;
@@ -97,7 +96,7 @@ impl Log {
                 write_frame(&mut stream, &postcard::to_stdvec(log).unwrap()).await?;
                 read_frame(&mut stream).await
             };
-            if let Ok(Some(_)) = tokio::time::timeout(100 * MS, replication).await {
+            if let Ok(Some(_)) = tokio::time::timeout(Duration::from_millis(100), replication).await {
                 return true;
             }
         }
@@ -212,7 +211,7 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
     cluster.crash("n1");
     assert_eq!(read().await, Err(ClientError::Refused { leader_hint: None }));
     cluster.restart("n1");
-    cluster.sleep(MS).await;
+    cluster.sleep(Duration::from_millis(1)).await;
     assert!(is_reachable().await);
 
     cluster.pause("n1");
@@ -229,9 +228,9 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
     cluster.repair();
 
     let before = cluster.now();
-    cluster.add_latency("lan.clients", "n1", 100 * MS);
+    cluster.add_latency("lan.clients", "n1", Duration::from_millis(100));
     assert!(is_reachable().await);
-    assert!(cluster.now() - before >= 200 * MS);
+    assert!(cluster.now() - before >= Duration::from_millis(200));
     cluster.repair();
 
     // Faults that have no dedicated method: a flapping link and a clock offset.
@@ -241,9 +240,9 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
         up_ms: 1000,
     });
     assert!(!is_reachable().await);
-    cluster.sleep(600 * MS).await;
+    cluster.sleep(Duration::from_millis(600)).await;
     assert!(is_reachable().await);
-    cluster.sleep(900 * MS).await;
+    cluster.sleep(Duration::from_millis(900)).await;
     assert!(!is_reachable().await);
     cluster.repair();
 
@@ -300,11 +299,11 @@ impl SystemUnderTest for DiskAppender {}
 
 #[schism::test(nodes = 1, seeds = 2)]
 async fn unsynced_data_survives_crash_but_not_power_loss(cluster: Cluster<DiskAppender>) {
-    cluster.sleep(10 * MS).await;
+    cluster.sleep(Duration::from_millis(10)).await;
     cluster.crash("n1");
     cluster.restart("n1");
 
-    cluster.sleep(10 * MS).await;
+    cluster.sleep(Duration::from_millis(10)).await;
     cluster.power_off("n1");
     cluster.restart("n1");
 
@@ -315,10 +314,10 @@ async fn unsynced_data_survives_crash_but_not_power_loss(cluster: Cluster<DiskAp
 
 #[schism::test(nodes = 1, seeds = 1)]
 async fn wipe_erases_synced_data(cluster: Cluster<DiskAppender>) {
-    cluster.sleep(10 * MS).await;
+    cluster.sleep(Duration::from_millis(10)).await;
     cluster.inject(Wipe { target: "n1".into() });
     cluster.restart("n1");
-    cluster.sleep(10 * MS).await;
+    cluster.sleep(Duration::from_millis(10)).await;
     assert_eq!(cluster.service().lengths(), [0, 0]);
 }
 
@@ -326,7 +325,7 @@ async fn wipe_erases_synced_data(cluster: Cluster<DiskAppender>) {
 async fn scenario_provides_sites(cluster: Cluster<Log>) {
     assert_eq!(cluster.nodes(), ["n1", "n2"]);
     // The scenario's own partition, which starts at one second, does not apply to a scripted test.
-    cluster.sleep(1500 * MS).await;
+    cluster.sleep(Duration::from_millis(1500)).await;
     let at_east = cluster.at_site("east");
     assert_eq!(at_east.call("n1", LogRequest::Append(1)).await, Ok(vec![1]));
 }

@@ -13,7 +13,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::join;
 use tokio::time::{sleep, timeout};
 
-const MS: Duration = Duration::from_millis(1);
 /// Longer than a simulated handshake.
 const PAUSE: Duration = Duration::from_millis(30);
 const ANY_PORT: &str = "127.0.0.1:0";
@@ -57,7 +56,7 @@ async fn with_cancellations<T>(mut operation: impl AsyncFnMut() -> T) -> T {
         if let Some(output) = operation().now_or_never() {
             return output;
         }
-        sleep(MS).await;
+        sleep(Duration::from_millis(1)).await;
     }
 }
 
@@ -103,7 +102,7 @@ fn connections_beyond_the_backlog_wait() {
     run(async || {
         let listener = listen().await;
         let connecting = join_all((0..140).map(async |number| {
-            sleep(number * MS / 4).await;
+            sleep(number * Duration::from_micros(250)).await;
             connect(&listener).await.write_u8(1).await.unwrap();
         }));
         let accepting = async {
@@ -121,7 +120,7 @@ fn cancelled_connect_leaves_no_open_connection() {
     run(async || {
         let listener = listen().await;
         for wait_ms in 0..12 {
-            drop(timeout(wait_ms * MS, connect(&listener)).await);
+            drop(timeout(Duration::from_millis(wait_ms), connect(&listener)).await);
         }
         connect(&listener).await.write_u8(7).await.unwrap();
 
@@ -142,7 +141,7 @@ fn read_is_cancel_safe() {
         let writing = async {
             for byte in 0..10 {
                 client.write_u8(byte).await.unwrap();
-                sleep(2 * MS).await;
+                sleep(Duration::from_millis(2)).await;
             }
         };
         let reading = async {
@@ -223,7 +222,7 @@ fn closing_a_listener_ends_its_pending_connections() {
             let listener = TcpListener::bind((PRIVATE_IP, 0)).await.unwrap();
             let addr = listener.local_addr().unwrap();
             let closing = async {
-                sleep(wait_ms * MS).await;
+                sleep(Duration::from_millis(wait_ms)).await;
                 drop(listener);
             };
             let reading = async { TcpStream::connect(addr).await?.read_u8().await };
@@ -281,7 +280,7 @@ fn port_is_exclusive_until_its_listener_closes() {
 
         // A child process that another test is starting holds a copy of the socket for a moment.
         while !is_refused(addr).await {
-            sleep(MS).await;
+            sleep(Duration::from_millis(1)).await;
         }
         let _rebound = TcpListener::bind(addr).await.unwrap();
 
@@ -369,7 +368,7 @@ fn recv_from_is_cancel_safe() {
         let sending = async {
             for byte in 0..10 {
                 sender.send_to(&[byte], receiver.local_addr().unwrap()).await.unwrap();
-                sleep(2 * MS).await;
+                sleep(Duration::from_millis(2)).await;
             }
         };
         let receiving = async {
@@ -452,7 +451,7 @@ fn udp_port_is_exclusive_until_its_socket_closes() {
         drop(socket);
         // A child process that another test is starting holds a copy of the socket for a moment.
         while UdpSocket::bind(addr).await.is_err() {
-            sleep(MS).await;
+            sleep(Duration::from_millis(1)).await;
         }
     });
 }

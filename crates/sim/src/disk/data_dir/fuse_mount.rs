@@ -18,10 +18,12 @@ use crate::disk::linux_namespaces::MountError;
 use crate::executor::process_table::ProcessTable;
 use crate::mutex::lock;
 use schism_disk::crash_model::CrashModel;
+use schism_disk::time::DiskTime;
 use schism_files::faults::DiskFaults;
 use schism_files::file_system::{DiskCounts, SimFileSystem};
 use schism_files::mount::{DiskClient, MountedDisk};
 use schism_trace::rng;
+use schism_trace::time::TrueTime;
 use schism_trace::{EventKind, HostId};
 use std::cell::RefCell;
 use std::fs::File;
@@ -93,7 +95,7 @@ impl DataDir {
         self.context.with_active_faults(|active| {
             let state = active.disk_state(self.host);
             DiskFaults {
-                sync_latency: Duration::from_nanos(state.extra_ns),
+                sync_latency: state.extra,
                 fails: state.fails,
                 full: state.full,
                 loses_syncs: state.loses_syncs,
@@ -106,9 +108,11 @@ impl DataDir {
     }
 
     /// Passes the current time and the active faults to the file system.
-    fn update_file_system(&self, disk: &MountedDisk, now: Duration) {
+    fn update_file_system(&self, disk: &MountedDisk, now: TrueTime) {
         let mut files = disk.file_system();
-        files.set_time((interpose::simulated_start_time() + now).as_nanos() as u64);
+        files.set_time(DiskTime::after_epoch(
+            interpose::simulated_start_time() + now.since_start(),
+        ));
         files.set_faults(self.faults());
     }
 
@@ -124,7 +128,7 @@ impl DataDir {
     }
 
     fn attach(&self, disk: MountedDisk) {
-        self.update_file_system(&disk, Duration::from_nanos(self.context.recorder().now_ns()));
+        self.update_file_system(&disk, self.context.recorder().now());
 
         let processes = self.processes.clone();
         let host = self.host;
@@ -196,7 +200,7 @@ impl DataDir {
     }
 
     /// Prepares the file system for a step of its host.
-    pub(crate) fn begin_step(&self, now: Duration) {
+    pub(crate) fn begin_step(&self, now: TrueTime) {
         if let Some(mount) = &*lock(&self.mount) {
             self.update_file_system(&mount.disk, now);
         }
@@ -266,12 +270,15 @@ impl DataDir {
         let Some(mount) = &mut *mount else { return 0 };
         mount.is_detached = true;
 
-        let now_ns = self.context.recorder().now_ns();
-        self.update_file_system(&mount.disk, Duration::from_nanos(now_ns));
+        let now = self.context.recorder().now();
+        self.update_file_system(&mount.disk, now);
         let mut files = mount.disk.file_system();
         files.set_faults(DiskFaults { torn, ..self.faults() });
 
-        let seed = rng::hash(self.context.seed(), &[POWER_LOSS_SALT, u64::from(self.host.0), now_ns]);
+        let seed = rng::hash(
+            self.context.seed(),
+            &[POWER_LOSS_SALT, u64::from(self.host.0), now.as_nanos()],
+        );
         let lost = files.lose_power(seed);
         files.set_power(false);
 

@@ -6,6 +6,8 @@ use crate::fault::sampler::FaultParameterSampler;
 use crate::fault::schedule::Fault;
 use crate::fault::topology::tests::two_sites;
 use proptest::prelude::*;
+use schism_trace::time::ScenarioTime;
+use std::time::Duration;
 
 fn active(kinds: Vec<FaultKind>) -> ActiveFaults {
     let faults = kinds.into_iter().map(|kind| Fault::new(0, None, kind)).collect();
@@ -45,13 +47,23 @@ fn partition_overrides_hold_and_hold_overrides_delay() {
     assert_eq!(status(&active), LinkStatus::Held);
 
     active.end(2);
-    assert_eq!(status(&active), LinkStatus::Open { extra_ns: 7_000_000 });
+    assert_eq!(
+        status(&active),
+        LinkStatus::Open {
+            extra: Duration::from_millis(7)
+        }
+    );
 
     active.end(0);
-    assert_eq!(status(&active), LinkStatus::Open { extra_ns: 5_000_000 });
+    assert_eq!(
+        status(&active),
+        LinkStatus::Open {
+            extra: Duration::from_millis(5)
+        }
+    );
 
     active.end(1);
-    assert_eq!(status(&active), LinkStatus::Open { extra_ns: 0 });
+    assert_eq!(status(&active), LinkStatus::Open { extra: Duration::ZERO });
 }
 
 #[test]
@@ -111,7 +123,11 @@ fn transitions_start_and_end_faults() {
         up_ms: 10,
     };
     let mut active = active(vec![crash.into(), flapping.into()]);
-    let transition = |kind, fault| FaultTransition { t_ns: 0, kind, fault };
+    let transition = |kind, fault| FaultTransition {
+        time: ScenarioTime::ZERO,
+        kind,
+        fault,
+    };
     let leader = HostId(3);
 
     active.apply(&transition(TransitionKind::Start, 0), Some(leader));
@@ -239,7 +255,7 @@ fn assert_is_combination(combined: &ActiveFaults, parts: &[ActiveFaults]) {
             let expected = LinkState {
                 partitioned: links().any(|link| link.partitioned),
                 hold: links().any(|link| link.hold),
-                extra_ns: links().map(|link| link.extra_ns).max().unwrap_or(0),
+                extra: links().map(|link| link.extra).max().unwrap_or_default(),
             };
             assert_eq!(combined.link_state(from, to), expected);
         }

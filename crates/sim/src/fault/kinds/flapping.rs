@@ -4,6 +4,7 @@ use super::prelude::*;
 use crate::fault::definition::FlapIntervals;
 use crate::fault::field_validation::validate_positive;
 use crate::fault::format::format_groups;
+use std::time::Duration;
 
 /// An intermittent partition whose links are alternately down for `down_ms` and up for `up_ms`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,8 +81,8 @@ impl FaultDefinition for Flapping {
 
     fn flap_intervals(&self) -> Option<FlapIntervals> {
         Some(FlapIntervals {
-            down_ms: self.down_ms,
-            up_ms: self.up_ms,
+            down: Duration::from_millis(self.down_ms),
+            up: Duration::from_millis(self.up_ms),
         })
     }
 }

@@ -76,6 +76,7 @@ mod tests {
     use crate::fault::active_faults::LinkStatus;
     use crate::fault::kinds::tests::{started, targets};
     use schism_trace::HostId;
+    use std::time::Duration;
 
     #[test]
     fn holds_both_directions_and_no_other_link() {
@@ -90,6 +91,6 @@ mod tests {
 
         assert_eq!(status(1, 2), LinkStatus::Held);
         assert_eq!(status(2, 1), LinkStatus::Held);
-        assert_eq!(status(1, 3), LinkStatus::Open { extra_ns: 0 });
+        assert_eq!(status(1, 3), LinkStatus::Open { extra: Duration::ZERO });
     }
 }

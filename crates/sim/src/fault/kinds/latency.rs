@@ -3,6 +3,7 @@
 use super::prelude::*;
 use crate::fault::field_validation::validate_positive;
 use crate::fault::format::format_targets;
+use std::time::Duration;
 
 /// Extra latency between `a` and `b`, in both directions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +59,7 @@ impl FaultDefinition for Latency {
 
     fn effect(&self, resolver: &TargetResolver) -> FaultEffect {
         let links = resolver.two_way_links(resolver.resolve_all(&self.a), resolver.resolve_all(&self.b));
-        FaultEffect::Delay(links, self.extra_ms.saturating_mul(1_000_000))
+        FaultEffect::Delay(links, Duration::from_millis(self.extra_ms))
     }
 
     fn sample(sampler: &mut FaultParameterSampler) -> Self {
@@ -102,11 +103,13 @@ mod tests {
     fn delays_both_directions_and_no_other_link() {
         let active = started(latency(7), None);
         let status = |from, to| active.link_state(HostId(from), HostId(to)).status();
-        let slow = LinkStatus::Open { extra_ns: 7_000_000 };
+        let slow = LinkStatus::Open {
+            extra: Duration::from_millis(7),
+        };
 
         assert_eq!(status(1, 4), slow);
         assert_eq!(status(5, 1), slow);
-        assert_eq!(status(4, 5), LinkStatus::Open { extra_ns: 0 });
+        assert_eq!(status(4, 5), LinkStatus::Open { extra: Duration::ZERO });
     }
 
     #[test]

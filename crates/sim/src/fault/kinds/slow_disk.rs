@@ -3,6 +3,7 @@
 use super::prelude::*;
 use crate::fault::combined_effects::DiskState;
 use crate::fault::field_validation::validate_positive;
+use std::time::Duration;
 
 /// Extra latency on every operation of a node's disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,7 +47,7 @@ impl FaultDefinition for SlowDisk {
         FaultEffect::Disk(
             resolver.resolve(&self.target),
             DiskState {
-                extra_ns: self.extra_ms.saturating_mul(1_000_000),
+                extra: Duration::from_millis(self.extra_ms),
                 ..DiskState::default()
             },
         )

@@ -12,6 +12,7 @@ use crate::fault::topology::{SiteSpec, TargetRole, Topology};
 use schism_trace::HostId;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 pub(crate) fn target(name: &str) -> Target {
     Target(name.into())
@@ -399,7 +400,7 @@ fn disk_faults_affect_only_their_target() {
             }
             .into(),
             DiskState {
-                extra_ns: 3_000_000,
+                extra: Duration::from_millis(3),
                 ..healthy
             },
         ),

@@ -2,8 +2,9 @@
 
 use super::*;
 
-const MS: u64 = 1_000_000;
-const LATENCY_MS: u64 = 10;
+const LATENCY: Duration = Duration::from_millis(10);
+const START: TrueTime = TrueTime::ZERO;
+const NANOSECOND: Duration = Duration::from_nanos(1);
 const CONNECTION: ConnectionId = ConnectionId(1);
 const POLICIES: [DeliveryPolicy; 4] = [
     DeliveryPolicy::Frame(CONNECTION),
@@ -15,7 +16,7 @@ const POLICIES: [DeliveryPolicy; 4] = [
 const OPEN: LinkState = LinkState {
     partitioned: false,
     hold: false,
-    extra_ns: 0,
+    extra: Duration::ZERO,
 };
 const PARTITIONED: LinkState = LinkState {
     partitioned: true,
@@ -25,25 +26,25 @@ const HELD: LinkState = LinkState { hold: true, ..OPEN };
 const BOTH: LinkState = LinkState {
     partitioned: true,
     hold: true,
-    extra_ns: 0,
+    extra: Duration::ZERO,
 };
 const SLOW: LinkState = LinkState {
-    extra_ns: 7 * MS,
+    extra: Duration::from_millis(7),
     ..OPEN
 };
 
 const NONE: DeliveryDecision = DeliveryDecision {
     lost: false,
-    delay_ns: 0,
-    duplicate_ns: None,
+    delay: Duration::ZERO,
+    duplicate: None,
 };
 const LOST: DeliveryDecision = DeliveryDecision { lost: true, ..NONE };
 const LATE: DeliveryDecision = DeliveryDecision {
-    delay_ns: 30 * MS,
+    delay: Duration::from_millis(30),
     ..NONE
 };
 const DUPLICATED: DeliveryDecision = DeliveryDecision {
-    duplicate_ns: Some(5 * MS),
+    duplicate: Some(Duration::from_millis(5)),
     ..NONE
 };
 
@@ -60,16 +61,16 @@ use Step::{ReceiverCrashes, Send, SendJittered, SenderCrashes, SetState};
 
 /// Returns a link with an open connection.
 fn link() -> DirectedLink<u32> {
-    let mut link = DirectedLink::new(LATENCY_MS * MS);
+    let mut link = DirectedLink::new(LATENCY);
     link.start_opening(CONNECTION);
-    assert!(link.open(0, CONNECTION).is_empty());
+    assert!(link.open(START, CONNECTION).is_empty());
     link
 }
 
 fn describe_effects(at_ms: u64, effects: Vec<LinkEffect<u32>>) -> Vec<String> {
     let describe = |effect| match effect {
         LinkEffect::Lost(_, reason) => format!("{reason:?} {at_ms}").to_lowercase(),
-        LinkEffect::Delayed(_, by_ns) => format!("late by {}", by_ns / MS),
+        LinkEffect::Delayed(_, by) => format!("late by {}", by.as_millis()),
         LinkEffect::Duplicated(..) => "duplicated".into(),
         LinkEffect::Held(_) => format!("held {at_ms}"),
     };
@@ -82,21 +83,21 @@ fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
     let mut log = Vec::new();
 
     for at_ms in 0..1000 {
-        let now_ns = at_ms * MS;
+        let now = TrueTime::from_millis(at_ms);
         for (_, step) in steps.iter().filter(|(step_ms, _)| *step_ms == at_ms) {
             let effects = match step {
-                Send(decision) => link.send(now_ns, 0, policy, decision, 0),
-                SendJittered => link.send(now_ns, 0, policy, &NONE, 3 * MS),
-                SetState(state) => link.set_state(now_ns, *state),
+                Send(decision) => link.send(now, 0, policy, decision, Duration::ZERO),
+                SendJittered => link.send(now, 0, policy, &NONE, Duration::from_millis(3)),
+                SetState(state) => link.set_state(now, *state),
                 SenderCrashes => link.on_sender_crash(),
                 ReceiverCrashes => link.on_receiver_crash(),
             };
             log.extend(describe_effects(at_ms, effects));
         }
-        log.extend(describe_effects(at_ms, link.depart(now_ns)));
+        log.extend(describe_effects(at_ms, link.depart(now)));
 
         for end in [LinkEnd::Receiver, LinkEnd::Sender] {
-            while link.take_arrived(now_ns, end).is_some() {
+            while link.take_arrived(now, end).is_some() {
                 assert_eq!(
                     end == LinkEnd::Sender,
                     policy == DeliveryPolicy::AwaitedDatagram,
@@ -273,50 +274,62 @@ fn frame_lost_to_partition_breaks_connection_but_idle_one_survives() {
 
     // Another connection on the same link is not affected.
     let mut link = link();
-    link.open(0, ConnectionId(2));
-    assert!(link.set_state(0, PARTITIONED).is_empty());
+    link.open(START, ConnectionId(2));
+    assert!(link.set_state(START, PARTITIONED).is_empty());
     assert_eq!(
-        link.send(0, 1, DeliveryPolicy::Frame(CONNECTION), &NONE, 0),
+        link.send(START, 1, DeliveryPolicy::Frame(CONNECTION), &NONE, Duration::ZERO),
         [LinkEffect::Lost(1, DropReason::Partition)]
     );
 
-    assert!(link.set_state(1, OPEN).is_empty());
+    assert!(link.set_state(TrueTime::from_nanos(1), OPEN).is_empty());
     assert!(
-        link.send(1, 2, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0)
-            .is_empty()
+        link.send(
+            TrueTime::from_nanos(1),
+            2,
+            DeliveryPolicy::Frame(ConnectionId(2)),
+            &NONE,
+            Duration::ZERO
+        )
+        .is_empty()
     );
-    assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), Some(1 + LATENCY_MS * MS));
+    assert_eq!(
+        link.next_arrival(LinkEnd::Receiver),
+        Some(TrueTime::from_nanos(1) + LATENCY)
+    );
 }
 
 #[test]
 fn frames_wait_for_connection_and_are_lost_without_one() {
-    let mut link: DirectedLink<u32> = DirectedLink::new(LATENCY_MS * MS);
+    let mut link: DirectedLink<u32> = DirectedLink::new(LATENCY);
     let frame = DeliveryPolicy::Frame(CONNECTION);
     assert_eq!(
-        link.send(0, 1, frame, &NONE, 0),
+        link.send(START, 1, frame, &NONE, Duration::ZERO),
         [LinkEffect::Lost(1, DropReason::Connection)],
         "there is no connection"
     );
 
     link.start_opening(CONNECTION);
     assert_eq!(
-        link.send(0, 2, frame, &LOST, 0),
+        link.send(START, 2, frame, &LOST, Duration::ZERO),
         [LinkEffect::Lost(2, DropReason::Loss)],
         "random loss applies immediately"
     );
 
-    assert!(link.send(0, 3, frame, &NONE, 0).is_empty());
-    assert!(link.open(50 * MS, CONNECTION).is_empty());
-    assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), Some((50 + LATENCY_MS) * MS));
+    assert!(link.send(START, 3, frame, &NONE, Duration::ZERO).is_empty());
+    assert!(link.open(TrueTime::from_millis(50), CONNECTION).is_empty());
+    assert_eq!(
+        link.next_arrival(LinkEnd::Receiver),
+        Some(TrueTime::from_millis(50) + LATENCY)
+    );
 
     link.start_opening(ConnectionId(2));
     assert!(
-        link.send(0, 4, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, 0)
+        link.send(START, 4, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, Duration::ZERO)
             .is_empty()
     );
     assert_eq!(
-        link.send(0, 5, DeliveryPolicy::Frame(ConnectionId(2)), &LATE, 0),
-        [LinkEffect::Delayed(5, 30 * MS)]
+        link.send(START, 5, DeliveryPolicy::Frame(ConnectionId(2)), &LATE, Duration::ZERO),
+        [LinkEffect::Delayed(5, Duration::from_millis(30))]
     );
     let both = [
         LinkEffect::Lost(4, DropReason::Connection),
@@ -330,12 +343,12 @@ fn frames_wait_for_connection_and_are_lost_without_one() {
 
     link.start_opening(ConnectionId(3));
     assert!(
-        link.send(0, 6, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, 0)
+        link.send(START, 6, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, Duration::ZERO)
             .is_empty()
     );
     assert_eq!(link.on_sender_crash(), [LinkEffect::Lost(6, DropReason::Crash)]);
     assert_eq!(
-        link.send(0, 7, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, 0),
+        link.send(START, 7, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, Duration::ZERO),
         [LinkEffect::Lost(7, DropReason::Connection)]
     );
 }
@@ -344,26 +357,32 @@ fn frames_wait_for_connection_and_are_lost_without_one() {
 fn frames_sent_before_close_arrive_unless_receiver_closed() {
     let frame = DeliveryPolicy::Frame(CONNECTION);
     let mut closed = link();
-    closed.set_state(0, HELD);
-    assert_eq!(closed.send(0, 1, frame, &NONE, 0), [LinkEffect::Held(1)]);
+    closed.set_state(START, HELD);
+    assert_eq!(
+        closed.send(START, 1, frame, &NONE, Duration::ZERO),
+        [LinkEffect::Held(1)]
+    );
 
     closed.close(CONNECTION);
     assert_eq!(
-        closed.send(1, 2, frame, &NONE, 0),
+        closed.send(TrueTime::from_nanos(1), 2, frame, &NONE, Duration::ZERO),
         [LinkEffect::Lost(2, DropReason::Connection)]
     );
 
-    assert!(closed.set_state(2, OPEN).is_empty());
-    assert_eq!(closed.take_arrived(2 + LATENCY_MS * MS, LinkEnd::Receiver), Some(1));
+    assert!(closed.set_state(TrueTime::from_nanos(2), OPEN).is_empty());
+    assert_eq!(
+        closed.take_arrived(TrueTime::from_nanos(2) + LATENCY, LinkEnd::Receiver),
+        Some(1)
+    );
 
     let mut abandoned = link();
-    assert!(abandoned.send(0, 1, frame, &NONE, 0).is_empty());
+    assert!(abandoned.send(START, 1, frame, &NONE, Duration::ZERO).is_empty());
     assert_eq!(
         abandoned.abandon(CONNECTION),
         [LinkEffect::Lost(1, DropReason::Connection)]
     );
     assert_eq!(
-        abandoned.send(1, 2, frame, &NONE, 0),
+        abandoned.send(TrueTime::from_nanos(1), 2, frame, &NONE, Duration::ZERO),
         [LinkEffect::Lost(2, DropReason::Connection)]
     );
 }
@@ -371,21 +390,27 @@ fn frames_sent_before_close_arrive_unless_receiver_closed() {
 #[test]
 fn stream_resumes_at_next_retransmission_of_oldest_segment() {
     let mut link = link();
-    link.set_state(0, PARTITIONED);
+    link.set_state(START, PARTITIONED);
     for (number, stream) in [(1, 1), (2, 1), (3, 2)] {
-        let at_ns = u64::from(number) * 50 * MS;
+        let at = TrueTime::from_millis(u64::from(number) * 50);
         assert_eq!(
-            link.send(at_ns, number, DeliveryPolicy::Segment(ConnectionId(stream)), &NONE, 0),
+            link.send(
+                at,
+                number,
+                DeliveryPolicy::Segment(ConnectionId(stream)),
+                &NONE,
+                Duration::ZERO
+            ),
             [LinkEffect::Held(number)]
         );
     }
 
-    assert!(link.set_state(240 * MS, OPEN).is_empty());
-    assert!(link.depart(1000 * MS).is_empty());
+    assert!(link.set_state(TrueTime::from_millis(240), OPEN).is_empty());
+    assert!(link.depart(TrueTime::from_millis(1000)).is_empty());
 
     let mut arrivals = Vec::new();
-    while let Some(at_ns) = link.next_arrival_ns(LinkEnd::Receiver) {
-        arrivals.push((at_ns / MS, link.take_arrived(at_ns, LinkEnd::Receiver).unwrap()));
+    while let Some(at) = link.next_arrival(LinkEnd::Receiver) {
+        arrivals.push((at.as_millis(), link.take_arrived(at, LinkEnd::Receiver).unwrap()));
     }
 
     // The oldest segment of the first stream was sent at 50 ms, and the oldest of the second stream at 150 ms.
@@ -396,50 +421,66 @@ fn stream_resumes_at_next_retransmission_of_oldest_segment() {
 fn undeliverable_messages_are_reported_as_lost() {
     let mut link = link();
     for (number, policy) in (0..).zip(POLICIES) {
-        assert!(link.send(0, number, policy, &NONE, 0).is_empty());
+        assert!(link.send(START, number, policy, &NONE, Duration::ZERO).is_empty());
     }
 
     let lost = |number| LinkEffect::Lost(number, DropReason::Connection);
-    assert_eq!(link.on_receiver_start(LATENCY_MS * MS), [lost(0), lost(2)]);
-    assert!(link.drop_undelivered(0).is_empty());
-    assert_eq!(link.drop_undelivered(1), [lost(3)], "segments never expire");
+    assert_eq!(link.on_receiver_start(START + LATENCY), [lost(0), lost(2)]);
+    assert!(link.drop_undelivered(START).is_empty());
+    assert_eq!(
+        link.drop_undelivered(TrueTime::from_nanos(1)),
+        [lost(3)],
+        "segments never expire"
+    );
 }
 
 #[test]
 fn external_frame_in_partition_is_dropped_only_by_external_network() {
     let mut link = link();
-    assert!(link.set_state(0, PARTITIONED).is_empty());
+    assert!(link.set_state(START, PARTITIONED).is_empty());
     for frame in [1, 2] {
         assert!(
-            link.send(0, frame, DeliveryPolicy::External(CONNECTION), &NONE, 0)
-                .is_empty()
+            link.send(
+                START,
+                frame,
+                DeliveryPolicy::External(CONNECTION),
+                &NONE,
+                Duration::ZERO
+            )
+            .is_empty()
         );
     }
 
-    let (first_number, first_frame) = link.hand_off(0, 0).unwrap();
-    let (_, second_frame) = link.hand_off(0, 0).unwrap();
+    let (first_number, first_frame) = link.hand_off(START, START).unwrap();
+    let (_, second_frame) = link.hand_off(START, START).unwrap();
     assert_eq!(first_frame, 1);
     assert_eq!(second_frame, 2);
-    assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), None);
+    assert_eq!(link.next_arrival(LinkEnd::Receiver), None);
 
     // The external network delivers the first frame despite the partition. The receiver gets the payload that the
     // network delivered.
     link.record_external_delivery(first_number, |frame| *frame = 7);
-    assert_eq!(link.take_arrived(LATENCY_MS * MS - 1, LinkEnd::Receiver), None);
-    assert_eq!(link.take_arrived(LATENCY_MS * MS, LinkEnd::Receiver), Some(7));
+    assert_eq!(link.take_arrived(START + LATENCY - NANOSECOND, LinkEnd::Receiver), None);
+    assert_eq!(link.take_arrived(START + LATENCY, LinkEnd::Receiver), Some(7));
 
     assert!(
-        link.expire(LATENCY_MS * MS).is_empty(),
+        link.expire(START + LATENCY).is_empty(),
         "the second frame may still arrive"
     );
 
-    assert!(link.set_state(LATENCY_MS * MS + 1, OPEN).is_empty());
+    assert!(link.set_state(START + LATENCY + NANOSECOND, OPEN).is_empty());
     assert_eq!(
-        link.expire(LATENCY_MS * MS + 1),
+        link.expire(START + LATENCY + NANOSECOND),
         [LinkEffect::Lost(2, DropReason::Partition)]
     );
 
-    let after = link.send(20 * MS, 3, DeliveryPolicy::External(CONNECTION), &NONE, 0);
+    let after = link.send(
+        TrueTime::from_millis(20),
+        3,
+        DeliveryPolicy::External(CONNECTION),
+        &NONE,
+        Duration::ZERO,
+    );
     assert_eq!(
         after,
         [LinkEffect::Lost(3, DropReason::Connection)],
@@ -450,12 +491,26 @@ fn external_frame_in_partition_is_dropped_only_by_external_network() {
 #[test]
 fn external_frame_waits_for_extra_delay_and_never_reaches_restarted_process() {
     let mut link = link();
-    link.set_state(0, SLOW);
-    link.send(0, 1, DeliveryPolicy::External(CONNECTION), &NONE, 3 * MS);
-    link.send(MS, 2, DeliveryPolicy::External(CONNECTION), &NONE, 3 * MS);
+    link.set_state(START, SLOW);
+    link.send(
+        START,
+        1,
+        DeliveryPolicy::External(CONNECTION),
+        &NONE,
+        Duration::from_millis(3),
+    );
+    link.send(
+        TrueTime::from_millis(1),
+        2,
+        DeliveryPolicy::External(CONNECTION),
+        &NONE,
+        Duration::from_millis(3),
+    );
 
-    assert_eq!(link.hand_off(0, 10 * MS - 1), None);
-    let (number, _) = link.hand_off(10 * MS, 10 * MS).unwrap();
+    assert_eq!(link.hand_off(START, TrueTime::from_millis(10) - NANOSECOND), None);
+    let (number, _) = link
+        .hand_off(TrueTime::from_millis(10), TrueTime::from_millis(10))
+        .unwrap();
 
     assert_eq!(
         link.on_sender_crash(),
@@ -467,5 +522,5 @@ fn external_frame_waits_for_extra_delay_and_never_reaches_restarted_process() {
     link.record_external_delivery(number, |_| {
         panic!("a frame addressed to the crashed process must not be delivered")
     });
-    assert_eq!(link.next_arrival_ns(LinkEnd::Receiver), None);
+    assert_eq!(link.next_arrival(LinkEnd::Receiver), None);
 }

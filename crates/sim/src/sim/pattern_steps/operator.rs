@@ -4,7 +4,9 @@ use super::Steps;
 use crate::fault::kinds::{Command, CrashProcess, FaultKindId, LeadershipTransfer, PauseProcess};
 use crate::fault::schedule::FaultSubject;
 use crate::host::operator_commands::{ADD_MEMBER, REMOVE_MEMBER, TRANSFER_LEADERSHIP};
+use schism_trace::time::DurationExt;
 use schism_trace::{Event, EventKind, HostId};
+use std::time::Duration;
 
 /// The number of attempts to find nodes for which a command succeeds. Many commands apply only to some roles.
 const MAX_ATTEMPTS: usize = 8;
@@ -22,20 +24,20 @@ impl Steps<'_, '_> {
         let name = self.choose_command()?;
 
         // An undisturbed run shows how long the command takes. A later run is disturbed at a random point of that time.
-        let mut duration_ms = None;
+        let mut duration: Option<Duration> = None;
         for _ in 0..MAX_ATTEMPTS {
-            let start_ms = context.now_ms.get();
+            let start = context.now.get();
             let command = self.start_command(&name).await?;
-            let limit_ms = match duration_ms {
-                Some(duration_ms) => self.sampler.uniform_between(0, duration_ms),
-                None => context.schedule.max_wait_ms,
+            let limit = match duration {
+                Some(duration) => self.sampler.duration_in([0, duration.whole_millis()]),
+                None => context.schedule.max_wait(),
             };
 
-            let succeeded = self.wait_for_command_result(command.node, limit_ms).await;
+            let succeeded = self.wait_for_command_result(command.node, limit).await;
             match succeeded {
-                Some(true) => duration_ms = Some(context.now_ms.get() - start_ms),
+                Some(true) => duration = Some(context.now.get() - start),
                 Some(false) => {}
-                None if duration_ms.is_some() => return self.disturb(command).await,
+                None if duration.is_some() => return self.disturb(command).await,
                 None => return None,
             }
         }
@@ -121,14 +123,14 @@ impl Steps<'_, '_> {
         };
 
         let is_start = |event: &Event| event.kind == EventKind::CommandStart;
-        let node = context.wait_for_match(context.schedule.failover_ms, is_start).await?;
+        let node = context.wait_for_match(context.schedule.failover(), is_start).await?;
         Some(RunningCommand { node, peer })
     }
 
-    /// Waits for at most `limit_ms` until a command ends on `node`, and returns whether it has succeeded.
-    async fn wait_for_command_result(&self, node: HostId, limit_ms: u64) -> Option<bool> {
+    /// Waits for at most `limit` until a command ends on `node`, and returns whether it has succeeded.
+    async fn wait_for_command_result(&self, node: HostId, limit: Duration) -> Option<bool> {
         self.context
-            .wait_for_event(limit_ms, |event| match event.kind {
+            .wait_for_event(limit, |event| match event.kind {
                 EventKind::CommandEnd { succeeded } if event.host == node => Some(succeeded),
                 _ => None,
             })

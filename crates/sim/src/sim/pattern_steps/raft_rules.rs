@@ -3,10 +3,11 @@
 //! They follow the votes and commits that nodes record. They decide an election by connecting only the intended winner
 //! to a majority, and are meant for three nodes unless they say otherwise.
 
-use super::{FaultGuard, MAX_ROUND_TRIPS_MS, RESTART_MS, ROUND_TRIPS_MS, Steps};
+use super::{FaultGuard, MAX_ROUND_TRIPS, MAX_ROUND_TRIPS_MS, RESTART_MS, ROUND_TRIPS_MS, Steps};
 use crate::fault::kinds::{Hold, Messages, OneWay, Partition};
 use crate::fault::schedule::MessageChaos;
 use schism_trace::{Event, EventKind, HostId, Role};
+use std::time::Duration;
 
 /// The number of requests in a backlog. Implementations commonly send at most 64 or 100 entries in one message.
 const BACKLOG_REQUESTS: usize = 110;
@@ -34,7 +35,7 @@ impl<'a> Steps<'a, '_> {
             (event.host != first_candidate).then_some(())
         };
         self.context
-            .wait_for_event(self.context.election_wait_ms() / 2, is_rival)
+            .wait_for_event(self.context.election_wait() / 2, is_rival)
             .await?;
 
         drop(holds);
@@ -51,7 +52,7 @@ impl<'a> Steps<'a, '_> {
             let hold = self.hold(candidate);
 
             // After a split vote, try the next campaign.
-            let voter = self.wait_for_vote(candidate, MAX_ROUND_TRIPS_MS, |_| true).await;
+            let voter = self.wait_for_vote(candidate, MAX_ROUND_TRIPS, |_| true).await;
             if voter.is_some() {
                 self.wait_for_campaign(|node| node == candidate).await?;
                 drop(hold);
@@ -79,11 +80,11 @@ impl<'a> Steps<'a, '_> {
 
         let candidate = self.wait_for_campaign(|node| node != self.leader).await?;
         let voter = self
-            .wait_for_vote(candidate, MAX_ROUND_TRIPS_MS, |node| node != candidate)
+            .wait_for_vote(candidate, MAX_ROUND_TRIPS, |node| node != candidate)
             .await?;
 
         let _partition = self.isolate_except(candidate, voter);
-        self.context.sleep(2 * MAX_ROUND_TRIPS_MS).await;
+        self.context.sleep(2 * MAX_ROUND_TRIPS).await;
         Some(())
     }
 
@@ -102,7 +103,7 @@ impl<'a> Steps<'a, '_> {
         let _deposed = self.isolate_except(first, voter);
         let voter_isolation = self.isolate_except(voter, first);
         // Faults end before others start at the same instant, which would release the request.
-        self.context.sleep(1).await;
+        self.context.sleep(Duration::from_millis(1)).await;
         drop(hold);
         drop(isolation);
         self.context.wait_for_new_leader(first).await?;
@@ -110,12 +111,12 @@ impl<'a> Steps<'a, '_> {
         drop(pause);
         drop(voter_isolation);
         // The voter learns of the second term without voting in it.
-        self.wait_for_vote(HostId::WORLD, self.context.election_wait_ms(), |node| node == voter)
+        self.wait_for_vote(HostId::WORLD, self.context.election_wait(), |node| node == voter)
             .await?;
 
         let _voter_isolation = self.isolate_except(voter, first);
         drop(held_request);
-        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
+        self.context.sleep(MAX_ROUND_TRIPS).await;
         Some(())
     }
 
@@ -141,7 +142,7 @@ impl<'a> Steps<'a, '_> {
         let follower = self.any_follower();
         let _partition = self.partition(self.leader, follower);
         self.wait_for_campaign(|node| node == follower).await?;
-        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
+        self.context.sleep(MAX_ROUND_TRIPS).await;
         Some(())
     }
 
@@ -150,12 +151,12 @@ impl<'a> Steps<'a, '_> {
         let old = self.leader;
         let (new, faults) = self.depose_with_long_log().await?;
         let _partition = self.partition(old, new);
-        self.context.sleep(1).await;
+        self.context.sleep(Duration::from_millis(1)).await;
 
         // The old leader's entries reach a follower, from which it learns of the new term and then asks for a vote.
         drop(faults);
         self.wait_for_campaign(|node| node == old).await?;
-        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
+        self.context.sleep(MAX_ROUND_TRIPS).await;
         Some(())
     }
 
@@ -166,17 +167,17 @@ impl<'a> Steps<'a, '_> {
         let voter = self.other_than([old, new]);
 
         let _isolation = self.isolate(new);
-        self.context.sleep(1).await;
+        self.context.sleep(Duration::from_millis(1)).await;
         drop(faults);
         // The old leader learns of the new term.
-        self.context.sleep(MAX_ROUND_TRIPS_MS).await;
+        self.context.sleep(MAX_ROUND_TRIPS).await;
 
         // A voter that has just campaigned in vain has no leader, and is unlikely to be the next to time out.
         let partition = self.partition(old, voter);
         let is_campaign =
             |event: &Event| event.host == voter && matches!(event.kind, EventKind::Send { to, .. } if to == new);
         self.context
-            .wait_for_match(self.context.election_wait_ms(), is_campaign)
+            .wait_for_match(self.context.election_wait(), is_campaign)
             .await?;
 
         drop(partition);
@@ -243,7 +244,7 @@ impl<'a> Steps<'a, '_> {
         drop(isolation);
         let is_truncation = |event: &Event| event.host == old && matches!(event.kind, EventKind::Truncate { .. });
         self.context
-            .wait_for_match(self.context.election_wait_ms(), is_truncation)
+            .wait_for_match(self.context.election_wait(), is_truncation)
             .await?;
         self.context.wait_for_peer_message(Some(old)).await;
 
@@ -287,28 +288,26 @@ impl<'a> Steps<'a, '_> {
             EventKind::Send { to, .. } if !self.is_client(to) => candidate.filter(|node| *node == event.host),
             _ => None,
         };
-        self.context
-            .wait_for_event(self.context.election_wait_ms(), select)
-            .await
+        self.context.wait_for_event(self.context.election_wait(), select).await
     }
 
     /// Waits until a node for which `is_wanted` holds votes for `candidate`, and returns that node.
     async fn wait_for_vote(
         &self,
         candidate: HostId,
-        limit_ms: u64,
+        limit: Duration,
         is_wanted: impl Fn(HostId) -> bool,
     ) -> Option<HostId> {
         let is_vote = |kind| matches!(kind, EventKind::Vote { candidate: vote, .. } if vote == candidate);
         self.context
-            .wait_for_match(limit_ms, |event| is_vote(event.kind) && is_wanted(event.host))
+            .wait_for_match(limit, |event| is_vote(event.kind) && is_wanted(event.host))
             .await
     }
 
     async fn wait_for_commit_by(&self, node: HostId) -> Option<()> {
         let is_commit = |event: &Event| event.host == node && matches!(event.kind, EventKind::Commit { .. });
         self.context
-            .wait_for_match(self.context.election_wait_ms(), is_commit)
+            .wait_for_match(self.context.election_wait(), is_commit)
             .await?;
         Some(())
     }
@@ -322,7 +321,7 @@ impl<'a> Steps<'a, '_> {
             (count == 0).then_some(())
         };
         self.context
-            .wait_for_event(self.context.schedule.attempt_timeout_ms / 2, select)
+            .wait_for_event(self.context.schedule.attempt_timeout() / 2, select)
             .await;
     }
 

@@ -8,15 +8,17 @@ use super::{FaultGuard, Steps};
 use crate::fault::kinds::{FaultKind, FaultKindId, Hold, Latency, OneWay};
 use crate::fault::schedule::Target;
 use schism_trace::HostId;
+use schism_trace::time::DurationExt;
+use std::time::Duration;
 
 /// The range of the number of steps.
 const STEPS: [u64; 2] = [2, 7];
 /// The number of faults that may last from one step to the next.
 const MAX_LASTING_FAULTS: usize = 2;
 /// The longest wait between two steps, in failover times.
-const MAX_WAIT_FAILOVERS: u64 = 2;
+const MAX_WAIT_FAILOVERS: u32 = 2;
 /// The time after which a sequence takes no more steps, in failover times.
-const MAX_FAILOVERS: u64 = 4;
+const MAX_FAILOVERS: u32 = 4;
 /// The last disk operation that a fault can select, counting from its start.
 const MAX_DISK_OPERATION: u64 = 8;
 
@@ -24,7 +26,7 @@ impl<'a> Steps<'a, '_> {
     /// Takes a few random steps. Each starts or ends faults, and then waits for a reaction.
     pub(super) async fn random_sequence(&mut self) -> Option<()> {
         let context = self.context;
-        let deadline_ms = context.now_ms.get() + MAX_FAILOVERS * context.schedule.failover_ms;
+        let deadline = context.now.get() + MAX_FAILOVERS * context.schedule.failover();
         // The active faults, oldest first. Removing one from the list ends it.
         let mut lasting = Vec::new();
         let mut involved = self.leader;
@@ -47,9 +49,9 @@ impl<'a> Steps<'a, '_> {
             }
 
             // A fault lasts for at least a millisecond.
-            context.sleep(1).await;
+            context.sleep(Duration::from_millis(1)).await;
             involved = self.wait_for_anything(node).await.unwrap_or(node);
-            if context.now_ms.get() >= deadline_ms {
+            if context.now.get() >= deadline {
                 break;
             }
         }
@@ -75,7 +77,7 @@ impl<'a> Steps<'a, '_> {
         }
 
         let duration_ms = self.sampler.log_uniform_in([1, context.schedule.failover_ms]);
-        context.sleep(duration_ms).await;
+        context.sleep(Duration::from_millis(duration_ms)).await;
         drop(faults);
     }
 
@@ -95,7 +97,7 @@ impl<'a> Steps<'a, '_> {
         let mut kind = FaultKind::sample(kind, self.sampler).with_target(&self.target(node));
         let own = vec![self.target(node)];
         let others = self.any_hosts_except(node);
-        let max_delay_ms = MAX_WAIT_FAILOVERS * self.context.schedule.failover_ms;
+        let max_delay_ms = (MAX_WAIT_FAILOVERS * self.context.schedule.failover()).whole_millis();
         let operation = self.sampler.log_uniform_in([1, MAX_DISK_OPERATION]);
 
         match &mut kind {
@@ -150,11 +152,11 @@ impl<'a> Steps<'a, '_> {
     /// Waits for a random time or a random kind of event, and returns the node on which the event occurred.
     async fn wait_for_anything(&mut self, node: HostId) -> Option<HostId> {
         let context = self.context;
-        let limit_ms = MAX_WAIT_FAILOVERS * context.schedule.failover_ms;
+        let limit = MAX_WAIT_FAILOVERS * context.schedule.failover();
         let triggers = context.seen_triggers();
 
         match self.sampler.uniform_between(1, 10) {
-            1..=4 => context.wait_for_write_ack_within(limit_ms, None).await,
+            1..=4 => context.wait_for_write_ack_within(limit, None).await,
             5 => {
                 context.wait_for_request(node).await?;
                 Some(node)
@@ -162,11 +164,12 @@ impl<'a> Steps<'a, '_> {
             6..=8 if !triggers.is_empty() => {
                 let trigger = self.sampler.choose(&triggers);
                 context
-                    .wait_for_event(limit_ms, |event| context.firing_node(trigger, event))
+                    .wait_for_event(limit, |event| context.firing_node(trigger, event))
                     .await
             }
             _ => {
-                context.sleep(self.sampler.log_uniform_in([1, limit_ms])).await;
+                let duration_ms = self.sampler.log_uniform_in([1, limit.whole_millis()]);
+                context.sleep(Duration::from_millis(duration_ms)).await;
                 None
             }
         }

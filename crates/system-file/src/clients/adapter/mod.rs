@@ -18,6 +18,7 @@ use crate::spec::{AdapterConfig, DataModel};
 use process::{AdapterProcess, AdapterResponse, CompletionStatus};
 use schism::harness::ClusterLayout;
 use schism::kv::{Op, Response};
+use schism::trace::time::DurationExt;
 use schism::trace::{HostId, KeyScope};
 use schism_core::network::ip_address::host_address;
 use schism_process::last_lines;
@@ -50,8 +51,8 @@ pub(crate) struct AdapterClient {
     hosts: Rc<dyn ClientHosts>,
     config: AdapterConfig,
     nodes: Vec<HostId>,
-    /// The timeout of each attempt, in milliseconds.
-    timeout_ms: u64,
+    /// The timeout of each attempt.
+    attempt_timeout: Duration,
     processes: RefCell<BTreeMap<HostId, Rc<AdapterProcess>>>,
     next_session: Cell<u64>,
     /// The operations that the adapter has, if it has listed them.
@@ -92,7 +93,7 @@ impl AdapterClient {
             hosts,
             config: config.clone(),
             nodes: layout.nodes(),
-            timeout_ms: layout.attempt_timeout_ms,
+            attempt_timeout: layout.attempt_timeout,
             processes: RefCell::default(),
             next_session: Cell::new(0),
             operations: RefCell::default(),
@@ -116,8 +117,8 @@ impl AdapterClient {
         }
 
         let nodes: Vec<Ipv4Addr> = self.nodes.iter().copied().map(host_address).collect();
-        let init =
-            json!({ "f": "init", "nodes": nodes, "timeout_ms": self.timeout_ms, "settings": self.config.settings });
+        let timeout_ms = self.attempt_timeout.whole_millis();
+        let init = json!({ "f": "init", "nodes": nodes, "timeout_ms": timeout_ms, "settings": self.config.settings });
         for host in hosts {
             self.require_ok(*host, init.clone(), RESPONSE_TIMEOUT).await?;
         }
@@ -128,7 +129,7 @@ impl AdapterClient {
     async fn require_ok(&self, host: HostId, request: Json, limit: Duration) -> Result<(), ClientFailure> {
         let process = self.process(host);
         let f = request["f"].clone();
-        let limit = limit.max(Duration::from_millis(self.timeout_ms));
+        let limit = limit.max(self.attempt_timeout);
 
         match timeout(limit, call(&process, request)).await {
             Ok(Ok(response)) if f == "init" && response.fields.contains_key("operations") => {
@@ -151,7 +152,7 @@ impl AdapterClient {
 
         let mut request = build_request(self.config.model, invocation.op);
         request["node"] = json!(host_address(invocation.node));
-        request["timeout_ms"] = json!(invocation.timeout.as_millis() as u64);
+        request["timeout_ms"] = json!(invocation.timeout.whole_millis());
         let sent = request.to_string();
 
         invocation.is_sent.set(true);
@@ -303,8 +304,7 @@ impl StoreClient for AdapterClient {
                 id,
             };
 
-            let open =
-                json!({ "f": "open", "node": host_address(to), "session_ms": session_timeout.as_millis() as u64 });
+            let open = json!({ "f": "open", "node": host_address(to), "session_ms": session_timeout.whole_millis() });
             let (_, until) = session.call(open).await?;
             Ok((Box::new(session) as Box<dyn LockSession>, until))
         })

@@ -1,11 +1,12 @@
 //! Tests of the input variants seen in practice, and of histories that must not be mistaken for register histories.
 
 use super::{
-    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, NEVER_NS, RegisterCall, assert_rejected,
-    detect_format, parse_history, parse_register_history, verdict,
+    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, RegisterCall, assert_rejected, detect_format,
+    parse_history, parse_register_history, verdict,
 };
 use super::{parse, raw, register, write_jepsen, write_json, write_porcupine};
 use crate::history::formats::Edn;
+use schism_trace::time::ScenarioTime;
 
 /// A write of 1 and a read that returns 7.
 const EVENTS: [&str; 4] = [
@@ -479,12 +480,12 @@ fn raw_history_keeps_arguments_and_results() {
     assert_eq!(dequeue.key, Some(Edn::Keyword("q".to_owned())));
     assert_eq!(dequeue.argument, Edn::Nil);
     assert_eq!(dequeue.result, Edn::Integer(8));
-    assert_eq!(dequeue.start_ns, 5);
-    assert_eq!(dequeue.end_ns, 9);
+    assert_eq!(dequeue.start, ScenarioTime::from_nanos(5));
+    assert_eq!(dequeue.end, ScenarioTime::from_nanos(9));
 
     assert_eq!(enqueue.argument, Edn::Integer(8));
     assert_eq!(enqueue.completion, CompletionType::Info);
-    assert_eq!(enqueue.end_ns, NEVER_NS);
+    assert_eq!(enqueue.end, ScenarioTime::NEVER);
 }
 
 #[test]

@@ -6,9 +6,11 @@ use crate::history::{Operation, OperationStatus};
 use crate::kv::{Key, Op, Response};
 use crate::plan::RunPlan;
 use crate::scenario::Scenario;
+use crate::trace::time::ScenarioTime;
 use crate::trace::{Event, EventKind, HostId, KeyScope, MessageId, MessageKind, Role};
 use Cause::*;
 use FaultStatus::{Exercised, Supported};
+use std::time::Duration;
 
 const CLUSTER: &str = r#"
 version = 1
@@ -69,8 +71,8 @@ impl HandwrittenRun {
 
         self.history.operations.clear();
         for &(client, op, start_s) in operations {
-            let start_ns = start_s * 1_000_000_000;
-            let operation = Operation::new(0, op, start_ns..start_ns + 5_000_000, status);
+            let start = ScenarioTime::from_secs(start_s);
+            let operation = Operation::new(0, op, start..start + Duration::from_millis(5), status);
             self.history.operations.push(Operation { client, ..operation });
         }
         self
@@ -96,7 +98,7 @@ impl HandwrittenRun {
     /// Adds an event of n1 at 5 s.
     fn with_event(mut self, kind: EventKind) -> HandwrittenRun {
         self.output.trace.events.push(Event {
-            t_ns: 5_000_000_000,
+            time: ScenarioTime::from_secs(5),
             host: HostId(1),
             seq: 0,
             kind,

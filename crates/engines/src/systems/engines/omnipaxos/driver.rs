@@ -252,8 +252,8 @@ impl EngineDriver for OmniPaxosDriver {
         }
         self.record_ballot_and_role();
 
-        let now_ns = self.host.local_ns();
-        let timeouts = self.channels.poll_timeouts(now_ns);
+        let now = self.host.local_time();
+        let timeouts = self.channels.poll_timeouts(now);
         for peer in timeouts.reset_peers {
             self.paxos.reconnected(u64::from(peer.0));
         }
@@ -273,7 +273,7 @@ impl EngineDriver for OmniPaxosDriver {
         for message in messages {
             let to = HostId(message.get_receiver() as u16);
             let class = classify(&message);
-            let bytes = self.channels.encode_frame(to, message, now_ns);
+            let bytes = self.channels.encode_frame(to, message, now);
             send(to, class, bytes);
         }
 

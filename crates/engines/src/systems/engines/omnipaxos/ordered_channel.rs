@@ -14,14 +14,15 @@ use super::storage::Proposal;
 use omnipaxos::messages::Message;
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::HostId;
+use schism_core::trace::time::LocalTime;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The delay before an unacknowledged message is resent. Practical TCP timeouts (RFC 6298) are at least 200 ms.
-const RESEND_TIMEOUT_NS: u64 = Duration::from_millis(150).as_nanos() as u64;
+const RESEND_TIMEOUT: Duration = Duration::from_millis(150);
 /// The time without an acknowledgement after which a session is abandoned.
-const SESSION_TIMEOUT_NS: u64 = Duration::from_secs(1).as_nanos() as u64;
+const SESSION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of messages resent to one peer at a time.
 const MAX_RESEND_BATCH: usize = 16;
 /// The sequence number of a heartbeat.
@@ -46,10 +47,16 @@ struct SequencedMessage {
     message: Message<Proposal>,
 }
 
+/// Returns the ID of a session that starts at `now`, so that IDs increase across restarts.
+fn new_session_id(now: LocalTime) -> u64 {
+    // Add 1 because 0 means that there is no session.
+    now.as_nanos() + 1
+}
+
 struct UnackedMessage {
     message: Message<Proposal>,
-    first_sent_ns: u64,
-    last_sent_ns: u64,
+    first_sent_at: LocalTime,
+    last_sent_at: LocalTime,
 }
 
 /// The sending side of the channel to a peer.
@@ -72,12 +79,12 @@ struct ReceiveState {
 
 impl SendState {
     /// Keeps `message` until it is acknowledged, and returns its sequence number.
-    fn track(&mut self, message: Message<Proposal>, now_ns: u64) -> u64 {
+    fn track(&mut self, message: Message<Proposal>, now: LocalTime) -> u64 {
         self.last_sent += 1;
         let unacked = UnackedMessage {
             message,
-            first_sent_ns: now_ns,
-            last_sent_ns: now_ns,
+            first_sent_at: now,
+            last_sent_at: now,
         };
         self.unacked.insert(self.last_sent, unacked);
         self.last_sent
@@ -125,15 +132,14 @@ pub(crate) struct OrderedChannels {
 
 impl OrderedChannels {
     /// Assigns `message` a sequence number and returns the encoded frame.
-    pub(crate) fn encode_frame(&mut self, to: HostId, message: Message<Proposal>, now_ns: u64) -> Vec<u8> {
+    pub(crate) fn encode_frame(&mut self, to: HostId, message: Message<Proposal>, now: LocalTime) -> Vec<u8> {
         let out = self.outgoing.entry(to).or_default();
         if out.session == 0 {
-            // Session IDs increase across restarts. Add 1 because 0 means that there is no session.
-            out.session = now_ns + 1;
+            out.session = new_session_id(now);
         }
 
         let number = match message {
-            Message::SequencePaxos(_) => out.track(message.clone(), now_ns),
+            Message::SequencePaxos(_) => out.track(message.clone(), now),
             Message::BLE(_) => UNSEQUENCED,
         };
         encode(&SequencedMessage {
@@ -182,15 +188,15 @@ impl OrderedChannels {
     }
 
     /// Returns the frames to resend and the peers whose sessions timed out.
-    pub(crate) fn poll_timeouts(&mut self, now_ns: u64) -> Timeouts {
+    pub(crate) fn poll_timeouts(&mut self, now: LocalTime) -> Timeouts {
         let mut timeouts = Timeouts::default();
         for (to, out) in &mut self.outgoing {
             let Some((_, oldest)) = out.unacked.first_key_value() else {
                 continue;
             };
-            if now_ns - oldest.first_sent_ns > SESSION_TIMEOUT_NS {
+            if now > oldest.first_sent_at + SESSION_TIMEOUT {
                 *out = SendState {
-                    session: now_ns + 1,
+                    session: new_session_id(now),
                     ..SendState::default()
                 };
                 timeouts.reset_peers.push(*to);
@@ -200,9 +206,9 @@ impl OrderedChannels {
             let overdue = out
                 .unacked
                 .iter_mut()
-                .filter(|(_, unacked)| now_ns - unacked.last_sent_ns > RESEND_TIMEOUT_NS);
+                .filter(|(_, unacked)| now > unacked.last_sent_at + RESEND_TIMEOUT);
             for (number, unacked) in overdue.take(MAX_RESEND_BATCH) {
-                unacked.last_sent_ns = now_ns;
+                unacked.last_sent_at = now;
                 let frame = SequencedMessage {
                     session: out.session,
                     number: *number,
@@ -251,7 +257,8 @@ mod tests {
     fn messages_are_delivered_once_and_in_order() {
         let mut one = OrderedChannels::default();
         let mut two = OrderedChannels::default();
-        let frames: Vec<Vec<u8>> = (1..=3).map(|n| two.encode_frame(ONE, message(n), 7)).collect();
+        let start = LocalTime::from_nanos(7);
+        let frames: Vec<Vec<u8>> = (1..=3).map(|n| two.encode_frame(ONE, message(n), start)).collect();
 
         assert_eq!(numbers(one.receive_frame(TWO, &frames[0])), [1]);
         assert_eq!(
@@ -267,31 +274,32 @@ mod tests {
         );
 
         // Any frame in the opposite direction acknowledges all three.
-        let back = one.encode_frame(TWO, message(1), 9);
+        let back = one.encode_frame(TWO, message(1), LocalTime::from_nanos(9));
         two.receive_frame(ONE, &back);
-        assert!(two.poll_timeouts(7 + 2 * RESEND_TIMEOUT_NS).overdue_frames.is_empty());
+        assert!(two.poll_timeouts(start + 2 * RESEND_TIMEOUT).overdue_frames.is_empty());
     }
 
     #[test]
     fn lost_message_is_resent_until_session_times_out() {
         let mut one = OrderedChannels::default();
         let mut two = OrderedChannels::default();
-        let lost = two.encode_frame(ONE, message(1), 0);
-        let held = two.encode_frame(ONE, message(2), 0);
+        let start = LocalTime::ZERO;
+        let lost = two.encode_frame(ONE, message(1), start);
+        let held = two.encode_frame(ONE, message(2), start);
         assert_eq!(numbers(one.receive_frame(TWO, &held)), NONE);
 
         assert!(
-            two.poll_timeouts(RESEND_TIMEOUT_NS).overdue_frames.is_empty(),
+            two.poll_timeouts(start + RESEND_TIMEOUT).overdue_frames.is_empty(),
             "nothing should be resent before the timeout"
         );
 
-        let timeouts = two.poll_timeouts(RESEND_TIMEOUT_NS + 1);
+        let timeouts = two.poll_timeouts(start + RESEND_TIMEOUT + Duration::from_nanos(1));
         assert!(timeouts.reset_peers.is_empty());
         assert_eq!(timeouts.overdue_frames.len(), 2);
         let (_, resent) = &timeouts.overdue_frames[0];
         assert_eq!(numbers(one.receive_frame(TWO, resent)), [1, 2]);
 
-        let timeouts = two.poll_timeouts(SESSION_TIMEOUT_NS + 1);
+        let timeouts = two.poll_timeouts(start + SESSION_TIMEOUT + Duration::from_nanos(1));
         assert!(timeouts.overdue_frames.is_empty());
         assert_eq!(
             timeouts.reset_peers,
@@ -299,7 +307,7 @@ mod tests {
             "the sender should be notified of the loss and start a new session"
         );
 
-        let new = two.encode_frame(ONE, message(9), SESSION_TIMEOUT_NS + 2);
+        let new = two.encode_frame(ONE, message(9), start + SESSION_TIMEOUT + Duration::from_nanos(2));
         assert_eq!(
             numbers(one.receive_frame(TWO, &new)),
             [LOST, 9],

@@ -138,8 +138,8 @@ impl TraceRecorder {
         }
 
         self.election_deadline = deadline;
-        let after_ns = is_running.then(|| remaining as u64 * tick.as_nanos() as u64);
-        self.host.record(EventKind::ElectionTimer { after_ns });
+        let after = is_running.then(|| tick * remaining as u32);
+        self.host.record(EventKind::ElectionTimer { after });
     }
 
     /// Records each `nextIndex` and `matchIndex` of a leader that has changed.

@@ -10,6 +10,7 @@ use schism_core::kv::{Command, Key, Op, Response, Value};
 use schism_core::systems::client_protocol::{ClientReply, ClientRequest};
 use schism_core::systems::wire_codec::{decode, encode};
 use schism_core::trace::HostId;
+use schism_core::trace::time::LocalTime;
 use schism_kv::raft::client_requests::RaftClientService;
 use schism_kv::raft::node::RaftClusterConfig;
 use schism_kv::raft::state_types::{RaftAppliedState, RaftPersistentState};
@@ -26,8 +27,8 @@ const LEADER_CACHE_TTL: Duration = Duration::from_secs(2);
 /// A node's cached knowledge of whether it is leader.
 #[derive(Clone, Copy, Default)]
 struct CachedLeadership {
-    /// The expiry time, on the local clock.
-    until_ns: u64,
+    /// The expiry time.
+    until: LocalTime,
     /// The term, or `None` if this node is not leader.
     term: Option<u64>,
 }
@@ -230,9 +231,9 @@ impl BuggyService {
 
     /// Serves a read locally while the lease lasts. Otherwise, confirms leadership, which starts a new lease.
     async fn read_with_lease(&self, command: &Command, key: Key) -> ClientReply {
-        let requested_ns = self.host.local_ns();
+        let requested_at = self.host.local_time();
         let cached = self.cached_leadership.get();
-        if requested_ns < cached.until_ns && cached.term == self.leader_term() {
+        if requested_at < cached.until && cached.term == self.leader_term() {
             return self.inner.read_applied(command, key);
         }
 
@@ -240,15 +241,15 @@ impl BuggyService {
             return ClientReply::Refused { hint };
         }
 
-        let from_ns = if self.bug == Bug::LeaseFromAnswer {
+        let lease_start = if self.bug == Bug::LeaseFromAnswer {
             // Bug: the lease starts when the response arrives. The followers started their timers earlier, when they
             // received the request, so they can elect another leader before the lease expires.
-            self.host.local_ns()
+            self.host.local_time()
         } else {
-            requested_ns
+            requested_at
         };
         self.cached_leadership.set(CachedLeadership {
-            until_ns: from_ns + self.lease.as_nanos() as u64,
+            until: lease_start + self.lease,
             term: self.leader_term(),
         });
         self.inner.read_applied(command, key)
@@ -295,15 +296,15 @@ impl BuggyService {
 
     /// Returns the cached leader term, which may be up to two seconds old.
     fn cached_leader_term(&self) -> Option<u64> {
-        let now_ns = self.host.local_ns();
+        let now = self.host.local_time();
         let cached = self.cached_leadership.get();
-        if now_ns < cached.until_ns {
+        if now < cached.until {
             return cached.term;
         }
 
         let term = self.leader_term();
-        let until_ns = now_ns + LEADER_CACHE_TTL.as_nanos() as u64;
-        self.cached_leadership.set(CachedLeadership { until_ns, term });
+        let until = now + LEADER_CACHE_TTL;
+        self.cached_leadership.set(CachedLeadership { until, term });
         term
     }
 

@@ -8,6 +8,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, Membership, OptionalSend, RaftSnapshotBuilder};
 use schism_core::host::{Host, lock};
 use schism_core::kv::{Command, Key, Op, Response, Value};
+use schism_core::trace::time::LocalTime;
 use schism_kv::kv::{ApplyResult, KvStore};
 use schism_kv::raft::node::RaftClusterConfig;
 use schism_kv::raft::state_machine::KvStateMachine;
@@ -21,9 +22,10 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 /// The idle time after which a replica expires a session, for [`Bug::SessionsExpireByClock`].
-const SESSION_IDLE_TIMEOUT_NS: u64 = 1_000_000_000;
+const SESSION_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of sessions, for [`Bug::SessionsCapped`].
 const MAX_SESSIONS: usize = 8;
 
@@ -36,7 +38,7 @@ pub(crate) struct BuggyStateMachine {
     queue: WriteQueue<RaftStateChange>,
     initial_membership: StoredMembership,
     /// The time at which each session was last used, by this node's clock.
-    last_used_ns: Arc<Mutex<BTreeMap<u64, u64>>>,
+    last_used: Arc<Mutex<BTreeMap<u64, LocalTime>>>,
     value_cache: ValueCache,
     max_sessions: NonZeroUsize,
     bug: Bug,
@@ -126,7 +128,7 @@ impl BuggyStateMachine {
             disk,
             queue,
             initial_membership: initial_membership(cluster_config),
-            last_used_ns: Arc::default(),
+            last_used: Arc::default(),
             value_cache: ValueCache::default(),
             max_sessions: cluster_config.state_machine.max_sessions,
             bug,
@@ -143,9 +145,9 @@ impl BuggyStateMachine {
         let is_expired = match self.bug {
             Bug::RetryAppliedAgain => true,
             Bug::SessionsExpireByClock => {
-                let now_ns = self.host.local_ns();
-                let used_ns = lock(&self.last_used_ns).insert(session, now_ns);
-                used_ns.is_some_and(|used_ns| now_ns.saturating_sub(used_ns) > SESSION_IDLE_TIMEOUT_NS)
+                let now = self.host.local_time();
+                let last_used = lock(&self.last_used).insert(session, now);
+                last_used.is_some_and(|last_used| now > last_used + SESSION_IDLE_TIMEOUT)
             }
             _ => false,
         };
