@@ -37,7 +37,7 @@ pub(super) fn print_tagged(stdout: &str, stderr: &str) {
     for (mark, line) in output_attribution::parse_tagged_output(stdout, stderr) {
         match mark.host.as_str() {
             "" => eprintln!("{line}"),
-            host => eprintln!("[{host} {}] {line}", format_seconds(mark.time.since_start())),
+            host => eprintln!("[{host} {}] {line}", format_seconds(mark.time)),
         }
     }
 }

@@ -157,7 +157,12 @@ impl EventRecorder {
 
     /// Returns the scenario time.
     pub fn scenario_time(&self) -> ScenarioTime {
-        self.now().to_scenario(self.scenario_start().unwrap_or(TrueTime::NEVER))
+        self.to_scenario_time(self.now())
+    }
+
+    /// Returns the scenario time at `time`, which is not in the future.
+    pub(crate) fn to_scenario_time(&self, time: TrueTime) -> ScenarioTime {
+        time.to_scenario(self.scenario_start().unwrap_or(TrueTime::NEVER))
     }
 
     /// Uses real time instead of simulated time. Events are discarded until [`EventRecorder::start_real_time`].

@@ -116,7 +116,7 @@ impl<T> Future for HostTask<T> {
         let _inside = CurrentOwnerGuard::enter(current);
         let _polling = run.recorder().enter_poll(id);
         if output_attribution::is_enabled() {
-            output_attribution::write_tag(run.host_name(id), run.recorder().now());
+            output_attribution::write_tag(run.host_name(id), run.recorder().scenario_time());
         }
 
         // Store the output separately, because returning a `Poll<T>` copies the whole value even when it is pending,

@@ -7,7 +7,7 @@
 //! task started with `tokio::spawn` is attributed to the host that ran last.
 
 use crate::mutex::lock;
-use schism_trace::time::TrueTime;
+use schism_trace::time::ScenarioTime;
 use std::fmt;
 use std::io::Write;
 use std::sync::Mutex;
@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const DELIMITER: char = '\u{1e}';
 
 /// The time in the tag that ends the tagged output.
-const END_TIME: TrueTime = TrueTime::NEVER;
+const END_TIME: ScenarioTime = ScenarioTime::NEVER;
 
 /// Whether this process writes tags. The flag does not affect the run.
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
@@ -29,7 +29,7 @@ pub struct OutputTag {
     /// A sequence number that orders tags across both streams.
     pub number: u64,
     /// The time of the output.
-    pub time: TrueTime,
+    pub time: ScenarioTime,
     /// The host name, or an empty string if no host is running.
     pub host: String,
 }
@@ -54,7 +54,7 @@ impl OutputTag {
 
         Some(OutputTag {
             number: number.parse().ok()?,
-            time: TrueTime::from_nanos(nanos.parse().ok()?),
+            time: ScenarioTime::from_nanos(nanos.parse().ok()?),
             host: host.to_owned(),
         })
     }
@@ -63,7 +63,7 @@ impl OutputTag {
 /// Enables output tags in this process.
 pub fn enable_output_tags() {
     IS_ENABLED.store(true, Ordering::Relaxed);
-    write_tag("", TrueTime::ZERO);
+    write_tag("", ScenarioTime::ZERO);
 }
 
 /// Disables output tags. Later output is not attributed to any host.
@@ -81,7 +81,7 @@ pub fn is_enabled() -> bool {
 
 /// Writes a tag for `host` at time `time`, unless it equals the last tag. Call this only if [`is_enabled`] returns
 /// `true`.
-pub fn write_tag(host: &str, time: TrueTime) {
+pub fn write_tag(host: &str, time: ScenarioTime) {
     let mut last = lock(&LAST_TAG);
     if last.as_ref().is_some_and(|last| last.time == time && last.host == host) {
         return;
@@ -137,14 +137,14 @@ mod tests {
             }
             .to_string()
         };
-        let start = tag(0, TrueTime::from_nanos(0), "");
-        let node = tag(1, TrueTime::from_nanos(5), "n1");
-        let clients = tag(2, TrueTime::from_nanos(7), "east.clients");
+        let start = tag(0, ScenarioTime::from_nanos(0), "");
+        let node = tag(1, ScenarioTime::from_nanos(5), "n1");
+        let clients = tag(2, ScenarioTime::from_nanos(7), "east.clients");
         let end = tag(3, END_TIME, "");
         let out = format!("running 1 test\ntest x ... {start}made\n{node}one\ntwo{clients}{end}ok\n");
         let err = format!("warning{start}{node}{clients}three\n{end}");
 
-        let parsed: Vec<(TrueTime, String, String)> = parse_tagged_output(&out, &err)
+        let parsed: Vec<(ScenarioTime, String, String)> = parse_tagged_output(&out, &err)
             .into_iter()
             .map(|(tag, line)| (tag.time, tag.host, line))
             .collect();
@@ -155,7 +155,7 @@ mod tests {
             (5, "n1", "two"),
             (7, "east.clients", "three"),
         ]
-        .map(|(nanos, host, line)| (TrueTime::from_nanos(nanos), host.to_owned(), line.to_owned()));
+        .map(|(nanos, host, line)| (ScenarioTime::from_nanos(nanos), host.to_owned(), line.to_owned()));
         assert_eq!(parsed, expected);
     }
 }

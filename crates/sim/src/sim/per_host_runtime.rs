@@ -112,7 +112,7 @@ impl PerHostExecutor<'_> {
 
             if output_attribution::is_enabled() {
                 // Tasks that were not started with `Host::spawn` do not tag their own output.
-                output_attribution::write_tag(host.name(), now);
+                output_attribution::write_tag(host.name(), recorder.to_scenario_time(now));
             }
 
             isolated.end_stall_if_due(now);

@@ -165,17 +165,69 @@ fn failure_report_lists_attempts() {
     assert!(all.contains("this retried write was applied twice: Add("), "{all}");
 }
 
-#[test]
-fn node_output_is_shown_when_replaying_one_seed() {
+/// Runs seed 0 of a test of this module, and returns its standard error.
+fn output_of_one_seed(test: &str) -> String {
     let mut process = std::process::Command::new(std::env::current_exe().unwrap());
     process.args([
         "--include-ignored",
         "--nocapture",
         "--exact",
-        "harness::third_party_services::printing",
+        &format!("harness::third_party_services::{test}"),
     ]);
     process.env("SCHISM_SEED", "0").env_remove("RUST_LOG");
-    let shown = String::from_utf8(process.output().unwrap().stderr).unwrap();
+    String::from_utf8(process.output().unwrap().stderr).unwrap()
+}
+
+/// A counter that takes two seconds to start, and prints the scenario time of each call.
+struct SlowStart(Arc<Counter>);
+
+impl Service for SlowStart {
+    type Model = <Counter as Service>::Model;
+
+    fn model(&self) -> Self::Model {
+        self.0.model()
+    }
+
+    fn needs_warm_up(&self) -> bool {
+        true
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        host.sleep(Duration::from_secs(2)).await;
+        self.0.clone().run_node(host).await;
+    }
+
+    async fn call(
+        &self,
+        client: &Host,
+        call: CallRequest<'_, <Self::Model as Model>::Op>,
+    ) -> CallResult<<Self::Model as Model>::Ret> {
+        println!("called at {}", schism::check::format_seconds(client.scenario_time()));
+        self.0.call(client, call).await
+    }
+}
+
+impl SystemUnderTest for SlowStart {}
+
+#[schism::test(scenario = "tests/library/harness/late-responses.toml", seeds = 1)]
+#[ignore = "run as a subprocess by other tests"]
+fn slow_start() -> SlowStart {
+    SlowStart(Arc::default())
+}
+
+#[test]
+fn output_is_labelled_with_scenario_time_after_a_warm_up() {
+    let shown = output_of_one_seed("slow_start");
+
+    let last_call = shown.lines().rev().find_map(|line| line.split_once("] called at "));
+    let (label, time) = last_call.expect(&shown);
+    assert_ne!(time, "0.000 s");
+    assert!(label.ends_with(&format!(" {time}")), "{label} at {time}");
+}
+
+#[test]
+fn node_output_is_shown_when_replaying_one_seed() {
+    let shown = output_of_one_seed("printing");
 
     // The three lines about one request follow each other, and have the same label.
     let index = shown
