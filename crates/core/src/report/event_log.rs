@@ -10,6 +10,7 @@ use crate::trace::{Event, EventKind, HostId};
 use schism_viewer::event_format::describe_event;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The kind of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -108,7 +109,7 @@ fn add_output(run: &CompletedRun, log: &mut Vec<LogEntry>) {
 }
 
 fn add_violations(run: &CompletedRun, log: &mut Vec<LogEntry>) {
-    let end = ScenarioTime::from_nanos((run.outcome.simulated_s * 1e9) as u64);
+    let end = ScenarioTime::ZERO + Duration::from_secs_f64(run.outcome.simulated_s);
     for violation in &run.outcome.violations {
         log.push(LogEntry {
             time: violation.certificate.at.unwrap_or(end),

@@ -205,3 +205,14 @@ fn event_descriptions_have_no_unresolved_fields() {
         kinds.len()
     );
 }
+
+#[test]
+fn violation_without_a_time_is_logged_exactly_at_the_end_of_the_run() {
+    let mut run = crate::fixtures::failing_run();
+    run.outcome.violations[0].certificate.at = None;
+    // The nearest `f64` is slightly smaller.
+    run.outcome.simulated_s = 64.1;
+
+    let log = schism_core::report::event_log::event_log(&run);
+    assert_eq!(log.last().unwrap().time, ScenarioTime::from_millis(64_100));
+}
