@@ -10,7 +10,7 @@ use crate::run::RunPlan;
 use crate::systems::client_protocol::ClientReply;
 use crate::systems::{AttemptResult, Cluster, OperationAttempt, ProcessFuture};
 use crate::time::ScenarioTime;
-use crate::trace::{EventKind, HostId};
+use crate::trace::{EventKind, HostId, HostSet};
 use schism_core::clients::attempt_log::AttemptLog;
 use schism_core::executor::panic_capture;
 use schism_core::executor::process_table::{NodePanic, PanicOrigin};
@@ -345,6 +345,8 @@ impl<S: Service> ScriptState<S> {
         let deadline = operation.start + self.recovery_timeout;
         let mut node = target_node.unwrap_or(self.nodes[0]);
         let mut attempts = 0;
+        // The nodes that have been tried since the last delay.
+        let mut tried = HostSet::EMPTY;
         // The operation has definitely failed as long as every attempt is refused.
         let mut status = OperationStatus::Fail;
 
@@ -387,9 +389,12 @@ impl<S: Service> ScriptState<S> {
                 };
             }
 
+            // A cycle of hints means that an election is in progress.
+            tried.insert(node);
             match leader_hint {
-                Some(hint) if hint != node => node = hint,
+                Some(hint) if !tried.contains(hint) => node = hint,
                 _ => {
+                    tried = HostSet::EMPTY;
                     node = self.node_after(node);
                     host.sleep(RETRY_DELAY).await;
                 }

@@ -394,3 +394,38 @@ fn partition_without_traffic_is_inconclusive() {
     assert!(lines.contains("is inconclusive"), "{lines}");
     assert!(lines.contains("nothing was sent between nodes"), "{lines}");
 }
+
+/// A log whose nodes n1 and n2 name each other as the leader in the first second.
+#[derive(Default)]
+struct CyclicHints(Arc<Log>);
+
+impl Service for CyclicHints {
+    type Model = LogModel;
+
+    fn model(&self) -> LogModel {
+        LogModel
+    }
+
+    async fn run_node(self: Arc<Self>, host: Host) {
+        self.0.clone().run_node(host).await;
+    }
+
+    async fn call(&self, client: &Host, call: CallRequest<'_, LogRequest>) -> CallResult<Vec<u32>> {
+        if client.scenario_time() >= ScenarioTime::from_secs(1) {
+            return self.0.call(client, call).await;
+        }
+
+        let other = if call.node == "n1" { "n2" } else { "n1" };
+        CallResult::Refused {
+            leader_hint: Some(other.to_owned()),
+        }
+    }
+}
+
+impl SystemUnderTest for CyclicHints {}
+
+#[schism::test(nodes = 3, seeds = 1)]
+async fn time_passes_while_hints_form_a_cycle(cluster: Cluster<CyclicHints>) {
+    assert_eq!(cluster.call_any(LogRequest::Append(1)).await, Ok(vec![1]));
+    assert_eq!(cluster.call_any(LogRequest::Read).await, Ok(vec![1]));
+}
