@@ -227,3 +227,15 @@ fn unrenewed_lease_expires_before_the_next_starts() {
     let has_stepped_down = at_n1.any(|event| new_role(event.kind) == Some(Role::Follower));
     assert!(has_stepped_down, "n1 steps down on its own when its lease expires");
 }
+
+#[test]
+fn single_node_is_its_own_majority() {
+    let mut scenario = fault_free_scenario();
+    scenario.settings.sites.truncate(1);
+    scenario.settings.sites[0].nodes = 1;
+
+    let run = run(&scenario, ReplicationPolicy::Lease, 0);
+
+    assert_clean(&run);
+    assert!(run.outcome.acked >= 485, "{} of 500", run.outcome.acked);
+}

@@ -216,22 +216,19 @@ impl PrimaryBackupNode {
         let lease = self.config.takeover_timeout;
 
         let mut grants = Grants::default();
-        while let Some(LeaseResponse {
-            peer,
-            sent_at,
-            response,
-        }) = responses.recv().await
-        {
+        while grants.expiries.len() + 1 < majority {
+            let LeaseResponse {
+                peer,
+                sent_at,
+                response,
+            } = responses.recv().await?;
             match response {
                 Some(PeerResponse::Granted(state)) => grants.add(peer, sent_at + lease, state),
                 Some(PeerResponse::Refused(promised)) => self.volatile.borrow_mut().observe_epoch(promised),
                 _ => {}
             }
-            if grants.expiries.len() + 1 >= majority {
-                return Some(grants);
-            }
         }
-        None
+        Some(grants)
     }
 
     /// Abandons an attempt to acquire the lease: releases the grants and backs off for a random time.
