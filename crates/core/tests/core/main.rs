@@ -7,6 +7,7 @@ mod event_format;
 mod explanation;
 mod fault_effects;
 mod fixtures;
+mod host_sockets;
 mod html_report;
 mod ineffective_faults;
 mod link_faults;

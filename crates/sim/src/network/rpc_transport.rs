@@ -145,11 +145,12 @@ impl RpcTransport {
     /// # Errors
     /// Returns `AddrInUse` if the process is already serving.
     pub(crate) async fn serve(self: &Arc<Self>, handler: RpcHandler) -> io::Result<()> {
-        let (requests, mut queue) = mpsc::unbounded_channel();
-        let previous = lock(&self.requests).replace(requests);
-        if previous.is_some() {
+        if lock(&self.requests).is_some() {
             return Err(io::ErrorKind::AddrInUse.into());
         }
+
+        let (requests, mut queue) = mpsc::unbounded_channel();
+        *lock(&self.requests) = Some(requests);
         lock(&self.network.connections).register_process(self.id);
 
         while let Some(arrived) = queue.recv().await {
