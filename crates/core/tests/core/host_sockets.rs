@@ -11,6 +11,7 @@ use std::io::ErrorKind;
 use std::rc::Rc;
 use std::sync::mpsc;
 use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Runs `task` on n1, and returns its result.
 fn run_on_node<T: 'static>(task: impl AsyncFn(&Host) -> T + Copy + 'static) -> T {
@@ -42,4 +43,19 @@ fn second_server_is_refused_and_does_not_stop_the_first() {
 
     assert!(first.is_none(), "{first:?}");
     assert_eq!(second.unwrap_err().kind(), ErrorKind::AddrInUse);
+}
+
+#[test]
+fn stream_without_a_receive_buffer_still_delivers() {
+    let received = run_on_node(async |host| {
+        let listener = host.listen(80).unwrap();
+        let mut client = host.connect("n1", 80).await.unwrap();
+        let mut server = listener.accept().await;
+        server.configure(|options| options.receive_buffer_bytes = 0);
+
+        client.write_u32(7).await.unwrap();
+        server.read_u32().await.unwrap()
+    });
+
+    assert_eq!(received, 7);
 }

@@ -11,7 +11,7 @@ pub struct TcpOptions {
     pub is_corked: bool,
     /// The number of unsent and unacknowledged bytes at which writes block (`SO_SNDBUF`).
     pub send_buffer_bytes: usize,
-    /// The number of unread bytes at which the peer stops sending (`SO_RCVBUF`).
+    /// The number of unread bytes at which the peer stops sending (`SO_RCVBUF`). Zero counts as one.
     pub receive_buffer_bytes: usize,
     /// Whether an idle connection is probed (`SO_KEEPALIVE`).
     pub keeps_alive: bool,

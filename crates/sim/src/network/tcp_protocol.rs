@@ -441,7 +441,8 @@ impl Tcp<'_> {
 
         // A peer that will never read responds to anything with a reset.
         if peer.state == EndpointState::Open && length > 0 {
-            let window = peer.options.receive_buffer_bytes.saturating_sub(peer.window_used);
+            let capacity = peer.options.receive_buffer_bytes.max(1);
+            let window = capacity.saturating_sub(peer.window_used);
             let is_window_closed = window < length.min(PACKET_BYTES) && peer.window_used > 0;
             if is_window_closed {
                 return match end.options.user_timeout {
