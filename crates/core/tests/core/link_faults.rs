@@ -288,6 +288,11 @@ fn datagram_under_turmoil_is_an_error() {
         "{:?}",
         output.panics
     );
+    assert!(
+        output.panics[0]
+            .message
+            .contains("`SystemProperties::executor` to `Fast`")
+    );
 }
 
 #[test]

@@ -233,8 +233,8 @@ impl Network {
     pub(crate) fn transmit(&self, sent: SentMessage, policy: DeliveryPolicy, body: ProtocolMessage) {
         assert!(
             !self.has_external_network || matches!(policy, DeliveryPolicy::External(_)),
-            "turmoil carries only RPCs sent through `Host::transport`; use `--sim fast`, or return false from \
-             `SystemProperties::executor`"
+            "turmoil carries only RPCs sent through `Host::transport`; use `--sim fast`, or set \
+             `SystemProperties::executor` to `Fast`"
         );
         self.links.transmit(sent, policy, body);
     }
