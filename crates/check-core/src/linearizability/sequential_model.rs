@@ -258,7 +258,7 @@ fn check_key<M: Model>(
         let call = &history[*at];
         let start = invocation_time(call.start.min(MAX_TIME));
         let end = if call.ret.is_some() {
-            completion_time(call.end.clamp(call.start, MAX_TIME))
+            completion_time(call.end.max(call.start).min(MAX_TIME))
         } else {
             NEVER
         };

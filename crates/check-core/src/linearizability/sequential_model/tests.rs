@@ -326,3 +326,12 @@ fn time_dependent_model_is_supported() {
         [(0, SearchVerdict::Violation)]
     );
 }
+
+#[test]
+fn operation_may_start_after_the_largest_time() {
+    let start = MAX_TIME + Duration::from_secs(1);
+    let history = [Invocation::ok(0, start..start, Some(7), None)];
+
+    let verdicts = search_linearizations(&Bag, &history, SearchBudget::default());
+    assert!(matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]));
+}
