@@ -59,6 +59,11 @@ fn seeds(default: u64) -> std::ops::Range<u64> {
         .iter()
 }
 
+/// Returns whether the environment selects one seed, which cannot cover every kind of history.
+fn is_single_seed() -> bool {
+    seeds(2).count() == 1
+}
+
 fn check_within(columns: &ColumnarHistory, budget: SearchBudget) -> LinearizabilityReport {
     let options = CheckOptions {
         budget,
@@ -119,7 +124,7 @@ fn presence_algorithm_matches_brute_force() {
         }
     }
 
-    if seeds(1).count() != 1 {
+    if !is_single_seed() {
         assert!(passes > 100, "{passes}");
         assert!(violations > 100, "{violations}");
     }

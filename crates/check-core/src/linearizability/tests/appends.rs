@@ -116,7 +116,7 @@ fn appends_match_brute_force_with_valid_certificates() {
         }
     }
 
-    if seeds(1).count() != 1 {
+    if !is_single_seed() {
         assert_eq!(decided.len(), 4, "{decided:?}");
         assert!(decided.values().all(|count| *count > 100), "{decided:?}");
     }
