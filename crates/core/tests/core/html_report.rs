@@ -121,3 +121,13 @@ fn availability_states_what_each_figure_counts() {
     assert!(text.contains(start), "{text}");
     assert!(text.contains(end), "{text}");
 }
+
+#[test]
+fn empty_description_is_omitted() {
+    let heading = "<summary>Description</summary>";
+    let mut runs = [fixtures::passing_run()];
+    assert!(render_html_report(&runs, None, "").contains(heading));
+
+    runs[0].spec.settings.description.clear();
+    assert!(!render_html_report(&runs, None, "").contains(heading));
+}

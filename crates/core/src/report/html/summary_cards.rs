@@ -46,6 +46,10 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
 }
 
 fn render_description(description: &str) -> String {
+    if description.trim().is_empty() {
+        return String::new();
+    }
+
     let paragraphs: String = description.trim().split("\n\n").map(render_paragraph).collect();
     format!("<details class=\"description\"><summary>Description</summary>{paragraphs}</details>")
 }
