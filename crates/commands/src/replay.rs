@@ -16,6 +16,7 @@ use schism_core::rng::seed_range::parse_seed;
 use schism_core::run::{RunOptions, System, Verdict, execute, generate};
 use schism_core::scenario::{Recording, RunSpec, is_system_file};
 use schism_core::trace::time::ScenarioTime;
+use schism_viewer::shell_quote;
 use std::path::{Path, PathBuf};
 
 /// Arguments of `schism replay`.
@@ -186,7 +187,7 @@ fn format_overrides(spec: &RunSpec, system: System) -> String {
     let system = if is_system_file(system.name()) {
         String::new()
     } else {
-        format!(" --system {system}")
+        format!(" --system {}", shell_quote(system.name()))
     };
     format!("{system} --seed {} --sim {}", spec.seed, spec.settings.simulator())
 }

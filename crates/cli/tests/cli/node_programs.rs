@@ -79,6 +79,11 @@ fn replay_and_resume_notice_a_changed_program() {
     run("'wrong'", "run one.toml --out run.toml", 1, "violation");
     run(correct, "replay run.toml", 0, "20 of 20 other schedules passed");
 
+    run("'wrong'", "replay run.toml --seed 5 --html run.html", 1, "violation");
+    let page = std::fs::read_to_string(dir.path("run.html")).unwrap();
+    assert!(!page.contains("--system nodes/"), "the system should be quoted");
+    assert!(page.contains(" --seed 5 --sim "));
+
     run(correct, "sweep one.toml --seeds 1 --out log.jsonl", 0, "1 seed");
     run(
         "'wrong'",
