@@ -110,7 +110,7 @@ fn format_label(name: &str) -> String {
     let wrapped = wrap_text(name, LABEL_WIDTH - 4, 4);
     let width = LABEL_WIDTH - 2;
     match wrapped.rsplit_once('\n') {
-        Some((earlier_lines, last)) => format!("  {earlier_lines}\n{last:width$}"),
+        Some((earlier_lines, last)) => format!("  {earlier_lines}\n{last:LABEL_WIDTH$}"),
         None => format!("  {wrapped:width$}"),
     }
 }
@@ -297,5 +297,11 @@ mod tests {
             format_table(&shown),
             "sockets:\n  state        count\n  ESTABLISHED      7\n  TIME_WAIT     1234"
         );
+    }
+
+    #[test]
+    fn wrapped_label_ends_in_the_same_column_as_a_short_one() {
+        let wrapped = format_label("a claim whose name is so long that it does not fit into its column");
+        assert_eq!(wrapped.lines().last().unwrap().len(), format_label("queue").len());
     }
 }
