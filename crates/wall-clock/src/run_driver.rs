@@ -164,7 +164,7 @@ impl RunDriver<'_> {
 
         loop {
             let limit = quiet_start + clients.drain_timeout();
-            let now = self.sim_state.recorder().now();
+            let now = self.sim_state.recorder().scenario_time();
             clients.begin_instant(now, &self.sim_state);
             while let Some(transition) = transitions.next_if(|transition| transition.time <= now) {
                 self.apply_transition(&transition);

@@ -98,7 +98,7 @@ fn sample_until_stopped(sim_state: &SimState, stopped: &mpsc::Receiver<()>) -> S
         sampled_at += length;
 
         if sim_state.recorder().has_started() {
-            let now = sim_state.recorder().now();
+            let now = sim_state.recorder().scenario_time();
             let period = (now - length)..now;
             samples.push(DelaySample { period, delay });
         }

@@ -124,7 +124,7 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
 
     let mut output = SupervisorOutput {
         clients: clients.take_report(),
-        ended: sim_state.recorder().now(),
+        ended: sim_state.recorder().scenario_time(),
         history: clients.finish(sim_state.recorder()),
         delivery_lag: driver.router.stop(),
         events: sim_state.recorder().take_trace().events,

@@ -38,12 +38,17 @@ impl ValidationError {
 }
 
 /// A request of the workload. Arrivals are generated before the run and are the same for every variant.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct RequestArrival {
-    /// The arrival time.
+    /// The arrival time, which is a whole number of microseconds.
+    #[serde(rename = "at_us", serialize_with = "serialize_micros")]
     pub at: ScenarioTime,
     /// The kind of request, if the lesson distinguishes kinds.
     pub kind: u32,
+}
+
+fn serialize_micros<S: serde::Serializer>(time: &ScenarioTime, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u64(time.as_micros())
 }
 
 /// The input of one variant's run.

@@ -4,7 +4,6 @@ use super::report_trait::{Report, TextBuilder};
 use schism_core::check::CheckName;
 use schism_core::fault::schedule::{FaultKind, Target};
 use schism_core::run::{CompletedRun, Verdict};
-use schism_core::trace::time::ScenarioTime;
 use schism_viewer::html_page::{escape_html, render_partitions};
 use schism_viewer::terminal_style::Highlight;
 use schism_viewer::text_table::{Column, TextCell, format_rows};
@@ -62,14 +61,13 @@ impl PartitionCell {
             None => outcome.verdict.name(),
         };
 
-        let patterns = &run.plan.spec.patterns;
-        let phase = ScenarioTime::from_millis(patterns.start_ms)..ScenarioTime::from_millis(patterns.until_ms);
+        let phase = &run.plan.spec.patterns;
         let served_clients: Vec<usize> = run
             .history
             .operations
             .iter()
             .filter(|operation| operation.is_acknowledged_write())
-            .filter(|write| write.start > phase.start && write.end < phase.end)
+            .filter(|write| write.start > phase.start() && write.end < phase.until())
             .map(|write| write.client as usize)
             .collect();
         let sites = &run.spec.settings.sites;

@@ -227,6 +227,7 @@ fn describe_operation(op: &ScriptedOp, request: Option<String>, settings: &RunSe
 mod tests {
     use super::*;
     use schism_core::history::{Operation, OperationStatus};
+    use schism_core::trace::time::ScenarioTime;
 
     #[test]
     fn replaced_operation_is_listed_as_sent() {
@@ -240,7 +241,7 @@ mod tests {
         let operations = vec![Operation::new(
             id,
             Op::Get { key: op.key() },
-            0..1,
+            ScenarioTime::ZERO..ScenarioTime::from_nanos(1),
             OperationStatus::Fail,
         )];
 
