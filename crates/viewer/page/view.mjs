@@ -146,7 +146,7 @@ export const isOperationVisible = (view, { key, client }) =>
  * @param {View} view
  * @param {Message} message
  */
-export const isMessageVisible = (view, { kind, isRoutine }) => (view.routine || !isRoutine) && !view.kinds.has(kind);
+export const isMessageVisible = (view, { type, isRoutine }) => (view.routine || !isRoutine) && !view.kinds.has(type);
 
 /**
  * Encodes a position in the Raft view, `{ system, t, node, step }`, as the parameters of a URL fragment.

@@ -12,7 +12,7 @@ import { StateReplay, writeEffectOf } from "#viewer/node_state.mjs";
 import { buildMessages, partitionSides } from "#viewer/run_model.mjs";
 import { axisLabels, axisTicks, createTimeScale, layoutTimeline } from "#viewer/timeline_layout.mjs";
 import { buildTour } from "#viewer/tour.mjs";
-import { fromHash, toHash, View } from "#viewer/view.mjs";
+import { fromHash, isMessageVisible, toHash, View } from "#viewer/view.mjs";
 import { readJsonLines, readPageData } from "./pages.mjs";
 import { stub } from "./stub.mjs";
 
@@ -76,6 +76,15 @@ test("every message in view is shown, collapsed or filtered", () => {
   assert.ok(fewer + filtered === shown);
   view.set({ routine: true });
   assert.equal(count()[1], 0);
+});
+
+test("the filters hide a message by the label under which they list it", () => {
+  const view = new View(chaos.end);
+  const message = { ...chaos.messages[0], kind: "other", type: "gossip", isRoutine: false };
+
+  view.set({ kinds: new Set(["gossip"]) });
+
+  assert.equal(isMessageVisible(view, message), false);
 });
 
 test("only delivered heartbeats without effect are collapsed", () => {
