@@ -90,6 +90,8 @@ impl KvStore {
             _ => {}
         }
 
+        // A full table evicts its lowest session ID. A session below all remaining ones may thus have been evicted, and
+        // its command may be a retry that can no longer be recognized.
         let is_full = self.sessions.len() >= max_sessions.get();
         let may_have_expired = is_full && Some(request_id.session) < self.oldest_session();
         if may_have_expired && let Some((&newest_session, _)) = self.sessions.last_key_value() {
@@ -159,9 +161,12 @@ mod tests {
     fn retry_returns_cached_response_without_reapplying() {
         let mut store = KvStore::default();
         let key = Key(1);
+        let [retrying_session, other_session] = [1, 2];
+        let sequence = 1;
+        let overwrite = command(other_session, sequence, Op::Put { key, value: 20 });
         let cas = command(
-            1,
-            1,
+            retrying_session,
+            sequence,
             Op::Cas {
                 key,
                 expected: None,
@@ -170,10 +175,7 @@ mod tests {
         );
 
         assert_eq!(apply(&mut store, &cas), ApplyResult::Fresh(Response::Swapped));
-        assert_eq!(
-            apply(&mut store, &command(2, 1, Op::Put { key, value: 20 })),
-            ApplyResult::Fresh(Response::Done)
-        );
+        assert_eq!(apply(&mut store, &overwrite), ApplyResult::Fresh(Response::Done));
 
         assert_eq!(apply(&mut store, &cas), ApplyResult::Repeated(Response::Swapped));
         assert_eq!(store.get(key), Some(20), "the retry must not write again");

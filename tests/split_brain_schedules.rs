@@ -91,7 +91,8 @@ fn dual_primary_split_brains_under_every_long_partition() {
 /// generated cases, other faults often prevent both situations.
 #[test]
 fn raft_never_split_brains_while_its_leader_stalls() -> Result<(), Failure> {
-    let mut scenario = ScenarioBuilder::new(3);
+    let node_count = 3;
+    let mut scenario = ScenarioBuilder::new(node_count);
     scenario.settings.timing.duration_ms = 1300;
     scenario.settings.timing.late_refusal_ms = Some(50);
     scenario.snapshot_often();
@@ -137,6 +138,7 @@ fn raft_serves_a_connected_majority_whichever_links_fail() -> Result<(), Failure
 /// The rules of the Raft dissertation's section 4.2 can be checked only without other faults.
 #[test]
 fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Failure> {
+    // Each voter of each cluster with two to four voters is removed in turn.
     let removals = (2..=4).flat_map(|voters| (1..=voters).map(move |removed| (voters, HostId(removed))));
     let mut cases = Vec::new();
     for (seed, (voters, removed)) in (1..).zip(removals) {
@@ -154,7 +156,8 @@ fn raft_stays_available_while_any_node_is_removed_and_added() -> Result<(), Fail
 
     let outcomes = check_raft(&cases, is_safe_and_recovers)?;
 
-    assert_eq!(count_held(&outcomes, CheckName::Reconfiguration), cases.len() / 2);
+    let undisturbed_count = cases.len() / 2;
+    assert_eq!(count_held(&outcomes, CheckName::Reconfiguration), undisturbed_count);
     Ok(())
 }
 
@@ -173,6 +176,7 @@ fn remove_and_add(voters: u16, removed: HostId) -> ScenarioBuilder {
     };
     scenario.inject(0..REMOVAL_MS.end, members.clone());
 
+    // The node is a member again once the membership faults end.
     let target = Target::from(removed);
     members.voters.retain(|voter| *voter != target);
     scenario.inject(REMOVAL_MS, members);

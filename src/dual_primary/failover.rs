@@ -23,18 +23,20 @@ impl Node {
             return None;
         }
 
+        // A gap in this node's own heartbeats means a pause, during which another node may have taken over.
         let now = self.host.local_time();
         let was_paused = now - memory.last_heartbeat > self.max_pause();
         if was_paused {
             return None;
         }
 
-        // Same-site peers may have updates that the previous holder had not yet acknowledged. Fetch them first.
-        let barrier = memory.barrier[usize::from(shard)];
+        // Same-site peers may have updates that the previous holder had not yet acknowledged. Serve only after the
+        // required exchange of state with each of them that responds.
+        let required_exchange = memory.barrier[usize::from(shard)];
         let is_caught_up = self
             .neighbours()
             .filter(|peer| memory.peer_table.is_responsive(*peer, now))
-            .all(|peer| memory.peer_table.has_exchanged(peer, barrier));
+            .all(|peer| memory.peer_table.has_exchanged(peer, required_exchange));
         is_caught_up.then_some(claim.term)
     }
 
@@ -145,7 +147,10 @@ impl Node {
 
     /// Stops serving a shard, sends the full state to the successor, and then transfers the claim.
     async fn hand_back(self: Rc<Self>, shard: u16, claim: Claim, successor: HostId) {
+        // The shard is already in `handing_back`, so this records that the node has stopped serving it.
         self.record_roles();
+
+        // The replication task performs the exchange. Give up if it takes too long or the claim changes.
         let exchange = self.memory.borrow_mut().peer_table.exchange_with(successor);
         self.changed.notify_waiters();
 

@@ -78,14 +78,12 @@ impl Replica {
         let write = match written {
             Some(value) => {
                 let version = self.next_version(now, node);
-                Some((
-                    key,
-                    VersionedValue {
-                        value,
-                        version,
-                        request_id,
-                    },
-                ))
+                let record = VersionedValue {
+                    value,
+                    version,
+                    request_id,
+                };
+                Some((key, record))
             }
             None => None,
         };
@@ -159,6 +157,15 @@ mod tests {
     use schism_core::kv::{Op, Response};
     use schism_core::rng;
 
+    const N1: HostId = HostId(1);
+    const N2: HostId = HostId(2);
+    const SESSION: u64 = 1;
+    const OTHER_SESSION: u64 = 2;
+
+    fn first_command(session: u64, op: Op) -> Command {
+        command(session, 1, op)
+    }
+
     fn command(session: u64, sequence: u64, op: Op) -> Command {
         Command {
             request_id: RequestId { session, sequence },
@@ -171,26 +178,34 @@ mod tests {
         let key = Key(1);
         let mut updates = Vec::new();
 
-        for node in [1, 2u16] {
+        for node in [N1, N2] {
+            // Each node has its own session, which is also the last digit of the values that it puts.
+            let session = u64::from(node.0);
+            let ops = [
+                Op::Put {
+                    key,
+                    value: 10 + session,
+                },
+                Op::Put {
+                    key: Key(0),
+                    value: 20 + session,
+                },
+                Op::Delete { key },
+                Op::Cas {
+                    key,
+                    expected: None,
+                    new: 4,
+                },
+                Op::Put {
+                    key,
+                    value: 50 + session,
+                },
+            ];
+
             let mut replica = Replica::default();
-            for n in 1..6u64 {
-                let op = match n {
-                    3 => Op::Delete { key },
-                    4 => Op::Cas {
-                        key,
-                        expected: None,
-                        new: n,
-                    },
-                    _ => Op::Put {
-                        key: Key(n as u32 % 2),
-                        value: n * 10 + u64::from(node),
-                    },
-                };
-                let (_, update) = replica.apply(
-                    &command(u64::from(node), n, op),
-                    WallTime::from_nanos(n * 7),
-                    HostId(node),
-                );
+            for (sequence, op) in (1u64..).zip(ops) {
+                let now = WallTime::from_nanos(sequence * 7);
+                let (_, update) = replica.apply(&command(session, sequence, op), now, node);
                 updates.push(update.unwrap());
             }
         }
@@ -229,17 +244,12 @@ mod tests {
         let mut ahead = Replica::default();
         let mut behind = Replica::default();
 
-        let (_, early) = ahead.apply(
-            &command(1, 1, Op::Put { key, value: 1 }),
-            WallTime::from_nanos(1_000),
-            HostId(1),
-        );
+        let first_put = first_command(SESSION, Op::Put { key, value: 1 });
+        let (_, early) = ahead.apply(&first_put, WallTime::from_nanos(1_000), N1);
         behind.merge(&early.unwrap());
-        let (_, late) = behind.apply(
-            &command(2, 1, Op::Put { key, value: 2 }),
-            WallTime::from_nanos(10),
-            HostId(2),
-        );
+
+        let second_put = first_command(OTHER_SESSION, Op::Put { key, value: 2 });
+        let (_, late) = behind.apply(&second_put, WallTime::from_nanos(10), N2);
         ahead.merge(&late.unwrap());
 
         assert_eq!(
@@ -254,9 +264,8 @@ mod tests {
         let key = Key(1);
         let mut first = Replica::default();
         let mut second = Replica::default();
-        let cas = command(
-            1,
-            1,
+        let cas = first_command(
+            SESSION,
             Op::Cas {
                 key,
                 expected: None,
@@ -264,29 +273,25 @@ mod tests {
             },
         );
 
-        let (applied, update) = first.apply(&cas, WallTime::from_nanos(1), HostId(1));
+        let (applied, update) = first.apply(&cas, WallTime::from_nanos(1), N1);
         assert_eq!(applied, ApplyResult::Fresh(Response::Swapped));
 
         second.merge(&update.unwrap());
-        assert_eq!(
-            second.apply(&cas, WallTime::from_nanos(2), HostId(2)),
-            (ApplyResult::Repeated(Response::Swapped), None)
-        );
+        let (applied, update) = second.apply(&cas, WallTime::from_nanos(2), N2);
+        assert_eq!(applied, ApplyResult::Repeated(Response::Swapped));
+        assert_eq!(update, None);
 
-        let older = command(1, 0, Op::Put { key, value: 9 });
-        assert_eq!(
-            second.apply(&older, WallTime::from_nanos(3), HostId(2)).0,
-            ApplyResult::Stale
-        );
+        let older = command(SESSION, cas.request_id.sequence - 1, Op::Put { key, value: 9 });
+        let (applied, _) = second.apply(&older, WallTime::from_nanos(3), N2);
+        assert_eq!(applied, ApplyResult::Stale);
     }
 
     #[test]
     fn failed_cas_is_cached_so_that_a_late_duplicate_cannot_succeed() {
         let key = Key(1);
         let mut replica = Replica::default();
-        let cas = command(
-            1,
-            1,
+        let cas = first_command(
+            SESSION,
             Op::Cas {
                 key,
                 expected: Some(7),
@@ -294,20 +299,14 @@ mod tests {
             },
         );
 
-        assert_eq!(
-            replica.apply(&cas, WallTime::from_nanos(1), HostId(1)).0,
-            ApplyResult::Fresh(Response::Mismatch { found: None })
-        );
+        let (original, _) = replica.apply(&cas, WallTime::from_nanos(1), N1);
+        assert_eq!(original, ApplyResult::Fresh(Response::Mismatch { found: None }));
 
-        replica.apply(
-            &command(2, 1, Op::Put { key, value: 7 }),
-            WallTime::from_nanos(2),
-            HostId(1),
-        );
-        assert_eq!(
-            replica.apply(&cas, WallTime::from_nanos(3), HostId(1)).0,
-            ApplyResult::Repeated(Response::Mismatch { found: None })
-        );
+        let put_expected_value = first_command(OTHER_SESSION, Op::Put { key, value: 7 });
+        replica.apply(&put_expected_value, WallTime::from_nanos(2), N1);
+
+        let (duplicate, _) = replica.apply(&cas, WallTime::from_nanos(3), N1);
+        assert_eq!(duplicate, ApplyResult::Repeated(Response::Mismatch { found: None }));
         assert_eq!(replica.get(key), Some(7));
     }
 }

@@ -35,6 +35,7 @@ impl ShardLayout {
             }
         }
 
+        // Any site with nodes can hold shards, except a witness. Those that are not standbys are the home sites.
         let holders = deployment
             .sites
             .iter()
@@ -100,20 +101,17 @@ mod tests {
     use super::*;
     use schism_core::systems::SiteNodes;
 
+    /// Returns a layout of two sites and a witness, in which the site named `standby`, if any, is a standby.
     fn layout(standby: &str) -> ShardLayout {
-        let site = |name: &str, nodes: &[u16], witness| SiteNodes {
+        let site = |name: &str, nodes: &[u16]| SiteNodes {
             name: name.to_owned(),
             nodes: nodes.iter().map(|node| HostId(*node)).collect(),
-            witness,
+            witness: name == "witness",
             standby: name == standby,
         };
 
         ShardLayout::new(&Deployment {
-            sites: vec![
-                site("east", &[1, 2], false),
-                site("witness", &[5], true),
-                site("west", &[3, 4], false),
-            ],
+            sites: vec![site("east", &[1, 2]), site("witness", &[5]), site("west", &[3, 4])],
             heartbeat: Duration::from_millis(1),
             election_timeout: (Duration::from_millis(1), Duration::from_millis(1)),
             takeover_after: Duration::from_millis(1),

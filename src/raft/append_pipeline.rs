@@ -27,6 +27,7 @@ pub fn pipeline<'a, F: Future<Output = RpcResult<AppendResult<TypeConfig>>> + Se
     send: impl Fn(Request) -> F + Send + 'a,
 ) -> BoxFuture<'a, RpcResult<AppendResults<'a>>> {
     let mut requests = requests.fuse();
+    // All requests so far, merged into one and without the acknowledged entries. Each RPC sends a copy of it.
     let mut unacknowledged: Option<Request> = None;
     let mut in_flight: Vec<Pin<Box<F>>> = Vec::new();
 
@@ -47,6 +48,7 @@ pub fn pipeline<'a, F: Future<Output = RpcResult<AppendResult<TypeConfig>>> + Se
                 return Poll::Pending;
             }
             let Some(next) = ready!(requests.poll_next_unpin(context)) else {
+                // There are no more requests. The results end once no call is in flight.
                 return if in_flight.is_empty() {
                     Poll::Ready(None)
                 } else {
@@ -89,6 +91,7 @@ mod tests {
     use futures_util::FutureExt;
     use openraft::entry::RaftEntry;
     use schism_core::host::lock;
+    use std::collections::BTreeMap;
     use std::ops::Range;
     use std::sync::Mutex;
     use tokio::sync::oneshot;
@@ -116,56 +119,95 @@ mod tests {
         commit: u64,
     }
 
-    fn append(previous: u64, entries: &[u64], commit: u64) -> SentAppend {
-        SentAppend {
-            previous,
-            entries: entries.to_vec(),
-            commit,
+    /// A follower that records the appends that it gets, and responds when the test says so.
+    #[derive(Default)]
+    struct Follower {
+        received: Mutex<Vec<SentAppend>>,
+        /// The unanswered appends, by the index of their last entry.
+        responders: Mutex<BTreeMap<u64, oneshot::Sender<Option<LogId>>>>,
+    }
+
+    impl Follower {
+        /// Opens a pipeline that sends `requests` to this follower.
+        fn open_pipeline(&self, requests: Vec<Request>) -> AppendResults<'_> {
+            let opened = pipeline(stream::iter(requests), move |request: Request| {
+                lock(&self.received).push(SentAppend {
+                    previous: request.prev_log_id.unwrap().index,
+                    entries: request.entries.iter().map(|entry| entry.log_id.index).collect(),
+                    commit: request.leader_commit.unwrap().index,
+                });
+
+                let (responder, response) = oneshot::channel();
+                let last_index = request.entries.last().unwrap().log_id.index;
+                lock(&self.responders).insert(last_index, responder);
+                response.map(|matched| Ok(Ok(matched.unwrap())))
+            });
+            opened.now_or_never().unwrap().unwrap()
         }
+
+        fn take_received(&self) -> Vec<SentAppend> {
+            std::mem::take(&mut *lock(&self.received))
+        }
+
+        /// Acknowledges the append that ends at `index`. Returns whether the pipeline still waits for it.
+        fn acknowledge_up_to(&self, index: u64) -> bool {
+            let responder = lock(&self.responders).remove(&index).unwrap();
+            responder.send(log_id(index)).is_ok()
+        }
+    }
+
+    /// Lets the pipeline run, and returns the next index that it reports as matched.
+    fn poll_matched(results: &mut AppendResults<'_>) -> Poll<Option<u64>> {
+        let polled = results.poll_next_unpin(&mut Context::from_waker(std::task::Waker::noop()));
+        polled.map(|result| result.map(|result| result.unwrap().unwrap().unwrap().index))
     }
 
     #[test]
     fn append_repeats_unacknowledged_entries_and_its_response_replaces_earlier_ones() {
-        let sent = Mutex::new(Vec::new());
-        let responders = Mutex::new(Vec::new());
-        let requests = stream::iter([1..3, 3..3, 3..4, 4..5, 5..6].map(request));
-        let opened = pipeline(requests, |request: Request| {
-            lock(&sent).push(SentAppend {
-                previous: request.prev_log_id.unwrap().index,
-                entries: request.entries.iter().map(|entry| entry.log_id.index).collect(),
-                commit: request.leader_commit.unwrap().index,
-            });
+        // Each request has a range of entries, and commits all entries before that range.
+        let requests = [1..3, 3..3, 3..4, 4..5, 5..6].map(request);
+        let follower = Follower::default();
+        let mut results = follower.open_pipeline(requests.into());
 
-            let (responder, response) = oneshot::channel();
-            lock(&responders).push(Some(responder));
-            response.map(|matched| Ok(Ok(matched.unwrap())))
-        });
-        let mut results = opened.now_or_never().unwrap().unwrap();
-
-        let take_sent = || std::mem::take(&mut *lock(&sent));
-        let mut poll_matched = || {
-            let polled = results.poll_next_unpin(&mut Context::from_waker(std::task::Waker::noop()));
-            polled.map(|result| result.map(|result| result.unwrap().unwrap().unwrap().index))
+        // Two appends may be in flight, and the request without entries is skipped.
+        assert_eq!(poll_matched(&mut results), Poll::Pending);
+        let first = SentAppend {
+            previous: 0,
+            entries: vec![1, 2],
+            commit: 0,
         };
-        let respond = |call: usize, index| lock(&responders)[call].take().unwrap().send(log_id(index)).is_ok();
+        let second = SentAppend {
+            previous: 0,
+            entries: vec![1, 2, 3],
+            commit: 2,
+        };
+        assert_eq!(follower.take_received(), [first, second]);
 
-        assert_eq!(poll_matched(), Poll::Pending);
-        assert_eq!(take_sent(), [append(0, &[1, 2], 0), append(0, &[1, 2, 3], 2)]);
+        // The first response makes room for a third append, which omits the acknowledged entries.
+        assert!(follower.acknowledge_up_to(2));
+        assert_eq!(poll_matched(&mut results), Poll::Ready(Some(2)));
+        assert_eq!(poll_matched(&mut results), Poll::Pending);
+        let third = SentAppend {
+            previous: 2,
+            entries: vec![3, 4],
+            commit: 3,
+        };
+        assert_eq!(follower.take_received(), [third]);
 
-        assert!(respond(0, 2));
-        assert_eq!(poll_matched(), Poll::Ready(Some(2)));
-        assert_eq!(poll_matched(), Poll::Pending);
-        assert_eq!(take_sent(), [append(2, &[3, 4], 3)]);
+        // The response to the third append overtakes that to the second.
+        assert!(follower.acknowledge_up_to(4));
+        assert_eq!(poll_matched(&mut results), Poll::Ready(Some(4)));
+        assert_eq!(poll_matched(&mut results), Poll::Pending);
+        assert!(!follower.acknowledge_up_to(3), "a late response should be discarded");
+        let fourth = SentAppend {
+            previous: 4,
+            entries: vec![5],
+            commit: 4,
+        };
+        assert_eq!(follower.take_received(), [fourth]);
 
-        // The response to the third call overtakes that to the second.
-        assert!(respond(2, 4));
-        assert_eq!(poll_matched(), Poll::Ready(Some(4)));
-        assert_eq!(poll_matched(), Poll::Pending);
-        assert!(!respond(1, 3), "a late response should be discarded");
-        assert_eq!(take_sent(), [append(4, &[5], 4)]);
-
-        assert!(respond(3, 5));
-        assert_eq!(poll_matched(), Poll::Ready(Some(5)));
-        assert_eq!(poll_matched(), Poll::Ready(None));
+        assert!(follower.acknowledge_up_to(5));
+        assert_eq!(poll_matched(&mut results), Poll::Ready(Some(5)));
+        assert_eq!(poll_matched(&mut results), Poll::Ready(None));
     }
 }

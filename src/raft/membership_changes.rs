@@ -56,6 +56,8 @@ struct Reconfiguration<'a, M: StateMachine> {
 }
 
 impl<M: StateMachine> Reconfiguration<'_, M> {
+    /// Adds the new nodes as learners, waits until the new voters have caught up, and then commits the requested
+    /// membership. The result is `Unknown` if a node cannot be identified or does not catch up.
     async fn run(&self) -> Result<ReconfigureResult, ChangeError> {
         if let Err(forward) = self.raft.as_leader() {
             return Err(RaftError::APIError(forward.into()));
@@ -63,14 +65,14 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
 
         let current = self.raft.metrics().borrow_watched().membership_config.clone();
         let current_voters: BTreeSet<NodeId> = current.voter_ids().collect();
-        let mut configuration = *current.log_id();
+        let mut membership_log_id = *current.log_id();
 
         // New nodes join as learners.
         let nodes = self.identify_nodes(&current_voters).await;
         let has_new_nodes = nodes.keys().any(|id| current.membership().get_node(id).is_none());
         if has_new_nodes {
-            configuration = self
-                .commit(ChangeMembers::AddNodes(nodes.clone()), configuration)
+            membership_log_id = self
+                .commit(ChangeMembers::AddNodes(nodes.clone()), membership_log_id)
                 .await?;
         }
 
@@ -91,7 +93,7 @@ impl<M: StateMachine> Reconfiguration<'_, M> {
             ChangeMembers::ReplaceAllVoters(voters),
             ChangeMembers::ReplaceAllNodes(nodes),
         ];
-        self.commit(ChangeMembers::Batch(changes), configuration).await?;
+        self.commit(ChangeMembers::Batch(changes), membership_log_id).await?;
         Ok(ReconfigureResult::Done)
     }
 

@@ -40,7 +40,7 @@ impl BootstrapFlag {
     }
 
     /// Returns the incarnation in `state`, which was loaded from `database`. If the disk is new, first chooses one and
-    /// makes it durable. The operator then removes the option, unless the policy is to keep it.
+    /// makes it durable: the node is a founder if the bootstrap option is set, and otherwise a replacement.
     ///
     /// # Errors
     /// Returns an error if the disk fails or is full.
@@ -62,6 +62,7 @@ impl BootstrapFlag {
             state.incarnation = Some(incarnation);
         }
 
+        // The operator removes the bootstrap option after a start, unless the policy is to keep it.
         self.is_set.set(self.policy == BootstrapPolicy::EveryStart);
         Ok(incarnation)
     }

@@ -64,9 +64,13 @@ impl ProbeState {
     /// Notes the commit of `changes`, and returns what to read before it, or `None` if no probe is due.
     fn observe_commit<E: EngineTypes>(&mut self, host: &Host, changes: &[StateChange<E>]) -> Option<ProbeSource> {
         let is_routine = changes.iter().all(is_routine_change);
-        let was_routine = std::mem::replace(&mut self.was_routine, is_routine);
+        let was_routine = self.was_routine;
+        self.was_routine = is_routine;
+
+        // The number of disk operations so far, or `None` while the disk has unsynced writes.
         let operations = host.disk_operations_if_synced();
-        let previous_operations = std::mem::replace(&mut self.synced_operations, operations);
+        let previous_operations = self.synced_operations;
+        self.synced_operations = operations;
 
         let now = host.now();
         let was_probed_recently = now - self.probed_at < ROUTINE_PROBE_INTERVAL;
@@ -80,8 +84,8 @@ impl ProbeState {
             return Some(ProbeSource::DiskCopy);
         }
 
-        // If the previous commit caused no disk operation, its data may exist only in memory, so the live database
-        // cannot be trusted.
+        // The live database shows what is durable only if the previous commit reached the disk and was synced.
+        // Otherwise, its data may exist only in memory.
         match (previous_operations, operations) {
             (Some(before), Some(after)) if before < after => Some(ProbeSource::LiveDatabase),
             _ => Some(ProbeSource::DiskCopy),
@@ -123,6 +127,7 @@ pub fn durability_probe<E: EngineTypes>(
             return Some([surviving_log(&disk), surviving_state(&disk, &applied)]);
         }
 
+        // Recover from a copy of the durable data, as the node would after a power loss.
         let copy = host.durable_disk_copy()?;
         let recovered = disk_layout::open_database::<E>(copy)
             .and_then(|database| disk_layout::load_with_last_entry::<E>(&database));
@@ -141,6 +146,7 @@ fn surviving_log<E: EngineTypes>(disk: &DurableLog<E>) -> EventKind {
     }
 }
 
+/// Returns the event that describes the state which a node could provide after recovering `disk` and `applied_state`.
 fn surviving_state<E: EngineTypes>(disk: &DurableLog<E>, applied_state: &AppliedState<E>) -> EventKind {
     let index = |at: &Option<E::Position>| at.as_ref().map_or(0, E::index);
     let purged = index(&disk.purged);
@@ -148,18 +154,20 @@ fn surviving_state<E: EngineTypes>(disk: &DurableLog<E>, applied_state: &Applied
     // A follower that needs purged entries is sent the snapshot. If the snapshot ends before the purge point, that
     // outdated snapshot is the only state that this node can provide.
     let snapshot = disk.snapshot.as_ref().and_then(|snapshot| snapshot.decode_state().ok());
-    let outdated = snapshot.filter(|snapshot| index(&snapshot.applied) < purged);
-    let applied_state = outdated.as_ref().unwrap_or(applied_state);
-    let applied = index(&applied_state.applied);
+    let provided = match &snapshot {
+        Some(snapshot) if index(&snapshot.applied) < purged => snapshot,
+        _ => applied_state,
+    };
+    let applied = index(&provided.applied);
 
     // Hash the state in the same way as a snapshot. At index 0, the state may have either no members or openraft's
     // initial membership. The store is the same in both cases, so hash only the store.
-    let state = if applied == 0 {
-        encode(&applied_state.store)
+    let encoded = if applied == 0 {
+        encode(&provided.store)
     } else {
-        encode(applied_state)
+        encode(provided)
     };
-    let state = rng::hash_bytes(0, &state);
+    let state = rng::hash_bytes(0, &encoded);
 
     EventKind::SurvivingState { purged, applied, state }
 }

@@ -164,6 +164,7 @@ impl<E: EngineTypes> AppliedState<E> {
         }
     }
 
+    /// Applies `command` to the store, and adds the value and sessions that it may have changed to `effects`.
     fn apply_command(
         &mut self,
         command: &Command,
@@ -173,6 +174,7 @@ impl<E: EngineTypes> AppliedState<E> {
         let oldest_session = self.store.oldest_session();
         let result = self.store.apply(command, max_sessions);
 
+        // A new session may have evicted the oldest one.
         if let Some(oldest) = oldest_session
             && self.store.session(oldest).is_none()
         {

@@ -156,6 +156,7 @@ impl<C: 'static> WriteQueue<C> {
             }
 
             let mut queued = lock(&self.queued);
+            // A stored failure makes all later commits fail too.
             queued.failed = failed;
             if queued.waiters.is_empty() {
                 queued.is_flushing = false;
@@ -166,6 +167,7 @@ impl<C: 'static> WriteQueue<C> {
 
     /// Writes `changes`, and syncs them after the disk's latency.
     async fn commit(&self, changes: Vec<C>) -> io::Result<()> {
+        // The probe sees what is durable before this write. That holds until the sync, so it is recorded just before.
         let probe_events = self.probe.as_ref().and_then(|probe| probe(&self.database, &changes));
 
         let earlier_failure = lock(&self.queued).failed.clone();
@@ -173,6 +175,7 @@ impl<C: 'static> WriteQueue<C> {
             Some(message) => Err(io::Error::other(message)),
             None => (self.write)(&self.database, changes),
         };
+        // Even a failed write takes the disk's latency.
         tokio::time::sleep(self.host.disk_latency()).await;
         written?;
 

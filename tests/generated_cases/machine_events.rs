@@ -64,7 +64,9 @@ enum MachineEventKind {
 pub(crate) fn machine_events() -> impl Strategy<Value = MachineEvent> {
     use MachineEventKind::*;
 
-    let damage = (any::<bool>(), prop::bool::weighted(0.75));
+    let truncates = any::<bool>();
+    let gets_new_disk = prop::bool::weighted(0.75);
+    let damage = (truncates, gets_new_disk);
     let kinds = prop_oneof![
         2 => any::<bool>().prop_map(|is_partitioned| Demoted { is_partitioned }),
         2 => (0..=2u64).prop_map(|campaigns| LeaderLost { campaigns }),
@@ -117,6 +119,7 @@ impl MachineEvent {
         }
     }
 
+    /// Adds the faults that make up this event. `downtime` and the later `replacement` are periods in milliseconds.
     fn inject_faults(&self, scenario: &mut ScenarioBuilder) {
         let machines = self.machines(scenario);
         let target = machines[0].clone();

@@ -48,10 +48,11 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
     // proptest asks for one result at a time. The cases are known in advance, so that they can run in parallel.
     let cases = list_cases(&config, &strategy);
     let runs = run_in_parallel(&cases, |case| run(case, system));
-    let runs = RefCell::new(cases.iter().zip(runs));
+    let precomputed = RefCell::new(cases.iter().zip(runs));
     let search = RefCell::new(Search::default());
 
-    // proptest would print a warning at its own limit, which nearly every failure reaches.
+    // The limit on shrinking is enforced below. proptest would print a warning at its own limit, which nearly every
+    // failure reaches.
     let max_shrink_runs = config.max_shrink_iters;
     let mut runner = TestRunner::new(ProptestConfig {
         max_shrink_iters: 1_000_000,
@@ -66,6 +67,7 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
             let check = smallest.outcome.most_specific_failure();
             search.shrink_runs += 1;
             if search.shrink_runs > max_shrink_runs {
+                // Reporting all further candidates as passing ends the shrinking.
                 return Ok(());
             }
 
@@ -77,15 +79,16 @@ pub(crate) fn check_property<T: Sync + PartialEq + std::fmt::Debug>(
             return Ok(());
         }
 
-        let (listed, run) = runs.borrow_mut().next().expect("every case should be listed");
+        // Until a failure, proptest proposes the listed cases in order.
+        let (listed, completed) = precomputed.borrow_mut().next().expect("every case should be listed");
         assert_eq!(*listed, case, "one seed should always generate the same cases");
         search.tried += 1;
-        if !holds(&run) {
-            return search.fail(run);
+        if !holds(&completed) {
+            return search.fail(completed);
         }
 
-        prop_assume!(run.outcome.is_conclusive(), "inconclusive");
-        search.coverage.add(&run);
+        prop_assume!(completed.outcome.is_conclusive(), "inconclusive");
+        search.coverage.add(&completed);
         Ok(())
     });
 

@@ -100,6 +100,7 @@ pub(crate) fn find(run: &CompletedRun) -> Vec<Situation> {
     situations
 }
 
+/// Lists the network's situations, each with the percentage of runs that must reach it and whether `run` did.
 fn network_situations(run: &CompletedRun) -> Vec<Situation> {
     let has_partition = has_drop(run, DropReason::Partition);
     let has_loss = has_drop(run, DropReason::Loss);
@@ -123,6 +124,7 @@ fn network_situations(run: &CompletedRun) -> Vec<Situation> {
     ]
 }
 
+/// Lists the situations of members and disks, each with the percentage of runs that must reach it and whether `run` did.
 fn machine_situations(run: &CompletedRun) -> Vec<Situation> {
     let has_exit = |reason| run.outcome.exits.iter().any(|exit| exit.contains(reason));
     let all_nodes = run.plan.spec.topology.all_nodes();
@@ -161,6 +163,7 @@ fn machine_situations(run: &CompletedRun) -> Vec<Situation> {
     ]
 }
 
+/// Lists the protocol's situations, each with the percentage of runs that must reach it and whether `run` did.
 fn protocol_situations(run: &CompletedRun) -> Vec<Situation> {
     let has_expiry = run
         .attempts

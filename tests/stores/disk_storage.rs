@@ -104,31 +104,43 @@ fn foreign_data_is_rejected_and_left_unchanged() {
 #[test]
 fn damage_at_any_byte_is_reported_or_harmless() {
     let device = MemoryDevice::default();
-    save_votes(&device, 0..9);
+    let last_term = 8;
+    save_votes(&device, 0..last_term + 1);
+    let last_vote = openraft::Vote::new(last_term, 3.into());
     let original = device.to_bytes();
-    let end = original.iter().rposition(|byte| *byte != 0).unwrap();
+    let last_used_byte = original.iter().rposition(|byte| *byte != 0).unwrap();
 
     let load_vote = |bytes| {
         let database = disk_layout::open_database::<TypeConfig>(MemoryDevice::new(bytes))?;
         disk_layout::load_node_state::<TypeConfig>(&database).map(|(disk, _)| disk.vote)
     };
-    let with_flipped_bit = |at: usize| {
+    let with_flipped_bit = |offset: usize| {
         let mut bytes = original.clone();
-        bytes[at] ^= 1;
+        bytes[offset] ^= 1;
         bytes
     };
 
-    for at in 1..=end {
-        assert!(load_vote(original[..at].to_vec()).is_err(), "truncated at byte {at}");
-        if let Ok(vote) = load_vote(with_flipped_bit(at)) {
-            assert_eq!(vote, Some(openraft::Vote::new(8, 3.into())), "damaged at byte {at}");
+    for offset in 1..=last_used_byte {
+        assert!(
+            load_vote(original[..offset].to_vec()).is_err(),
+            "truncated at byte {offset}"
+        );
+        if let Ok(vote) = load_vote(with_flipped_bit(offset)) {
+            assert_eq!(vote.as_ref(), Some(&last_vote), "damaged at byte {offset}");
         }
     }
 
-    let error = load_vote(with_flipped_bit(end - 100)).unwrap_err().to_string();
+    // The data ends with a commit record. Damage before that record is corruption.
+    let before_commit_record = last_used_byte - 100;
+    let error = load_vote(with_flipped_bit(before_commit_record))
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("is corrupt"), "{error}");
     assert!(error.contains("restore the node from a peer"), "{error}");
-    assert!(load_vote(with_flipped_bit(end)).is_ok(), "a commit record may be torn");
+    assert!(
+        load_vote(with_flipped_bit(last_used_byte)).is_ok(),
+        "a commit record may be torn"
+    );
 }
 
 /// A cluster that notes whether any node starts from a journal that ends in a torn record.

@@ -40,19 +40,23 @@ fn node_with_a_new_disk_does_not_elect_itself_while_it_replays_the_log() {
         { fault = "wipe", target = "n1", at_ms = 2500, for_ms = 100 },
         { fault = "isolate", target = "n1", at_ms = 3000, when = { event = "voters_changed", delay_ms = 30 }, for_ms = 2000 },"#;
     let mut scenario = scenario_with(3, faults);
+    // Without a snapshot and with one entry per message, n1 passes through each old configuration as it catches up.
     scenario.settings.snapshot_entries = Some(1000);
     scenario.settings.entries_per_message = Some(1);
     let run = run_expecting(Verdict::Pass, &scenario, RAFT);
 
-    let while_isolated = events_of(&run, 1).take_while(|event| event.time < ScenarioTime::from_secs(5));
-    let voters = while_isolated.filter_map(|event| match event.kind {
+    // At 5 s, n1 is still isolated, and takes itself for the only voter.
+    let n1 = HostId(1);
+    let earlier_events = events_of(&run, n1.0).take_while(|event| event.time < ScenarioTime::from_secs(5));
+    let voters = earlier_events.filter_map(|event| match event.kind {
         EventKind::EffectiveMembers { voters, .. } => Some(voters.to_string()),
         _ => None,
     });
     assert_eq!(voters.last().unwrap(), "n1");
 
+    // Its only tenure as leader is the one before the wipe.
     let tenures = tenures(&run.trace);
-    let tenures_of_n1 = tenures.iter().filter(|tenure| tenure.node == HostId(1));
+    let tenures_of_n1 = tenures.iter().filter(|tenure| tenure.node == n1);
     assert_eq!(tenures_of_n1.count(), 1);
 }
 

@@ -49,12 +49,15 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
 
     /// A put, a compare-and-set by another client, and a retry of the put.
     fn entries(&self) -> Vec<Entry> {
-        let log_id = |index| openraft::testing::log_id::<TypeConfig>(1, 1.into(), index);
+        let term = 1;
+        let only_voter: u64 = 1;
+        let [put_session, cas_session] = [1, 2];
+        let log_id = |index| openraft::testing::log_id::<TypeConfig>(term, only_voter.into(), index);
         let command = |session, op| Command {
             request_id: RequestId { session, sequence: 1 },
             op,
         };
-        let put = command(1, Op::Put { key: Key(0), value: 1 });
+        let put = command(put_session, Op::Put { key: Key(0), value: 1 });
         let cas = Op::Cas {
             key: Key(0),
             expected: Some(1),
@@ -62,10 +65,13 @@ impl ApplicationStoreBuilder<TypeConfig, LogStore, KvStateMachine> for EmptyStor
         };
 
         vec![
-            Entry::new_membership(log_id(0), Membership::new_with_defaults(vec![[1.into()].into()], [])),
+            Entry::new_membership(
+                log_id(0),
+                Membership::new_with_defaults(vec![[only_voter.into()].into()], []),
+            ),
             Entry::new_blank(log_id(1)),
             Entry::new_normal(log_id(2), put),
-            Entry::new_normal(log_id(3), command(2, cas)),
+            Entry::new_normal(log_id(3), command(cas_session, cas)),
             Entry::new_normal(log_id(4), put),
         ]
     }

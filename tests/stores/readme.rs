@@ -37,6 +37,7 @@ fn transcripts_are_up_to_date() {
     }
 }
 
+/// Asserts that `page` shows what `command` prints. With `BLESS` set, and outside CI, updates the page instead.
 fn check_transcript(page: &str, command: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
     let text = std::fs::read_to_string(&path).unwrap().replace("\r\n", "\n");

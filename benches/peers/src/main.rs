@@ -99,6 +99,8 @@ struct Event {
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
+
+    // `spawn_built_in` starts this executable again, with two arguments, for a single measurement.
     if let [checker, row] = &arguments[..] {
         return measure(checker, row.parse().expect("the argument is a row index"));
     }
@@ -115,8 +117,8 @@ fn main() {
         for checker in &checkers {
             times.push(measure_in_subprocess(checker, row));
         }
-        let baseline = times[0];
-        let cells: Vec<String> = times.iter().map(|time| format_cell(*time, baseline)).collect();
+        let schism_time = times[0];
+        let cells: Vec<String> = times.iter().map(|time| format_cell(*time, schism_time)).collect();
 
         let Case {
             operations,
@@ -231,12 +233,15 @@ fn generate_history(row: usize) -> ColumnarHistory {
 
 /// Prints the verdict and the fastest of several check times, in seconds.
 fn measure(checker: &str, row: usize) {
+    const MAX_REPETITIONS: usize = 20;
+    const REPETITION_PERIOD: Duration = Duration::from_secs(2);
+
     let columns = generate_history(row);
     let mut verdict = false;
     let mut fastest = f64::INFINITY;
 
     let started = Instant::now();
-    for _ in 0..20 {
+    for _ in 0..MAX_REPETITIONS {
         let measurement = match checker {
             "schism" => check_schism(&columns),
             "stateright" => check_each_key(&columns, check_stateright),
@@ -244,7 +249,7 @@ fn measure(checker: &str, row: usize) {
         };
         verdict = measurement.is_linearizable;
         fastest = fastest.min(measurement.seconds);
-        if started.elapsed() > Duration::from_secs(2) {
+        if started.elapsed() > REPETITION_PERIOD {
             break;
         }
     }

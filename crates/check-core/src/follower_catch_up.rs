@@ -39,7 +39,8 @@ pub fn check(history: &History, trace: &Trace, params: &CatchUpParams) -> Option
     let ReplicationProgress { applied, .. } = ReplicationProgress::at(trace, until);
 
     let mut members = members_at(trace, until).filter(|node| !params.excused.contains(*node));
-    let node = members.find(|node| applied.get(node).is_none_or(|at| *at < committed))?;
+    let has_caught_up = |node: &HostId| applied.get(node).is_some_and(|index| *index >= committed);
+    let node = members.find(|node| !has_caught_up(node))?;
 
     let finding = LaggingMember {
         node,
@@ -134,6 +135,7 @@ impl Finding for LaggingMember {}
 mod tests {
     use super::*;
     use crate::history::{Operation, OperationStatus};
+    use crate::test_steps::{N1, N2, N3, at_ns};
     use schism_trace::kv::{Key, Op};
     use schism_trace::{HostSet, LogPosition};
 
@@ -147,29 +149,29 @@ mod tests {
     /// The start time, in nanoseconds, that marks an operation as never completing.
     const NEVER_ENDS: u64 = 101;
 
-    fn at(index: u64) -> LogPosition {
+    fn entry(index: u64) -> LogPosition {
         LogPosition {
             term: 1,
-            leader: HostId(1),
+            leader: N1,
             index,
         }
     }
 
     /// Checks three nodes. Entry 2 is committed at time 90 and applied by n1 and n2. Clients send requests at
-    /// `request_times`.
+    /// `request_times`. Each takes 5 ns, except for one sent at [`NEVER_ENDS`].
     fn certificate(
         extra_events: &[(u64, u16, EventKind)],
         request_times: &[u64],
         params: &CatchUpParams,
     ) -> Option<Certificate> {
         let mut steps = vec![
-            (80, 3, apply(1)),
-            (90, 1, EventKind::Commit { upto: at(2) }),
-            (91, 1, apply(2)),
-            (92, 2, apply(2)),
+            at_ns(80, N3, apply(1)),
+            at_ns(90, N1, EventKind::Commit { upto: entry(2) }),
+            at_ns(91, N1, apply(2)),
+            at_ns(92, N2, apply(2)),
         ];
         steps.extend_from_slice(extra_events);
-        steps.push((400, 1, EventKind::Final { state: 1 }));
+        steps.push(at_ns(400, N1, EventKind::Final { state: 1 }));
         steps.sort_by_key(|(time, ..)| *time);
         let trace = crate::test_trace(3, steps);
 
@@ -198,34 +200,44 @@ mod tests {
 
     fn apply(index: u64) -> EventKind {
         EventKind::ApplyEntry {
-            at: at(index),
+            at: entry(index),
             payload: 0,
             command: None,
         }
     }
 
+    /// In the base trace, entry 2 is committed, and only n3 has not applied it. The limit expires at 150 ns.
     #[test]
     fn member_lagging_in_idle_cluster_is_reported() {
-        let behind = Some(vec![HostId(3)]);
+        let behind = Some(vec![N3]);
         assert_eq!(lagging_nodes(&[], &[], &PARAMS), behind);
+
+        let request_times = [120, 200];
         assert_eq!(
-            lagging_nodes(&[], &[120, 200], &PARAMS),
+            lagging_nodes(&[], &request_times, &PARAMS),
             behind,
             "the idle period after the first request should be checked"
         );
+
         assert_eq!(
-            lagging_nodes(&[(160, 3, apply(2))], &[], &PARAMS),
+            lagging_nodes(&[at_ns(160, N3, apply(2))], &[], &PARAMS),
             behind,
             "the member caught up after the limit"
         );
 
-        let restarted = [(110, 2, EventKind::Restored { upto: Some(at(1)) }), (111, 3, apply(2))];
+        let restarted = [
+            at_ns(110, N2, EventKind::Restored { upto: Some(entry(1)) }),
+            at_ns(111, N3, apply(2)),
+        ];
         assert_eq!(
             lagging_nodes(&restarted, &[], &PARAMS),
-            Some(vec![HostId(2)]),
+            Some(vec![N2]),
             "a restart may lose applied state"
         );
+    }
 
+    #[test]
+    fn certificate_names_applied_and_committed_index() {
         let Certificate { finding, at, .. } = certificate(&[], &[], &PARAMS).unwrap();
         let explanation = finding.to_string();
         assert!(
@@ -236,16 +248,21 @@ mod tests {
         assert_eq!(at, Some(PARAMS.last_fault_end + PARAMS.limit));
     }
 
+    /// In the base trace, entry 2 is committed, and only n3 has not applied it. The limit expires at 150 ns.
     #[test]
-    fn no_violation_if_member_catches_up_or_cluster_is_never_idle() {
-        assert_eq!(lagging_nodes(&[(140, 3, apply(2))], &[], &PARAMS), None);
+    fn no_violation_if_member_catches_up() {
+        assert_eq!(lagging_nodes(&[at_ns(140, N3, apply(2))], &[], &PARAMS), None);
 
         let installed = EventKind::SnapshotInstalled {
-            upto: Some(at(2)),
+            upto: Some(entry(2)),
             payload: 0,
         };
-        assert_eq!(lagging_nodes(&[(140, 3, installed)], &[], &PARAMS), None);
+        assert_eq!(lagging_nodes(&[at_ns(140, N3, installed)], &[], &PARAMS), None);
+    }
 
+    #[test]
+    fn lag_is_allowed_if_cluster_is_never_idle_or_check_is_optional() {
+        // The requests are 40 ns apart, and the limit is 50 ns.
         let continuous: Vec<u64> = (100..400).step_by(40).collect();
         assert_eq!(
             lagging_nodes(&[], &continuous, &PARAMS),
@@ -266,26 +283,30 @@ mod tests {
         );
     }
 
+    /// In the base trace, n3 never applies the committed entry. That is a violation only while n3 is a member.
     #[test]
     fn removed_node_need_not_catch_up() {
-        let two = HostSet::singleton(HostId(1)).union(HostSet::singleton(HostId(2)));
-        let members = |index, voters| EventKind::Members {
-            at: at(index),
+        let without_n3: HostSet = [N1, N2].into_iter().collect();
+        let with_n3: HostSet = [N1, N2, N3].into_iter().collect();
+        let members = |position, voters| EventKind::Members {
+            at: position,
             voters,
             joint: HostSet::default(),
             learners: HostSet::default(),
         };
-        assert_eq!(lagging_nodes(&[(70, 1, members(2, two))], &[], &PARAMS), None);
+        let lagging_after = |events: &[_]| lagging_nodes(events, &[], &PARAMS);
+
+        let removal = at_ns(70, N1, members(entry(2), without_n3));
+        assert_eq!(lagging_after(&[removal]), None);
 
         // A node may learn of the older configuration after the newer one.
-        let three = two.union(HostSet::singleton(HostId(3)));
-        assert_eq!(
-            lagging_nodes(&[(70, 1, members(2, two)), (75, 2, members(1, three))], &[], &PARAMS),
-            None
-        );
-        assert_eq!(
-            lagging_nodes(&[(70, 1, members(1, two)), (75, 1, members(2, three))], &[], &PARAMS),
-            Some(vec![HostId(3)])
-        );
+        let older_configuration = at_ns(75, N2, members(entry(1), with_n3));
+        assert_eq!(lagging_after(&[removal, older_configuration]), None);
+
+        let removed_and_added_again = [
+            at_ns(70, N1, members(entry(1), without_n3)),
+            at_ns(75, N1, members(entry(2), with_n3)),
+        ];
+        assert_eq!(lagging_after(&removed_and_added_again), Some(vec![N3]));
     }
 }

@@ -39,20 +39,20 @@ impl<'a> HappenedBefore<'a> {
 
         self.scanned_events.set(self.scanned_events.get() + window.len() as u64);
         if self.scanned_events.get() > MAX_SCANNED_EVENTS {
+            // Out of budget: assume a path, which is the conservative answer.
             return true;
         }
 
-        // The hosts and messages that the chain has reached.
-        let mut hosts = BTreeSet::from([from]);
-        let mut messages: BTreeSet<MessageId> = BTreeSet::new();
+        let mut reached_hosts = BTreeSet::from([from]);
+        let mut chain_messages: BTreeSet<MessageId> = BTreeSet::new();
         for event in window {
             let is_node = event.host.index() <= self.trace.nodes;
             match event.kind {
-                EventKind::Send { message, .. } if hosts.contains(&event.host) => {
-                    messages.insert(message);
+                EventKind::Send { message, .. } if reached_hosts.contains(&event.host) => {
+                    chain_messages.insert(message);
                 }
-                EventKind::Deliver { message, .. } if is_node && messages.contains(&message) => {
-                    hosts.insert(event.host);
+                EventKind::Deliver { message, .. } if is_node && chain_messages.contains(&message) => {
+                    reached_hosts.insert(event.host);
                     if event.host == to {
                         return true;
                     }
@@ -60,6 +60,8 @@ impl<'a> HappenedBefore<'a> {
                 _ => {}
             }
         }
+
+        // A host reaches itself without any message.
         from == to
     }
 }

@@ -30,7 +30,7 @@ pub struct LeaderTenure {
 pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
     let mut open: BTreeMap<(HostId, KeyScope), LeaderTenure> = BTreeMap::new();
     let mut tenures = Vec::new();
-    let end = trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
+    let trace_end = trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
 
     for event in &trace.events {
         let node = event.host;
@@ -47,7 +47,7 @@ pub fn tenures(trace: &Trace) -> Vec<LeaderTenure> {
                         scope,
                         term,
                         from: event.time,
-                        until: end,
+                        until: trace_end,
                     };
                     open.insert((node, scope), tenure);
                 }
@@ -113,22 +113,32 @@ fn tenure_overlaps(tenures: impl IntoIterator<Item = LeaderTenure>) -> Vec<Leade
     let mut overlaps: Vec<LeaderOverlap> = Vec::new();
     let mut previous_edge = ScenarioTime::ZERO;
     for edge in edges {
+        // `acting` describes the time between the previous edge and this one.
         let nodes = concurrent_leaders(&acting);
         if !nodes.is_empty() && edge.time > previous_edge {
-            match overlaps.last_mut() {
-                Some(last) if last.until == previous_edge && last.nodes == nodes => last.until = edge.time,
-                _ => overlaps.push(LeaderOverlap {
+            push_or_extend(
+                &mut overlaps,
+                LeaderOverlap {
                     from: previous_edge,
                     until: edge.time,
                     nodes,
-                }),
-            }
+                },
+            );
         }
 
         previous_edge = edge.time;
-        *acting.entry(edge.scope).or_default().entry(edge.node).or_default() += edge.change;
+        let open_tenures = acting.entry(edge.scope).or_default().entry(edge.node).or_default();
+        *open_tenures += edge.change;
     }
     overlaps
+}
+
+/// Appends `overlap`, or merges it into the last one if that is adjacent and has the same nodes.
+fn push_or_extend(overlaps: &mut Vec<LeaderOverlap>, overlap: LeaderOverlap) {
+    match overlaps.last_mut() {
+        Some(last) if last.until == overlap.from && last.nodes == overlap.nodes => last.until = overlap.until,
+        _ => overlaps.push(overlap),
+    }
 }
 
 /// Returns the nodes that share leadership of some scope with another node.
@@ -157,7 +167,7 @@ pub fn total_duration(overlaps: &[LeaderOverlap]) -> Duration {
 /// Third-party nodes do not record acknowledgements. For them, this counts the responses that clients received, at the
 /// time of receipt.
 pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace: &Trace) -> BTreeMap<HostId, u64> {
-    let mut acknowledged: BTreeMap<HostId, u64> = overlaps
+    let mut counts: BTreeMap<HostId, u64> = overlaps
         .iter()
         .flat_map(|overlap| overlap.nodes.iter())
         .map(|node| (node, 0))
@@ -175,10 +185,10 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
 
     for (node, time) in acks {
         if overlap_at(overlaps, node, time).is_some() {
-            *acknowledged.entry(node).or_insert(0) += 1;
+            *counts.entry(node).or_insert(0) += 1;
         }
     }
-    acknowledged
+    counts
 }
 
 /// Returns the total time during which two nodes both acknowledged writes as leaders for the same keys.
@@ -187,7 +197,7 @@ pub fn acks_during_overlaps(overlaps: &[LeaderOverlap], history: &History, trace
 /// invocation of its last acknowledged write. A deposed Raft leader therefore never adds to the total. It may still
 /// respond to an old write, but it cannot commit a write that was invoked after the new leader's first acknowledgement.
 pub fn concurrent_writers(overlaps: &[LeaderOverlap], history: &History) -> Duration {
-    // The first response and the last invocation for each overlap, node and term.
+    // The time as a writer for each overlap, node and term, in the form that `tenure_overlaps` takes.
     let mut spans = BTreeMap::new();
     for write in history
         .operations
@@ -203,8 +213,8 @@ pub fn concurrent_writers(overlaps: &[LeaderOverlap], history: &History) -> Dura
             node: by.node,
             scope: KeyScope::All,
             term: by.term,
-            from: ScenarioTime::NEVER,
-            until: ScenarioTime::ZERO,
+            from: write.end,
+            until: write.start,
         });
         span.from = span.from.min(write.end);
         span.until = span.until.max(write.start);
@@ -258,7 +268,12 @@ pub fn acks_by_node(history: &History, trace: &Trace) -> BTreeMap<String, u64> {
 mod tests {
     use super::*;
     use crate::history::{Acknowledger, OperationStatus};
+    use crate::test_steps::{N1, N2, N3, at_ns};
+    use schism_trace::KeyScope::Shard;
     use schism_trace::kv::{Key, Op, Response};
+    use std::ops::Range;
+
+    struct Term(u64);
 
     fn trace(steps: &[(u64, u16, EventKind)]) -> Trace {
         crate::test_trace(3, steps.iter().copied())
@@ -268,18 +283,15 @@ mod tests {
         total_duration(&overlaps(trace))
     }
 
-    fn role(role: Role, shard: u16, term: u64) -> EventKind {
-        EventKind::Role {
-            role,
-            scope: KeyScope::Shard(shard),
-            term,
-        }
+    fn role(role: Role, scope: KeyScope, Term(term): Term) -> EventKind {
+        EventKind::Role { role, scope, term }
     }
 
-    fn put(node: u16, start: u64, end: u64) -> Operation {
+    /// Creates a put that `node` acknowledges.
+    fn put(node: HostId, Range { start, end }: Range<u64>) -> Operation {
         let by = Some(Acknowledger {
-            node: HostId(node),
-            term: u64::from(node),
+            node,
+            term: u64::from(node.0),
         });
         let status = OperationStatus::Ok {
             outcome: Response::Done,
@@ -300,25 +312,31 @@ mod tests {
     fn overlap_requires_same_scope_and_ends_on_crash() {
         use Role::{Follower, Leader};
         let overlapping = trace(&[
-            (10, 1, role(Leader, 0, 1)),
-            (20, 2, role(Leader, 1, 1)), // another shard
-            (30, 2, role(Leader, 0, 2)),
-            (40, 1, role(Follower, 0, 1)),
-            (50, 1, role(Leader, 0, 3)),
-            (55, 2, EventKind::Crash),
-            (90, 1, EventKind::Crash),
+            at_ns(10, N1, role(Leader, Shard(0), Term(1))),
+            at_ns(20, N2, role(Leader, Shard(1), Term(1))), // another shard
+            at_ns(30, N2, role(Leader, Shard(0), Term(2))),
+            at_ns(40, N1, role(Follower, Shard(0), Term(1))),
+            at_ns(50, N1, role(Leader, Shard(0), Term(3))),
+            at_ns(55, N2, EventKind::Crash),
+            at_ns(90, N1, EventKind::Crash),
         ]);
+
+        // Both nodes lead shard 0 from 30 to 40, and from 50 to 55.
         assert_eq!(overlap_duration(&overlapping), Duration::from_nanos(10 + 5));
         assert_eq!(
             count_leader_changes(&overlapping),
             2,
             "shard 0 moves from n1 to n2 and back; shard 1 never moves"
         );
+    }
 
+    #[test]
+    fn new_term_of_same_leader_is_no_overlap() {
+        use Role::Leader;
         let new_term = trace(&[
-            (10, 1, role(Leader, 0, 1)),
-            (20, 1, role(Leader, 0, 2)),
-            (30, 1, EventKind::Crash),
+            at_ns(10, N1, role(Leader, Shard(0), Term(1))),
+            at_ns(20, N1, role(Leader, Shard(0), Term(2))),
+            at_ns(30, N1, EventKind::Crash),
         ]);
         assert_eq!(
             overlap_duration(&new_term),
@@ -326,19 +344,23 @@ mod tests {
             "a node does not overlap with itself"
         );
         assert_eq!(count_leader_changes(&new_term), 0);
+    }
 
+    #[test]
+    fn instant_handover_is_no_overlap() {
+        use Role::{Follower, Leader};
         let handed_over = trace(&[
-            (10, 1, role(Leader, 0, 1)),
-            (20, 1, role(Follower, 0, 1)),
-            (20, 2, role(Leader, 0, 2)),
+            at_ns(10, N1, role(Leader, Shard(0), Term(1))),
+            at_ns(20, N1, role(Follower, Shard(0), Term(1))),
+            at_ns(20, N2, role(Leader, Shard(0), Term(2))),
         ]);
         assert_eq!(overlap_duration(&handed_over), Duration::ZERO);
 
         let handed_back = trace(&[
-            (10, 2, role(Leader, 0, 1)),
-            (20, 2, role(Follower, 0, 1)),
-            (20, 1, role(Leader, 0, 2)),
-            (30, 1, EventKind::Crash),
+            at_ns(10, N2, role(Leader, Shard(0), Term(1))),
+            at_ns(20, N2, role(Follower, Shard(0), Term(1))),
+            at_ns(20, N1, role(Leader, Shard(0), Term(2))),
+            at_ns(30, N1, EventKind::Crash),
         ]);
         assert_eq!(overlaps(&handed_back), [], "zero-length overlaps are ignored");
     }
@@ -346,7 +368,7 @@ mod tests {
     #[test]
     fn acks_by_node_lists_every_node() {
         let history = History {
-            operations: vec![put(3, 0, 1), put(1, 0, 1), put(3, 0, 1)],
+            operations: vec![put(N3, 0..1), put(N1, 0..1), put(N3, 0..1)],
         };
         let acks = BTreeMap::from([("n1".to_owned(), 1), ("n2".to_owned(), 0), ("n3".to_owned(), 2)]);
         assert_eq!(acks_by_node(&history, &trace(&[])), acks);
@@ -365,17 +387,17 @@ mod tests {
             term: 1,
         };
         let trace = trace(&[
-            (10, 1, role(Leader, 0, 1)),
-            (15, 1, ack),
-            (20, 2, role(Leader, 0, 1)),
-            (25, 1, ack),
-            (26, 2, ack),
-            (27, 2, ack),
-            (30, 1, role(Follower, 0, 1)),
-            (35, 2, ack),
+            at_ns(10, N1, role(Leader, Shard(0), Term(1))),
+            at_ns(15, N1, ack),
+            at_ns(20, N2, role(Leader, Shard(0), Term(1))),
+            at_ns(25, N1, ack),
+            at_ns(26, N2, ack),
+            at_ns(27, N2, ack),
+            at_ns(30, N1, role(Follower, Shard(0), Term(1))),
+            at_ns(35, N2, ack),
         ]);
 
-        let nodes = [HostId(1), HostId(2)].into_iter().collect();
+        let nodes = [N1, N2].into_iter().collect();
         assert_eq!(
             overlaps(&trace),
             [LeaderOverlap {
@@ -386,33 +408,38 @@ mod tests {
         );
 
         let acknowledged = acks_during_overlaps(&overlaps(&trace), &History::default(), &trace);
-        assert_eq!(acknowledged, BTreeMap::from([(HostId(1), 1), (HostId(2), 2)]));
+        assert_eq!(acknowledged, BTreeMap::from([(N1, 1), (N2, 2)]));
     }
 
     #[test]
     fn concurrent_writers_count_only_while_both_accept_new_writes() {
-        let measure = |shard: u16, operations: &[Operation]| {
+        let measure = |shard_of_n2: KeyScope, operations: &[Operation]| {
             let roles = [
-                (10, 1, role(Role::Leader, 0, 1)),
-                (20, 2, role(Role::Leader, shard, 2)),
-                (99, 1, EventKind::Crash),
+                at_ns(10, N1, role(Role::Leader, Shard(0), Term(1))),
+                at_ns(20, N2, role(Role::Leader, shard_of_n2, Term(2))),
+                at_ns(99, N1, EventKind::Crash),
             ];
             let operations = operations.to_vec();
             concurrent_writers(&overlaps(&trace(&roles)), &History { operations })
         };
 
-        let both = [put(1, 21, 22), put(2, 29, 30), put(1, 70, 71), put(2, 80, 81)];
-        assert_eq!(measure(0, &both), Duration::from_nanos(40));
-        assert_eq!(measure(1, &both), Duration::ZERO, "the nodes lead different shards");
-
-        let late_response = [put(1, 21, 22), put(2, 29, 30), put(1, 25, 71), put(2, 80, 81)];
+        // A node is a writer from its first response to its last invocation: n1 from 22 to 70, n2 from 30 to 80.
+        let both = [put(N1, 21..22), put(N2, 29..30), put(N1, 70..71), put(N2, 80..81)];
+        assert_eq!(measure(Shard(0), &both), Duration::from_nanos(70 - 30));
         assert_eq!(
-            measure(0, &late_response),
+            measure(Shard(1), &both),
+            Duration::ZERO,
+            "the nodes lead different shards"
+        );
+
+        let late_response = [put(N1, 21..22), put(N2, 29..30), put(N1, 25..71), put(N2, 80..81)];
+        assert_eq!(
+            measure(Shard(0), &late_response),
             Duration::ZERO,
             "n1 only responds late to an old write"
         );
         assert_eq!(
-            measure(0, &[put(2, 29, 30), put(2, 80, 81)]),
+            measure(Shard(0), &[put(N2, 29..30), put(N2, 80..81)]),
             Duration::ZERO,
             "n1 acknowledges no writes"
         );
@@ -422,27 +449,27 @@ mod tests {
     fn overlap_ends_when_node_set_changes() {
         use Role::{Follower, Leader};
         let trace = trace(&[
-            (10, 1, role(Leader, 0, 1)),
-            (20, 2, role(Leader, 0, 1)),
+            at_ns(10, N1, role(Leader, Shard(0), Term(1))),
+            at_ns(20, N2, role(Leader, Shard(0), Term(1))),
             // Another shard and another term, but the same two nodes.
-            (25, 1, role(Leader, 1, 1)),
-            (25, 2, role(Leader, 1, 1)),
-            (28, 2, role(Leader, 0, 2)),
-            (30, 3, role(Leader, 0, 3)),
-            (40, 1, role(Follower, 0, 1)),
-            (40, 1, role(Follower, 1, 1)),
-            (50, 2, EventKind::Crash),
+            at_ns(25, N1, role(Leader, Shard(1), Term(1))),
+            at_ns(25, N2, role(Leader, Shard(1), Term(1))),
+            at_ns(28, N2, role(Leader, Shard(0), Term(2))),
+            at_ns(30, N3, role(Leader, Shard(0), Term(3))),
+            at_ns(40, N1, role(Follower, Shard(0), Term(1))),
+            at_ns(40, N1, role(Follower, Shard(1), Term(1))),
+            at_ns(50, N2, EventKind::Crash),
         ]);
 
-        let overlap = |from, until, nodes: &[u16]| LeaderOverlap {
-            from: ScenarioTime::from_nanos(from),
-            until: ScenarioTime::from_nanos(until),
-            nodes: nodes.iter().copied().map(HostId).collect(),
+        let overlap = |nanos: Range<u64>, nodes: &[HostId]| LeaderOverlap {
+            from: ScenarioTime::from_nanos(nanos.start),
+            until: ScenarioTime::from_nanos(nanos.end),
+            nodes: nodes.iter().copied().collect(),
         };
         let expected = [
-            overlap(20, 30, &[1, 2]),
-            overlap(30, 40, &[1, 2, 3]),
-            overlap(40, 50, &[2, 3]),
+            overlap(20..30, &[N1, N2]),
+            overlap(30..40, &[N1, N2, N3]),
+            overlap(40..50, &[N2, N3]),
         ];
         assert_eq!(overlaps(&trace), expected);
     }
@@ -451,10 +478,10 @@ mod tests {
     fn crash_ends_overlap_but_pause_does_not() {
         let after = |stop, start| {
             trace(&[
-                (10, 1, role(Role::Leader, 0, 1)),
-                (20, 1, stop),
-                (30, 2, role(Role::Leader, 0, 1)),
-                (40, 1, start),
+                at_ns(10, N1, role(Role::Leader, Shard(0), Term(1))),
+                at_ns(20, N1, stop),
+                at_ns(30, N2, role(Role::Leader, Shard(0), Term(1))),
+                at_ns(40, N1, start),
             ])
         };
 

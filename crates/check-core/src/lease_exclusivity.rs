@@ -54,15 +54,15 @@ struct LockHold {
 /// Returns the holds of all clients, sorted by their start. Each event of a client supersedes its previous one.
 fn lock_holds(trace: &Trace) -> Vec<LockHold> {
     let mut holds: Vec<LockHold> = Vec::new();
-    let mut latest_by_client = BTreeMap::new();
+    let mut latest_index_by_client = BTreeMap::new();
     for event in &trace.events {
         let EventKind::Lock { client, remaining } = event.kind else {
             continue;
         };
 
-        let previous = latest_by_client.insert(client, holds.len());
-        if let Some(previous) = previous {
-            holds[previous].until = holds[previous].until.min(event.time);
+        let superseded = latest_index_by_client.insert(client, holds.len());
+        if let Some(superseded) = superseded {
+            holds[superseded].until = holds[superseded].until.min(event.time);
         }
         holds.push(LockHold {
             client,
@@ -119,14 +119,7 @@ fn leased_tenures(trace: &Trace, first_clock_fault: ScenarioTime) -> Vec<LeaderT
     let mut leased = tenures(trace);
     leased.retain(|tenure| claims.contains_key(&tenure.node));
     for tenure in &mut leased {
-        let mut valid_until = ScenarioTime::ZERO;
-        for claim in &claims[&tenure.node] {
-            let follows_gap = claim.start > valid_until.max(tenure.from);
-            if follows_gap {
-                break;
-            }
-            valid_until = valid_until.max(claim.end);
-        }
+        let valid_until = end_of_unbroken_claims(&claims[&tenure.node], tenure.from);
         tenure.until = tenure.until.min(valid_until).min(first_clock_fault);
     }
 
@@ -134,17 +127,37 @@ fn leased_tenures(trace: &Trace, first_clock_fault: ScenarioTime) -> Vec<LeaderT
     leased
 }
 
+/// Returns the time at which `claims`, sorted by their start, first leave a gap that extends beyond `from`.
+fn end_of_unbroken_claims(claims: &[Range<ScenarioTime>], from: ScenarioTime) -> ScenarioTime {
+    let mut valid_until = ScenarioTime::ZERO;
+    for claim in claims {
+        let follows_gap = claim.start > valid_until.max(from);
+        if follows_gap {
+            break;
+        }
+        valid_until = valid_until.max(claim.end);
+    }
+    valid_until
+}
+
+/// Returns the first two of `tenures`, sorted by their start, in which different nodes lead one scope at once.
+fn first_overlapping_pair(tenures: &[LeaderTenure]) -> Option<(&LeaderTenure, &LeaderTenure)> {
+    for (index, second) in tenures.iter().enumerate() {
+        for first in &tenures[..index] {
+            let are_rivals = first.scope == second.scope && first.node != second.node;
+            let overlap_end = first.until.min(second.until);
+            if are_rivals && second.from < overlap_end {
+                return Some((first, second));
+            }
+        }
+    }
+    None
+}
+
 /// Finds the first time at which two nodes both believe that they hold the same lease.
 fn check_mutual_exclusion(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Violation> {
     let beliefs = leased_tenures(trace, first_clock_fault);
-    let (first, second) = beliefs.iter().enumerate().find_map(|(at, second)| {
-        let is_rival = |first: &&LeaderTenure| first.scope == second.scope && first.node != second.node;
-        let rival = beliefs[..at]
-            .iter()
-            .filter(is_rival)
-            .find(|first| first.until.min(second.until) > second.from)?;
-        Some((rival, second))
-    })?;
+    let (first, second) = first_overlapping_pair(&beliefs)?;
 
     let until = first.until.min(second.until);
     let finding = LeaseViolation::TwoLeaseHolders {
@@ -180,6 +193,7 @@ fn check_holders(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Viola
     let mut by_grantor: BTreeMap<HostId, Guarantee> = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
+            // A grantor gives a lease.
             EventKind::Lease {
                 to, local_time, until, ..
             } => {
@@ -193,7 +207,7 @@ fn check_holders(trace: &Trace, first_clock_fault: ScenarioTime) -> Option<Viola
                 };
                 by_grantor.insert(event.host, guarantee);
             }
-            // Ignore a lease that has already expired, for example because the node was paused.
+            // A holder relies on a lease. Ignore one that has already expired, for example during a pause.
             EventKind::Leased { by, local_time, until } if local_time < until => {
                 let holder = event.host;
                 let Some(guarantee) = by_grantor.get(&by).filter(|guarantee| guarantee.holder == holder) else {
@@ -256,6 +270,7 @@ fn check_grantors(trace: &Trace) -> Option<Violation> {
                     return violation;
                 }
             }
+            // A grant becomes binding once the grantor sends a reply to the holder.
             EventKind::Send { to, class, .. } if class == class.reply() => {
                 if let Some(grantor) = grantors.get_mut(&event.host) {
                     grantor.record_reply(to);
@@ -326,6 +341,7 @@ impl Grantor {
             return None;
         }
 
+        // A restart voids the grant until the new holder is notified, so remember what to restore.
         let is_new_holder = rival.is_some() || self.current.is_none();
         if is_new_holder && self.rollback.is_none() {
             self.rollback = Some(self.current);
@@ -333,7 +349,8 @@ impl Grantor {
         self.current = Some(grant);
 
         let rival = rival?;
-        if !grant.requested || rival.expiry <= grant.start {
+        let is_granted_early = grant.requested && grant.start < rival.expiry;
+        if !is_granted_early {
             return None;
         }
 
@@ -407,11 +424,12 @@ impl Finding for LeaseViolation {}
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_steps::{N1, N2, N3, at_ns};
     use schism_trace::{KeyScope, MessageId, MessageKind, Role};
 
-    fn requested(holder: u16, nanos: Range<u64>) -> Grant {
+    fn requested(holder: HostId, nanos: Range<u64>) -> Grant {
         Grant {
-            holder: HostId(holder),
+            holder,
             term: 0,
             requested: true,
             start: LocalTime::from_nanos(nanos.start),
@@ -419,16 +437,21 @@ mod tests {
         }
     }
 
-    fn unrequested(holder: u16, start: u64, expiry: u64) -> Grant {
+    fn unrequested(holder: HostId, start: u64, expiry: u64) -> Grant {
         Grant {
             requested: false,
             ..requested(holder, start..expiry)
         }
     }
 
+    /// Creates the release of the lease of `holder`: a lease that expires as it starts.
+    fn released(holder: HostId, nanos: u64) -> Grant {
+        unrequested(holder, nanos, nanos)
+    }
+
     /// Creates the report of a grantor that starts at `start` and would grant a lease from `free_from`.
     fn restarted(start: u64, free_from: u64) -> Grant {
-        unrequested(0, start, free_from)
+        unrequested(HostId::WORLD, start, free_from)
     }
 
     /// Checks a sequence of grants by n3. The position of each is its time and its term.
@@ -448,98 +471,106 @@ mod tests {
 
     #[test]
     fn lease_must_expire_before_next_grant() {
-        let overlaps = |grants: &[_]| check_grants(grants).is_some();
-        let first = [requested(1, 0..10), unrequested(1, 5, 15)];
-        let after = |next| overlaps(&[&first[..], &[next]].concat());
+        // An unrequested grant renews n1's lease until 15.
+        let is_early = |next| check_grants(&[requested(N1, 0..10), unrequested(N1, 5, 15), next]).is_some();
 
-        assert!(!after(requested(2, 15..25)), "the first lease has expired");
-        assert!(after(requested(2, 14..24)));
+        assert!(!is_early(requested(N2, 15..25)), "the first lease has expired");
+        assert!(is_early(requested(N2, 14..24)));
         assert!(
-            !after(unrequested(2, 14, 24)),
+            !is_early(unrequested(N2, 14, 24)),
             "a node may follow a leader that has leases from other nodes"
         );
+    }
+
+    #[test]
+    fn lease_binds_grantor_until_holder_releases_it() {
+        let overlaps = |grants: &[_]| check_grants(grants).is_some();
 
         assert!(
-            !overlaps(&[requested(1, 0..10), unrequested(1, 5, 5), requested(2, 6..16)]),
+            !overlaps(&[requested(N1, 0..10), released(N1, 5), requested(N2, 6..16)]),
             "the holder released the lease"
         );
         assert!(
-            overlaps(&[requested(1, 0..10), unrequested(2, 5, 0), requested(2, 6..16)]),
+            overlaps(&[requested(N1, 0..10), unrequested(N2, 5, 0), requested(N2, 6..16)]),
             "only the holder can release a lease"
         );
         assert!(
-            overlaps(&[requested(1, 0..10), requested(3, 6..16)]),
+            overlaps(&[requested(N1, 0..10), requested(N3, 6..16)]),
             "n3 grants itself a lease"
         );
     }
 
-    /// n3 grants n1 a lease until time 10 and n2 a lease at time 12. It then restarts, and n1 requests a lease again at
-    /// time 13.
+    /// Creates the event of a lease that lasts from `nanos.start` to `nanos.end`. Its start is also its term.
+    fn lease(to: HostId, requested: bool, nanos: Range<u64>) -> EventKind {
+        EventKind::Lease {
+            to,
+            term: nanos.start,
+            requested,
+            local_time: LocalTime::from_nanos(nanos.start),
+            until: LocalTime::from_nanos(nanos.end),
+        }
+    }
+
+    fn requested_lease(to: HostId, nanos: Range<u64>) -> EventKind {
+        lease(to, true, nanos)
+    }
+
+    fn reply_to(to: HostId) -> EventKind {
+        let message = MessageId { host: N3, number: 1 };
+        EventKind::Send {
+            to,
+            message,
+            class: MessageKind::VoteReply,
+            cause: None,
+            payload: 0,
+        }
+    }
+
+    /// Returns `true` if these events of the grantor n3 violate lease exclusivity.
+    fn is_violation(steps: &[EventKind]) -> bool {
+        let trace = crate::test_trace(3, (0..).zip(steps).map(|(time, kind)| (time, 3, *kind)));
+        check(&trace, ScenarioTime::NEVER).is_some()
+    }
+
+    /// A grantor gives a lease to n1, then to n2, and restarts. It then gives n1 a lease that overlaps that of n2,
+    /// which is a violation only if it had replied to n2.
     #[test]
     fn grant_is_void_if_holder_was_never_notified() {
-        let lease = |to, requested, start| EventKind::Lease {
-            to: HostId(to),
-            term: start,
-            requested,
-            local_time: LocalTime::from_nanos(start),
-            until: LocalTime::from_nanos(start + 10),
-        };
-        let reply_to = |to| {
-            let message = MessageId {
-                host: HostId(3),
-                number: 1,
-            };
-            EventKind::Send {
-                to: HostId(to),
-                message,
-                class: MessageKind::VoteReply,
-                cause: None,
-                payload: 0,
-            }
-        };
-        let overlaps = |steps: &[EventKind]| {
-            let trace = crate::test_trace(3, (0..).zip(steps).map(|(time, kind)| (time, 3, *kind)));
-            check(&trace, ScenarioTime::NEVER).is_some()
-        };
+        let restart = EventKind::Start;
+        let to_n1 = requested_lease(N1, 0..10);
+        let to_n1_again = requested_lease(N1, 13..23);
 
-        let first = lease(1, true, 0);
-        let again = lease(1, true, 13);
         for is_requested in [true, false] {
-            let second = lease(2, is_requested, 12);
+            let to_n2 = lease(N2, is_requested, 12..22);
+
+            let no_reply = [to_n1, reply_to(N1), to_n2, restart, to_n1_again];
+            assert!(!is_violation(&no_reply), "n2 was never notified");
+
+            let other_reply = [to_n1, reply_to(N1), to_n2, reply_to(N1), restart, to_n1_again];
             assert!(
-                !overlaps(&[first, reply_to(1), second, EventKind::Start, again]),
-                "n2 was never notified"
-            );
-            assert!(
-                !overlaps(&[first, reply_to(1), second, reply_to(1), EventKind::Start, again]),
+                !is_violation(&other_reply),
                 "a reply to another node does not notify n2"
             );
-            assert!(overlaps(&[
-                first,
-                reply_to(1),
-                second,
-                reply_to(2),
-                EventKind::Start,
-                again
-            ]));
-        }
 
-        assert!(
-            overlaps(&[
-                first,
-                reply_to(1),
-                lease(2, true, 12),
-                EventKind::Start,
-                lease(4, true, 5)
-            ]),
-            "the previous lease still applies"
-        );
+            let notified = [to_n1, reply_to(N1), to_n2, reply_to(N2), restart, to_n1_again];
+            assert!(is_violation(&notified));
+        }
+    }
+
+    #[test]
+    fn void_grant_restores_previous_lease() {
+        let previous = requested_lease(N1, 0..10);
+        let void = requested_lease(N2, 12..22);
+        let overlapping_previous = requested_lease(HostId(4), 5..15);
+
+        let steps = [previous, reply_to(N1), void, EventKind::Start, overlapping_previous];
+        assert!(is_violation(&steps), "the previous lease still applies");
     }
 
     /// n3 grants n1 a lease until time 10 and restarts at time 4.
     #[test]
     fn restarted_grantor_must_honour_earlier_lease() {
-        let starts = |free_from| check_grants(&[requested(1, 0..10), restarted(4, free_from)]);
+        let starts = |free_from| check_grants(&[requested(N1, 0..10), restarted(4, free_from)]);
         assert!(starts(10).is_none());
         assert!(starts(14).is_none());
         assert!(starts(9).is_some(), "this is a violation even before any request");
@@ -547,94 +578,136 @@ mod tests {
 
         assert!(check_grants(&[restarted(4, 0)]).is_none(), "no lease was granted");
         assert!(
-            check_grants(&[requested(1, 0..10), restarted(11, 0)]).is_none(),
+            check_grants(&[requested(N1, 0..10), restarted(11, 0)]).is_none(),
             "the lease has expired"
         );
         assert!(
-            check_grants(&[requested(1, 0..10), restarted(4, 14), requested(2, 9..19)]).is_some(),
+            check_grants(&[requested(N1, 0..10), restarted(4, 14), requested(N2, 9..19)]).is_some(),
             "the grantor must wait as long as it announced"
         );
     }
 
-    /// n3 grants n1 an 800 ms lease at 1 s. n1, whose clock is 7 s ahead, relies on the lease until `until_ms`.
+    /// At 1000 ms, n3 grants n1 a lease of 800 ms. At 1100 ms, n1 reports that it relies on the lease until `until_ms`.
+    /// Returns `true` if that is a violation.
+    fn outlasts_grant(until_ms: u64, first_clock_fault: ScenarioTime) -> bool {
+        const HOLDER_CLOCK_AHEAD_MS: u64 = 7000;
+
+        let grant = EventKind::Lease {
+            to: N1,
+            term: 1,
+            requested: true,
+            local_time: LocalTime::from_millis(1000),
+            until: LocalTime::from_millis(1800),
+        };
+        let leased = EventKind::Leased {
+            by: N3,
+            local_time: LocalTime::from_millis(HOLDER_CLOCK_AHEAD_MS + 1100),
+            until: LocalTime::from_millis(HOLDER_CLOCK_AHEAD_MS + until_ms),
+        };
+        let trace = crate::test_trace_in(ScenarioTime::from_millis, 3, [(1000, 3, grant), (1100, 1, leased)]);
+        check(&trace, first_clock_fault).is_some()
+    }
+
+    /// The recorded lease ends at 1800 ms, and an unrecorded renewal may add 100 ms.
     #[test]
     fn holder_must_not_outlast_grant() {
-        let is_late = |until_ms: u64, clock_fault_ms: u64| {
-            let grant = EventKind::Lease {
-                to: HostId(1),
-                term: 1,
-                requested: true,
-                local_time: LocalTime::from_millis(1000),
-                until: LocalTime::from_millis(1800),
-            };
-            let leased = EventKind::Leased {
-                by: HostId(3),
-                local_time: LocalTime::from_millis(8100),
-                until: LocalTime::from_millis(7000 + until_ms),
-            };
-            let trace = crate::test_trace_in(ScenarioTime::from_millis, 3, [(1000, 3, grant), (1100, 1, leased)]);
-            check(&trace, ScenarioTime::from_millis(clock_fault_ms)).is_some()
-        };
-
-        assert!(!is_late(1790, 2000));
-        assert!(!is_late(1900, 2000), "n3 may have renewed the lease since");
-        assert!(is_late(1901, 2000));
-
-        assert!(!is_late(1901, 1050), "clocks are not compared after a clock fault");
-        assert!(!is_late(2000, 1050));
+        let late_clock_fault = ScenarioTime::from_millis(2000);
+        assert!(!outlasts_grant(1790, late_clock_fault));
         assert!(
-            is_late(2001, 1050),
+            !outlasts_grant(1900, late_clock_fault),
+            "n3 may have renewed the lease since"
+        );
+        assert!(outlasts_grant(1901, late_clock_fault));
+    }
+
+    /// The holder reports at 1100 ms on a lease that lasts at most 900 ms.
+    #[test]
+    fn only_lease_duration_bounds_holder_after_clock_fault() {
+        let clock_fault = ScenarioTime::from_millis(1050);
+        assert!(
+            !outlasts_grant(1901, clock_fault),
+            "clocks are not compared after a clock fault"
+        );
+        assert!(!outlasts_grant(2000, clock_fault));
+        assert!(
+            outlasts_grant(2001, clock_fault),
             "the remaining time never exceeds the lease duration"
         );
     }
 
-    /// n1 holds the lease from time 10 to 50. n2 holds it for 40 ns starting at `from`.
-    #[test]
-    fn overlapping_holders_are_reported() {
-        let lead = |role| EventKind::Role {
+    const NO_CLOCK_FAULT: ScenarioTime = ScenarioTime::NEVER;
+
+    fn becomes(role: Role) -> EventKind {
+        EventKind::Role {
             role,
             scope: KeyScope::All,
             term: 1,
-        };
-        let leased = |local_time, until| EventKind::Leased {
-            by: HostId(3),
-            local_time: LocalTime::from_nanos(local_time),
-            until: LocalTime::from_nanos(until),
-        };
-        let violation = |from: u64, between: &[(u64, u16, EventKind)], first_clock_fault| {
-            let mut events = vec![(10, 1, lead(Role::Leader)), (10, 1, leased(1010, 1050))];
-            events.extend(between);
-            events.extend([
-                (from, 2, leased(from, from + 40)),
-                (from, 2, lead(Role::Leader)),
-                (99, 3, EventKind::Start),
-            ]);
-            let trace = crate::test_trace(3, events);
-            check_mutual_exclusion(&trace, first_clock_fault).map(|violation| violation.certificate)
-        };
+        }
+    }
 
-        let certificate = violation(49, &[], ScenarioTime::NEVER).unwrap();
+    fn leased(local_nanos: Range<u64>) -> EventKind {
+        EventKind::Leased {
+            by: N3,
+            local_time: LocalTime::from_nanos(local_nanos.start),
+            until: LocalTime::from_nanos(local_nanos.end),
+        }
+    }
+
+    /// n1 holds the lease from time 10 to 50. After the events `between`, n2 holds it for 40 ns starting at `from`.
+    fn takeover_at(
+        from: u64,
+        between: &[(u64, u16, EventKind)],
+        first_clock_fault: ScenarioTime,
+    ) -> Option<Certificate> {
+        let mut events = vec![at_ns(10, N1, becomes(Role::Leader)), at_ns(10, N1, leased(1010..1050))];
+        events.extend(between);
+        events.extend([
+            at_ns(from, N2, leased(from..from + 40)),
+            at_ns(from, N2, becomes(Role::Leader)),
+            at_ns(99, N3, EventKind::Start),
+        ]);
+        let trace = crate::test_trace(3, events);
+        check_mutual_exclusion(&trace, first_clock_fault).map(|violation| violation.certificate)
+    }
+
+    /// n1 holds the lease until time 50, and n2 takes over.
+    #[test]
+    fn overlapping_holders_are_reported() {
+        let certificate = takeover_at(49, &[], NO_CLOCK_FAULT).unwrap();
         assert_eq!(certificate.since, Some(ScenarioTime::from_nanos(49)));
         assert_eq!(certificate.at, Some(ScenarioTime::from_nanos(50)));
-        assert_eq!(certificate.nodes, [HostId(1), HostId(2)]);
+        assert_eq!(certificate.nodes, [N1, N2]);
 
         assert_eq!(
-            violation(50, &[], ScenarioTime::NEVER),
+            takeover_at(50, &[], NO_CLOCK_FAULT),
             None,
             "n1's lease has expired without any notification"
         );
+    }
+
+    /// n1 holds the lease until time 50, unless an event changes that before n2 takes over.
+    #[test]
+    fn overlap_depends_on_release_crash_renewal_and_clock_fault() {
         assert_eq!(
-            violation(49, &[(49, 1, lead(Role::Follower))], ScenarioTime::NEVER),
+            takeover_at(49, &[at_ns(49, N1, becomes(Role::Follower))], NO_CLOCK_FAULT),
             None,
             "n1 released the lease"
         );
-        assert_eq!(violation(49, &[(48, 1, EventKind::Crash)], ScenarioTime::NEVER), None);
+        assert_eq!(
+            takeover_at(49, &[at_ns(48, N1, EventKind::Crash)], NO_CLOCK_FAULT),
+            None
+        );
+
+        // n1's clock is 1000 ns ahead, so this lasts until time 85.
+        let renewal = at_ns(45, N1, leased(1045..1085));
         assert!(
-            violation(60, &[(45, 1, leased(1045, 1085))], ScenarioTime::NEVER).is_some(),
+            takeover_at(60, &[renewal], NO_CLOCK_FAULT).is_some(),
             "n1 renewed the lease"
         );
+
+        let clock_fault = ScenarioTime::from_nanos(49);
         assert_eq!(
-            violation(49, &[], ScenarioTime::from_nanos(49)),
+            takeover_at(49, &[], clock_fault),
             None,
             "clocks are not compared after a clock fault"
         );
@@ -643,8 +716,8 @@ mod tests {
     #[test]
     fn certificate_reports_remaining_lease_time() {
         let certificate = check_grants(&[
-            requested(1, 0..9_000_000_000),
-            requested(2, 2_500_000_000..11_500_000_000),
+            requested(N1, 0..9_000_000_000),
+            requested(N2, 2_500_000_000..11_500_000_000),
         ])
         .unwrap();
 

@@ -20,6 +20,8 @@ pub mod raft;
 pub mod replica_convergence;
 mod rules;
 pub mod split_brain;
+#[cfg(test)]
+mod test_steps;
 mod verdict;
 
 pub use finding::{AnyFinding, Finding, OperationNames, Seconds};
@@ -123,7 +125,7 @@ fn members_at(trace: &Trace, instant: ScenarioTime) -> impl Iterator<Item = Host
         .take_while(|event| event.time <= instant)
         .filter_map(|event| {
             let EventKind::Members {
-                at,
+                at: position,
                 voters,
                 joint,
                 learners,
@@ -131,9 +133,9 @@ fn members_at(trace: &Trace, instant: ScenarioTime) -> impl Iterator<Item = Host
             else {
                 return None;
             };
-            Some((at, voters.union(joint).union(learners)))
+            Some((position, voters.union(joint).union(learners)))
         });
-    let newest = configurations.max_by_key(|(at, _)| *at);
+    let newest = configurations.max_by_key(|(position, _)| *position);
 
     trace
         .node_ids()
@@ -279,9 +281,8 @@ fn test_trace_in(
     nodes: usize,
     steps: impl IntoIterator<Item = (u64, u16, EventKind)>,
 ) -> Trace {
-    let names = std::iter::once("world".to_owned())
-        .chain((1..=nodes).map(|node| format!("n{node}")))
-        .collect();
+    let node_names = (1..=nodes).map(|node| format!("n{node}"));
+    let names = std::iter::once("world".to_owned()).chain(node_names).collect();
     let events = (0..).zip(steps).map(|(seq, (time, host, kind))| Event {
         time: unit(time),
         host: HostId(host),

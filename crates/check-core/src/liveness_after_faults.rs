@@ -82,6 +82,7 @@ pub fn check(history: &History, trace: &Trace, params: &LivenessParams) -> Liven
     let clients = progress_by_client(history, params.last_fault_end);
     let failure = match check_clients(&clients, params) {
         Some(finding) => Some((CheckName::Liveness, finding.into())),
+        // While a fault lasts, the replicas may differ.
         None if params.has_permanent_fault => None,
         None => replica_convergence::check(trace, params.excused)
             .map(|diverged| (CheckName::Convergence, diverged.certificate.finding)),
@@ -157,6 +158,7 @@ fn check_clients(clients: &BTreeMap<u32, ClientProgress>, params: &LivenessParam
         .filter(|(_, progress)| !is_served(progress))
         .map(|(client, _)| *client)
         .collect();
+    // A client that never invoked an operation has no entry.
     let inactive = (params.clients as usize).saturating_sub(clients.len());
 
     match unserved.first() {
@@ -244,6 +246,12 @@ mod tests {
     };
 
     const KEY: Key = Key(1);
+    const CLIENT_0: u32 = 0;
+    const CLIENT_1: u32 = 1;
+
+    /// The final states of the two replicas.
+    const EQUAL_STATES: [u64; 2] = [7, 7];
+    const DIVERGED_STATES: [u64; 2] = [7, 8];
 
     fn acknowledged(client: u32, op: Op, nanos: Range<u64>, outcome: Response) -> Operation {
         Operation::new(
@@ -282,9 +290,10 @@ mod tests {
         check(&History { operations }, &crate::test_trace(2, finals), params)
     }
 
+    /// The last fault ends at 100 ns, and the limit is 50 ns. A `served` client completes a put and a get by 140 ns.
     #[test]
     fn served_clients_and_equal_replicas_are_live() {
-        let report = run_check(&[served(0), served(1)].concat(), [7, 7], &PARAMS);
+        let report = run_check(&[served(CLIENT_0), served(CLIENT_1)].concat(), EQUAL_STATES, &PARAMS);
         assert_eq!(
             report,
             LivenessReport {
@@ -294,45 +303,56 @@ mod tests {
             }
         );
 
-        let retried = [&[timed_out(put(0, 101..119))][..], &served(0), &served(1)].concat();
+        let retried = [
+            &[timed_out(put(CLIENT_0, 101..119))][..],
+            &served(CLIENT_0),
+            &served(CLIENT_1),
+        ]
+        .concat();
         assert!(
-            run_check(&retried, [7, 7], &PARAMS).live,
+            run_check(&retried, EQUAL_STATES, &PARAMS).live,
             "a failed attempt is allowed if another succeeds in time"
         );
 
-        let idle = [put(0, 400..410), get(0, 410..420)];
+        let idle = [put(CLIENT_0, 400..410), get(CLIENT_0, 410..420)];
         assert!(
-            run_check(&[idle, served(1)].concat(), [7, 7], &PARAMS).live,
+            run_check(&[idle, served(CLIENT_1)].concat(), EQUAL_STATES, &PARAMS).live,
             "the limit runs from the client's first attempt"
         );
 
-        let at_limit = [put(0, 100..150), get(0, 100..110)];
+        let at_limit = [put(CLIENT_0, 100..150), get(CLIENT_0, 100..110)];
         assert!(
-            run_check(&[at_limit, served(1)].concat(), [7, 7], &PARAMS).live,
+            run_check(&[at_limit, served(CLIENT_1)].concat(), EQUAL_STATES, &PARAMS).live,
             "both bounds are inclusive"
         );
     }
 
+    /// The last fault ends at 100 ns. Both clients then need a put and a get, each within 50 ns of its first attempt.
     #[test]
     fn client_not_served_in_time_is_a_violation() {
-        let late = [timed_out(put(0, 101..119)), put(0, 140..160)];
-        let late = [&late[..], &[get(0, 120..130)], &served(1)].concat();
+        let late_write = [
+            timed_out(put(CLIENT_0, 101..119)),
+            put(CLIENT_0, 140..160),
+            get(CLIENT_0, 120..130),
+        ];
+        let timely_put = put(CLIENT_1, 120..130);
+        let with_client_0_served = |others: &[Operation]| [&served(CLIENT_0)[..], others].concat();
         let cases = [
-            ("only one kind", [&served(0)[..], &[put(1, 120..130)]].concat()),
-            ("late write", late),
+            ("only one kind", with_client_0_served(&[timely_put])),
+            ("late write", [&late_write[..], &served(CLIENT_1)].concat()),
             (
                 "unacknowledged get",
-                [&served(0)[..], &served(1)[..1], &[timed_out(get(1, 120..130))]].concat(),
+                with_client_0_served(&[timely_put, timed_out(get(CLIENT_1, 120..130))]),
             ),
             (
                 "before the fault ended",
-                [&served(0)[..], &served(1)[..1], &[get(1, 99..130)]].concat(),
+                with_client_0_served(&[timely_put, get(CLIENT_1, 99..130)]),
             ),
-            ("client without operations", served(0).to_vec()),
+            ("client without operations", with_client_0_served(&[])),
         ];
 
         for (name, operations) in cases {
-            let report = run_check(&operations, [7, 7], &PARAMS);
+            let report = run_check(&operations, EQUAL_STATES, &PARAMS);
             assert!(!report.live, "{name}");
             assert!(report.violation.is_some(), "{name}");
         }
@@ -340,14 +360,14 @@ mod tests {
 
     #[test]
     fn diverged_replicas_are_a_violation_only_if_liveness_is_required() {
-        let operations = [served(0), served(1)].concat();
-        assert!(run_check(&operations, [7, 8], &PARAMS).violation.is_some());
+        let operations = [served(CLIENT_0), served(CLIENT_1)].concat();
+        assert!(run_check(&operations, DIVERGED_STATES, &PARAMS).violation.is_some());
 
         let optional = LivenessParams {
             required: false,
             ..PARAMS
         };
-        let report = run_check(&operations, [7, 8], &optional);
+        let report = run_check(&operations, DIVERGED_STATES, &optional);
         assert!(!report.live);
         assert!(report.violation.is_none());
     }
@@ -362,7 +382,10 @@ mod tests {
         };
         let operations = [timed_out(put(1, 4_000_000_000..4_000_000_001)), put(2, 0..1)];
 
-        let Certificate { finding, at, .. } = run_check(&operations, [7, 7], &params).violation.unwrap().certificate;
+        let Certificate { finding, at, .. } = run_check(&operations, EQUAL_STATES, &params)
+            .violation
+            .unwrap()
+            .certificate;
         let explanation = finding.to_string();
         assert_eq!(
             explanation,

@@ -55,12 +55,9 @@ pub fn check(history: &History, names: OperationNames) -> Vec<Violation> {
 /// may have lagged. That is not the node that acknowledged the write, nor one that had acknowledged a later write, nor
 /// one that *took over*: it acknowledged its first write in that period.
 pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
-    let involved = |position: usize| {
-        let id = *violation.certificate.operations.get(position)?;
-        history.operations.iter().find(|operation| operation.id == id)
+    let Some((write, proof)) = write_and_proof(violation, history) else {
+        return false;
     };
-    let Some(write) = involved(0) else { return false };
-    let Some(proof) = involved(1) else { return false };
     let on_key: Vec<&Operation> = history
         .operations
         .iter()
@@ -75,17 +72,32 @@ pub fn may_be_stale_read(violation: &Violation, history: &History) -> bool {
         .filter(|other| other.start >= proof.start && other.observed_value().is_some());
     let (stale, newer): (Vec<&Operation>, Vec<_>) = observers.copied().partition(|other| families.misses(write, other));
 
-    // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
-    let later_writes = on_key
-        .iter()
-        .filter(|other| other.is_acknowledged_write() && other.start > write.end);
-    let overwritten_at = later_writes.chain(&newer).map(|other| other.end).min();
-    let until = overwritten_at.unwrap_or(ScenarioTime::NEVER).max(proof.end);
+    let until = known_overwritten_at(write, &on_key, &newer).max(proof.end);
 
     stale
         .into_iter()
         .filter(|read| read.start <= until)
         .all(|read| may_have_lagged(history, write, read, until))
+}
+
+/// Returns the lost write that `violation` reports, and the operation that proves the loss.
+fn write_and_proof<'a>(violation: &Violation, history: &'a History) -> Option<(&'a Operation, &'a Operation)> {
+    let [write_id, proof_id, ..] = violation.certificate.operations[..] else {
+        return None;
+    };
+    let find = |id: u32| history.operations.iter().find(|operation| operation.id == id);
+    Some((find(write_id)?, find(proof_id)?))
+}
+
+/// Returns the first completion of a later write or of one of `newer_observers`, or `NEVER` if there is none.
+fn known_overwritten_at(write: &Operation, on_key: &[&Operation], newer_observers: &[&Operation]) -> ScenarioTime {
+    // The key may have been overwritten by a write with an unknown outcome, which only a read reveals.
+    let later_writes = on_key
+        .iter()
+        .filter(|other| other.is_acknowledged_write() && other.start > write.end);
+    let write_ends = later_writes.map(|other| other.end);
+    let observer_ends = newer_observers.iter().map(|other| other.end);
+    write_ends.chain(observer_ends).min().unwrap_or(ScenarioTime::NEVER)
 }
 
 /// Returns `true` if `read` may have missed `write` only because its node lagged. The key was not known to have been

@@ -85,8 +85,10 @@ fn check_kind(
             .collect();
 
         for outage in find_outages(&operations, majority, params.limit) {
+            // Waiting time counts only for all operations together. A single kind must keep failing after the limit.
             let waited_too_long = matches!(kind, RequestKind::Any) && outage.waited > params.limit;
             let is_excessive = waited_too_long || outage.late_failures >= MIN_LATE_FAILURES;
+            // The majority is at fault only if a request reached it after the limit.
             if is_excessive && received_request(trace, majority, outage.from + params.limit, outage.until) {
                 excessive.push((majority.nodes, outage));
             }
@@ -163,6 +165,7 @@ fn measure_outage(operations: &[&Operation], from: ScenarioTime, until: Scenario
         outage.waited += wait_end - wait_start;
         counted_until = counted_until.max(wait_end);
 
+        // No operation is acknowledged in the interval, so one that ends within it has failed.
         if operation.start > from + limit && operation.end < until {
             outage.late_failures += 1;
         }
@@ -230,9 +233,14 @@ mod tests {
     use crate::history::OperationStatus;
     use schism_trace::MessageId;
     use schism_trace::kv::{Key, Op, Response};
+    use std::ops::Range;
 
     const CLIENTS: HostId = HostId(6);
     const UNREACHABLE_CLIENTS: HostId = HostId(7);
+    const REACHABLE_CLIENT: u32 = 0;
+    const UNREACHABLE_CLIENT: u32 = 1;
+    const MAJORITY_NODE: HostId = HostId(3);
+    const MINORITY_NODE: HostId = HostId(5);
     const LIMIT: Duration = Duration::from_secs(7);
     const ACKED: OperationStatus = OperationStatus::Ok {
         outcome: Response::Done,
@@ -241,35 +249,41 @@ mod tests {
     const TIMED_OUT: OperationStatus = OperationStatus::Info;
 
     /// Creates an operation of `client` with start and end times in seconds.
-    fn operation(client: u32, from_s: f64, until_s: f64, status: OperationStatus) -> Operation {
+    fn operation(client: u32, seconds: Range<f64>, status: OperationStatus) -> Operation {
         let at = |secs| ScenarioTime::ZERO + Duration::from_secs_f64(secs);
-        Operation::new(client, Op::Get { key: Key(1) }, at(from_s)..at(until_s), status)
+        Operation::new(
+            client,
+            Op::Get { key: Key(1) },
+            at(seconds.start)..at(seconds.end),
+            status,
+        )
     }
 
     /// Creates consecutive unacknowledged operations of client 0, each lasting two seconds.
-    fn timed_out(from_s: u32, until_s: u32) -> Vec<Operation> {
-        (from_s..until_s)
+    fn timed_out(seconds: Range<u32>) -> Vec<Operation> {
+        seconds
             .step_by(2)
-            .map(|s| operation(0, s.into(), f64::from(s) + 2.0, TIMED_OUT))
+            .map(|s| operation(REACHABLE_CLIENT, f64::from(s)..f64::from(s) + 2.0, TIMED_OUT))
             .collect()
     }
 
     /// Runs the check on a trace in which n2, n3 and n4 are connected from 8 s to 28 s, and clients send a request to
     /// `target` every second. Client 0 can reach the majority and client 1 cannot.
     fn run_check(operations: &[Operation], target: HostId) -> Option<Certificate> {
-        let request = |s: u64| {
+        let request = |second: u64| {
             let message = MessageId {
                 host: CLIENTS,
-                number: s as u32,
+                number: second as u32,
             };
             let kind = EventKind::Deliver {
                 from: CLIENTS,
                 message,
                 class: MessageKind::Request,
             };
-            (s, target.0, kind)
+            (second, target.0, kind)
         };
-        let trace = crate::test_trace_in(ScenarioTime::from_secs, 5, (0..40).map(request));
+        let node_count = 5;
+        let trace = crate::test_trace_in(ScenarioTime::from_secs, node_count, (0..40).map(request));
 
         let mut history = History {
             operations: operations.to_vec(),
@@ -292,7 +306,7 @@ mod tests {
 
     #[test]
     fn outage_reports_majority_and_interval() {
-        let certificate = run_check(&timed_out(8, 28), HostId(3)).unwrap();
+        let certificate = run_check(&timed_out(8..28), MAJORITY_NODE).unwrap();
         assert_eq!(
             certificate.to_string(),
             "n2, n3 and n4 formed a connected majority from 8.000 to 28.000 s but served none of the 10 operations \
@@ -303,76 +317,79 @@ mod tests {
         assert_eq!(certificate.at, Some(ScenarioTime::from_secs(28)));
     }
 
+    /// The majority is connected from 8 s to 28 s, and the limit is 7 s. All other requests in that time fail.
     #[test]
     fn acknowledgements_within_limit_prevent_violation() {
-        let with = |operation| {
-            run_check(&[timed_out(8, 28), vec![operation]].concat(), HostId(3)).map(|certificate| certificate.since)
-        };
+        let outage_despite = |acked: &[Operation]| run_check(&[&timed_out(8..28)[..], acked].concat(), MAJORITY_NODE);
+
+        let first = operation(REACHABLE_CLIENT, 14.5..14.6, ACKED);
         assert_eq!(
-            with(operation(0, 14.5, 14.6, ACKED)),
-            Some(Some(ScenarioTime::from_millis(14600))),
+            outage_despite(&[first]).unwrap().since,
+            Some(ScenarioTime::from_millis(14600)),
             "13.4 s pass without another acknowledgement"
         );
 
-        let served = [operation(0, 14.5, 14.6, ACKED), operation(0, 21.4, 21.5, ACKED)];
-        assert_eq!(
-            run_check(&[timed_out(8, 28), served.to_vec()].concat(), HostId(3)),
-            None
-        );
+        let second = operation(REACHABLE_CLIENT, 21.4..21.5, ACKED);
+        assert_eq!(outage_despite(&[first, second]), None);
 
+        let elsewhere = operation(UNREACHABLE_CLIENT, 14.5..14.6, ACKED);
         assert_eq!(
-            with(operation(1, 14.5, 14.6, ACKED)),
-            Some(Some(ScenarioTime::from_secs(8))),
+            outage_despite(&[elsewhere]).unwrap().since,
+            Some(ScenarioTime::from_secs(8)),
             "clients that cannot reach the majority are ignored"
         );
     }
 
+    /// Checks one brief write and one brief read in each second in which the majority is connected.
+    fn symptom(write_status_at: fn(u32) -> OperationStatus, read_status: OperationStatus) -> Option<String> {
+        let mut operations = Vec::new();
+        for second in 8..28u32 {
+            let interval = f64::from(second) + 0.1..f64::from(second) + 0.2;
+            let read = operation(REACHABLE_CLIENT, interval, read_status);
+            let write = Operation {
+                op: Op::Put {
+                    key: Key(1),
+                    value: u64::from(second),
+                },
+                status: write_status_at(second),
+                ..read
+            };
+            operations.extend([write, read]);
+        }
+        run_check(&operations, MAJORITY_NODE).map(|certificate| certificate.finding.symptom())
+    }
+
     #[test]
     fn reads_do_not_hide_an_outage_of_writes() {
-        let brief = |s: u32, status| operation(0, f64::from(s) + 0.1, f64::from(s) + 0.2, status);
-        let put = |s, status| Operation {
-            op: Op::Put {
-                key: Key(1),
-                value: s as u64,
-            },
-            ..brief(s, status)
-        };
-        let symptom = |write: &dyn Fn(u32) -> Operation, read_status| {
-            let operations: Vec<Operation> = (8..28).flat_map(|s| [write(s), brief(s, read_status)]).collect();
-            run_check(&operations, HostId(3)).map(|certificate| certificate.finding.symptom())
-        };
-
-        assert_eq!(symptom(&|s| put(s, TIMED_OUT), ACKED).unwrap(), "no writes are served");
-        assert_eq!(symptom(&|s| put(s, ACKED), TIMED_OUT).unwrap(), "no reads are served");
+        assert_eq!(symptom(|_| TIMED_OUT, ACKED).unwrap(), "no writes are served");
+        assert_eq!(symptom(|_| ACKED, TIMED_OUT).unwrap(), "no reads are served");
+        assert_eq!(symptom(|_| TIMED_OUT, TIMED_OUT).unwrap(), "no operations are served");
         assert_eq!(
-            symptom(&|s| put(s, TIMED_OUT), TIMED_OUT).unwrap(),
-            "no operations are served"
-        );
-        assert_eq!(
-            symptom(&|s| put(s, if s == 18 { ACKED } else { TIMED_OUT }), ACKED),
+            symptom(|second| if second == 18 { ACKED } else { TIMED_OUT }, ACKED),
             None,
             "too few writes fail after the limit"
         );
     }
 
+    /// The majority is connected from 8 s to 28 s, and clients may wait for 7 s in total.
     #[test]
     fn time_without_requests_is_not_an_outage() {
         assert_eq!(
-            run_check(&timed_out(8, 14), HostId(3)),
+            run_check(&timed_out(8..14), MAJORITY_NODE),
             None,
             "clients waited for only 6 of 20 seconds"
         );
         assert!(
-            run_check(&[timed_out(8, 12), timed_out(20, 24)].concat(), HostId(3)).is_some(),
+            run_check(&[timed_out(8..12), timed_out(20..24)].concat(), MAJORITY_NODE).is_some(),
             "clients waited for 8 seconds"
         );
         assert_eq!(
-            run_check(&timed_out(8, 28), HostId(5)),
+            run_check(&timed_out(8..28), MINORITY_NODE),
             None,
             "clients contacted only a node outside the majority"
         );
         assert_eq!(
-            run_check(&timed_out(28, 40), HostId(3)),
+            run_check(&timed_out(28..40), MAJORITY_NODE),
             None,
             "the requests came after the interval"
         );

@@ -38,6 +38,7 @@ pub fn check(trace: &Trace) -> Option<Violation> {
             continue;
         };
 
+        // The node either returned this version to a client, or stored it.
         let version = Version { counter, writer };
         let finding = if returned {
             let has_version = |node: &HostId| stored.get(&(key, *node)).is_some_and(|stored| *stored >= version);
@@ -61,6 +62,7 @@ pub fn check(trace: &Trace) -> Option<Violation> {
     None
 }
 
+/// Returns a violation unless the `holders` of a version that was returned to a client are a majority of `nodes`.
 fn check_majority(
     event: &Event,
     key: Key,

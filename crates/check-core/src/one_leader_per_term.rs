@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 
 /// Returns a violation for the first term in which two nodes reported that they were leader, at any times.
 pub fn check(trace: &Trace) -> Option<Violation> {
+    // Such a trace is left to the Raft checks, which allow for leaders that share a term.
     let has_raft_events = trace
         .events
         .iter()
@@ -20,6 +21,7 @@ pub fn check(trace: &Trace) -> Option<Violation> {
 
     let mut first_claims = BTreeMap::new();
     for event in &trace.events {
+        // Term 0 is exempt, because services without terms report it.
         let EventKind::Role {
             role: Role::Leader,
             scope,

@@ -24,6 +24,7 @@ pub fn check(trace: &Trace, excused: HostSet) -> Option<Violation> {
         return None;
     }
 
+    // A stale request may have removed a node for good, so only the final members must then converge.
     let mut required: Vec<HostId> = if has_stale_membership_request(trace) {
         members_at(trace, ScenarioTime::NEVER).collect()
     } else {
@@ -81,25 +82,32 @@ mod tests {
     use super::*;
     use schism_trace::{LogPosition, MessageId};
 
+    const N1: u16 = 1;
+    const N2: u16 = 2;
+    const N3: u16 = 3;
+    const NODE_COUNT: usize = 3;
+    const STATE_A: u64 = 7;
+    const STATE_B: u64 = 8;
+    /// The time of every event.
+    const TIME_NS: u64 = 1;
+
     fn certificate(states: &[(u16, u64)]) -> Option<Certificate> {
-        let trace = crate::test_trace(
-            3,
-            states
-                .iter()
-                .map(|&(host, state)| (1, host, EventKind::Final { state })),
-        );
+        let steps = states
+            .iter()
+            .map(|&(host, state)| (TIME_NS, host, EventKind::Final { state }));
+        let trace = crate::test_trace(NODE_COUNT, steps);
         check(&trace, HostSet::EMPTY).map(|violation| violation.certificate)
     }
 
     #[test]
     fn node_removed_by_stale_request_need_not_converge() {
-        let members = EventKind::Members {
+        let removal_of_n3 = EventKind::Members {
             at: LogPosition {
                 term: 1,
                 leader: HostId(1),
                 index: 2,
             },
-            voters: [1, 2].map(HostId).into_iter().collect(),
+            voters: [N1, N2].map(HostId).into_iter().collect(),
             joint: HostSet::EMPTY,
             learners: HostSet::EMPTY,
         };
@@ -111,22 +119,25 @@ mod tests {
             },
             class: MessageKind::Members,
         };
+        let older_request = request(1);
+        let newer_request = request(2);
 
-        let is_violated = |[first, second]: [u32; 2]| {
+        // n1 receives two membership requests and removes n3, which ends in a different state.
+        let is_violated = |first_request, second_request| {
             let steps = [
-                (1, 1, request(first)),
-                (1, 1, request(second)),
-                (1, 1, members),
-                (1, 1, EventKind::Final { state: 0 }),
-                (1, 2, EventKind::Final { state: 0 }),
-                (1, 3, EventKind::Final { state: 1 }),
+                (TIME_NS, N1, first_request),
+                (TIME_NS, N1, second_request),
+                (TIME_NS, N1, removal_of_n3),
+                (TIME_NS, N1, EventKind::Final { state: 0 }),
+                (TIME_NS, N2, EventKind::Final { state: 0 }),
+                (TIME_NS, N3, EventKind::Final { state: 1 }),
             ];
-            check(&crate::test_trace(3, steps), HostSet::EMPTY).is_some()
+            check(&crate::test_trace(NODE_COUNT, steps), HostSet::EMPTY).is_some()
         };
 
-        assert!(is_violated([1, 2]), "the removal was not caused by a stale request");
-        assert!(!is_violated([2, 1]));
-        assert!(!is_violated([1, 1]));
+        assert!(is_violated(older_request, newer_request), "no request was stale");
+        assert!(!is_violated(newer_request, older_request), "a request was late");
+        assert!(!is_violated(older_request, older_request), "a request was duplicated");
     }
 
     /// Returns the nodes named in the violation.
@@ -136,25 +147,28 @@ mod tests {
 
     #[test]
     fn every_node_must_report_the_same_state() {
-        assert_eq!(reported_nodes(&[(1, 7), (2, 7), (3, 7)]), None);
+        assert_eq!(reported_nodes(&[(N1, STATE_A), (N2, STATE_A), (N3, STATE_A)]), None);
         assert_eq!(
-            reported_nodes(&[(1, 7), (2, 8), (3, 7), (2, 7)]),
+            reported_nodes(&[(N1, STATE_A), (N2, STATE_B), (N3, STATE_A), (N2, STATE_A)]),
             None,
             "the last report counts"
         );
-        assert_eq!(reported_nodes(&[(1, 7), (2, 7), (3, 8)]), Some(vec![1, 3]));
         assert_eq!(
-            reported_nodes(&[(1, 7), (3, 7)]),
-            Some(vec![2]),
+            reported_nodes(&[(N1, STATE_A), (N2, STATE_A), (N3, STATE_B)]),
+            Some(vec![N1, N3])
+        );
+        assert_eq!(
+            reported_nodes(&[(N1, STATE_A), (N3, STATE_A)]),
+            Some(vec![N2]),
             "a missing state is a violation"
         );
         assert_eq!(reported_nodes(&[]), None, "the system does not expose its state");
 
-        let Certificate { finding, at, .. } = certificate(&[(1, 7), (2, 7), (3, 8)]).unwrap();
+        let Certificate { finding, at, .. } = certificate(&[(N1, STATE_A), (N2, STATE_A), (N3, STATE_B)]).unwrap();
         assert_eq!(
             finding.to_string(),
             "n1 and n3 hold different states at the end of the run"
         );
-        assert_eq!(at, Some(ScenarioTime::from_nanos(1)));
+        assert_eq!(at, Some(ScenarioTime::from_nanos(TIME_NS)));
     }
 }

@@ -158,24 +158,25 @@ mod tests {
 
     #[test]
     fn earliest_invariant_precedes_its_consequences() {
-        let found = [
-            (Liveness, 1),
-            (Linearizability, 2),
-            (LostWrite, 3),
-            (Panic, 9),
-            (LeaderCompleteness, 8),
-            (SplitBrain, 4),
-        ];
-        let mut violations = found.map(|(check, at)| Violation {
+        let failed_at_ns = |check, time_ns| Violation {
             check,
             certificate: Certificate {
-                at: Some(ScenarioTime::from_nanos(at)),
+                at: Some(ScenarioTime::from_nanos(time_ns)),
                 ..Certificate::default()
             },
-        });
+        };
+        let mut violations = [
+            failed_at_ns(Liveness, 1),
+            failed_at_ns(Linearizability, 2),
+            failed_at_ns(LostWrite, 3),
+            failed_at_ns(Panic, 9),
+            failed_at_ns(LeaderCompleteness, 8),
+            failed_at_ns(SplitBrain, 4),
+        ];
 
         sort_most_specific_first(&mut violations);
 
+        // The two invariants come first, in order of time. The others follow from the most specific to the least.
         let expected = [
             LeaderCompleteness,
             Panic,

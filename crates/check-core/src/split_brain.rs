@@ -21,7 +21,7 @@ use super::{Certificate, CheckName, Finding, OperationNames, Seconds, Violation}
 use crate::history::{History, Operation};
 use schism_trace::kv::{Key, Op, RequestId};
 use schism_trace::time::ScenarioTime;
-use schism_trace::{EventKind, HostId, KeyScope, MessageId, MessageKind, Trace};
+use schism_trace::{Event, EventKind, HostId, KeyScope, MessageId, MessageKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -109,12 +109,11 @@ fn writing_periods(history: &History, trace: &Trace) -> Vec<LeaderTenure> {
         let Some(by) = write.acknowledger() else { continue };
         let is_continued = |period: &LeaderTenure| {
             let gap = period.until..write.end;
-            write.end < period.until + MAX_WRITE_GAP
-                && !crashes
-                    .iter()
-                    .any(|crash| crash.host == by.node && gap.contains(&crash.time))
+            let has_crashed = |crash: &&Event| crash.host == by.node && gap.contains(&crash.time);
+            write.end < period.until + MAX_WRITE_GAP && !crashes.iter().any(has_crashed)
         };
 
+        // The write extends the latest period of its node, or starts a new one.
         match periods.iter_mut().rfind(|period| period.node == by.node) {
             Some(period) if is_continued(period) => period.until = period.until.max(write.end),
             _ => periods.push(LeaderTenure {
@@ -168,13 +167,14 @@ struct ApplyLog<'a> {
 }
 
 impl<'a> ApplyLog<'a> {
+    /// Records where in `trace` each node acknowledged, and first applied, each command on a suspect key.
     fn new(trace: &'a Trace, suspects: &[NonLinearizableKey]) -> Self {
         let keys: BTreeSet<Key> = suspects.iter().map(|suspect| suspect.key).collect();
-        let applies = trace
+        let has_apply_events = trace
             .events
             .iter()
             .any(|event| matches!(event.kind, EventKind::Apply { .. }));
-        let causality = (!applies).then(|| HappenedBefore::new(trace));
+        let causality = (!has_apply_events).then(|| HappenedBefore::new(trace));
         let mut log = ApplyLog {
             causality,
             acknowledged: BTreeMap::new(),
@@ -182,12 +182,12 @@ impl<'a> ApplyLog<'a> {
         };
 
         // The log index at which each command took effect. A snapshot at or after that index contains the command.
-        let mut effects = BTreeMap::<RequestId, u64>::new();
-        for (index, event) in trace.events.iter().enumerate() {
+        let mut log_indices = BTreeMap::<RequestId, u64>::new();
+        for (trace_index, event) in trace.events.iter().enumerate() {
             match event.kind {
                 EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
-                    for (request_id, _) in effects.iter().filter(|(_, at)| **at <= upto.index) {
-                        log.applied.entry((*request_id, event.host)).or_insert(index);
+                    for (request_id, _) in log_indices.iter().filter(|(_, log_index)| **log_index <= upto.index) {
+                        log.applied.entry((*request_id, event.host)).or_insert(trace_index);
                     }
                 }
                 EventKind::Acknowledge { request_id, key, term } if keys.contains(&key) => {
@@ -196,13 +196,13 @@ impl<'a> ApplyLog<'a> {
                         node: event.host,
                         term,
                         time: event.time,
-                        event: index,
+                        event: trace_index,
                     });
                 }
                 EventKind::Apply { request_id, key, entry } if keys.contains(&key) => {
-                    log.applied.entry((request_id, event.host)).or_insert(index);
-                    if let Some(at) = entry {
-                        effects.entry(request_id).or_insert(at.index);
+                    log.applied.entry((request_id, event.host)).or_insert(trace_index);
+                    if let Some(entry) = entry {
+                        log_indices.entry(request_id).or_insert(entry.index);
                     }
                 }
                 _ => {}
@@ -248,12 +248,13 @@ fn collect_acks<'a>(
     let writes = history
         .operations
         .iter()
-        .filter(|operation| operation.key() == suspect.key);
+        .filter(|operation| operation.key() == suspect.key && operation.is_acknowledged_write());
 
-    for operation in writes.filter(|operation| operation.is_acknowledged_write()) {
-        let by = operation.acknowledger().map(|by| by.node);
+    for operation in writes {
+        let responder = operation.acknowledger().map(|by| by.node);
         for ack in log.acks_of(operation, trace) {
-            if by.is_some_and(|by| by != ack.node) {
+            // If the client knows which node responded, only that node's acknowledgements count.
+            if responder.is_some_and(|responder| responder != ack.node) {
                 continue;
             }
 
@@ -275,17 +276,19 @@ fn collect_acks<'a>(
     acks
 }
 
+/// Returns whether two simultaneous leaders acknowledged `a` and then `b`, each unaware of the other's write.
+fn are_conflicting(a: &Ack, b: &Ack, log: &ApplyLog, has_roles: bool) -> bool {
+    let are_distinct = a.node != b.node && a.operation.id != b.operation.id;
+    let tenures_overlap =
+        a.tenure.scope == b.tenure.scope && a.tenure.from < b.tenure.until && b.tenure.from < a.tenure.until;
+    // Leaderless systems legitimately accept concurrent writes at different nodes.
+    let is_excused = !has_roles && b.operation.start <= a.operation.end;
+
+    are_distinct && tenures_overlap && !is_excused && !log.was_aware_of(a, b) && !log.was_aware_of(b, a)
+}
+
 /// Returns the first conflicting pair, preferring pairs with more operations in the witness.
 fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog, has_roles: bool) -> Option<(Ack<'a>, Ack<'a>)> {
-    let conflict = |a: &Ack, b: &Ack| {
-        let are_distinct = a.node != b.node && a.operation.id != b.operation.id;
-        let tenures_overlap =
-            a.tenure.scope == b.tenure.scope && a.tenure.from < b.tenure.until && b.tenure.from < a.tenure.until;
-        // Leaderless systems legitimately accept concurrent writes at different nodes.
-        let is_excused = !has_roles && b.operation.start <= a.operation.end;
-
-        are_distinct && tenures_overlap && !is_excused && !log.was_aware_of(a, b) && !log.was_aware_of(b, a)
-    };
     let count_in_witness = |a: &Ack, b: &Ack| [a, b].iter().filter(|ack| ack.is_in_witness).count();
 
     for in_witness in [2, 1, 0] {
@@ -295,7 +298,7 @@ fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog, has_roles: bool) 
         });
         let candidates = pairs.filter(|(a, b)| count_in_witness(a, b) == in_witness);
         for (a, b) in candidates.take(MAX_PAIRS) {
-            if conflict(a, b) {
+            if are_conflicting(a, b, log, has_roles) {
                 return Some((*a, *b));
             }
         }
@@ -307,6 +310,7 @@ fn find_conflicting_pair<'a>(acks: &[Ack<'a>], log: &ApplyLog, has_roles: bool) 
 fn request_and_response(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
     let (before, after) = trace.events.split_at(ack.event);
 
+    // The response is the node's first reply after the acknowledgement, and the request is its cause.
     for event in after.iter().filter(|event| event.host == ack.node) {
         if let EventKind::Send {
             message,
@@ -333,6 +337,7 @@ fn request_and_response(trace: &Trace, ack: &Ack) -> Vec<MessageId> {
     Vec::new()
 }
 
+/// Describes two conflicting writes, and the period in which both of their nodes were leader.
 fn build_violation(a: Ack, b: Ack, trace: &Trace, names: OperationNames) -> Violation {
     let from = a.tenure.from.max(b.tenure.from);
     let until = a.tenure.until.min(b.tenure.until);
@@ -403,6 +408,15 @@ mod tests {
     use schism_trace::{KeyScope, LogPosition, Role};
 
     const KEY: Key = Key(3);
+    const N1: u16 = 1;
+    const N2: u16 = 2;
+    const CLIENT: HostId = HostId(9);
+    const SHARD: u16 = 0;
+    const OTHER_SHARD: u16 = 1;
+    const TERM_0: u64 = 0;
+    const TERM_1: u64 = 1;
+    const WRITE_1: u32 = 1;
+    const WRITE_2: u32 = 2;
 
     fn request_id(id: u32) -> RequestId {
         RequestId {
@@ -493,21 +507,26 @@ mod tests {
             .collect()
     }
 
+    fn position_of(steps: &[(u16, EventKind)], step: (u16, EventKind)) -> usize {
+        steps.iter().position(|other| *other == step).unwrap()
+    }
+
+    /// Returns steps in which n1 and n2 both lead one shard, and each applies and acknowledges only its own write.
     fn fork() -> Vec<(u16, EventKind)> {
         vec![
-            (1, leader(0, 0)),
-            (2, leader(0, 1)),
-            (1, apply(1)),
-            (1, acknowledge(1)),
-            (2, apply(2)),
-            (2, acknowledge(2)),
+            (N1, leader(SHARD, TERM_0)),
+            (N2, leader(SHARD, TERM_1)),
+            (N1, apply(WRITE_1)),
+            (N1, acknowledge(WRITE_1)),
+            (N2, apply(WRITE_2)),
+            (N2, acknowledge(WRITE_2)),
         ]
     }
 
     #[test]
     fn concurrent_leaders_with_conflicting_writes_are_reported() {
         let request = MessageId {
-            host: HostId(9),
+            host: CLIENT,
             number: 4,
         };
         let reply = MessageId {
@@ -515,19 +534,22 @@ mod tests {
             number: 8,
         };
         let send = EventKind::Send {
-            to: HostId(9),
+            to: CLIENT,
             message: reply,
             class: MessageKind::RequestReply,
             cause: Some(request),
             payload: 0,
         };
-        let mut steps = fork();
-        steps.insert(4, (1, send));
 
-        let found = certificates(&[put(1, 1), put(2, 2)], &steps);
+        // Two leaders each acknowledge their own write, and n1 also replies. The steps are 1 ms apart.
+        let mut steps = fork();
+        let first_ack = position_of(&steps, (N1, acknowledge(WRITE_1)));
+        steps.insert(first_ack + 1, (N1, send));
+
+        let found = certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &steps);
 
         assert_eq!(found.len(), 1);
-        assert_eq!(found[0].operations, [1, 2]);
+        assert_eq!(found[0].operations, [WRITE_1, WRITE_2]);
         assert_eq!(found[0].nodes, [HostId(1), HostId(2)]);
         assert_eq!(found[0].messages, [request, reply]);
         assert_eq!(found[0].terms, [0, 0]);
@@ -544,40 +566,43 @@ mod tests {
     #[test]
     fn certificate_names_request_if_no_reply_was_recorded() {
         let request = MessageId {
-            host: HostId(9),
+            host: CLIENT,
             number: 4,
         };
         let deliver = EventKind::Deliver {
-            from: HostId(9),
+            from: CLIENT,
             message: request,
             class: MessageKind::Request,
         };
         let mut steps = fork();
-        steps.insert(2, (1, deliver));
+        steps.insert(2, (N1, deliver));
 
-        assert_eq!(certificates(&[put(1, 1), put(2, 2)], &steps)[0].messages, [request]);
+        assert_eq!(
+            certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &steps)[0].messages,
+            [request]
+        );
     }
 
     #[test]
     fn acknowledgement_after_tenure_is_not_split_brain() {
         let mut steps = fork();
-        steps.insert(4, (2, follower(0)));
-        assert!(certificates(&[put(1, 1), put(2, 2)], &steps).is_empty());
+        steps.insert(4, (N2, follower(SHARD)));
+        assert!(certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &steps).is_empty());
     }
 
     #[test]
     fn instantaneous_handover_is_not_split_brain() {
         let handed_over = |ends_ms| {
             let steps = [
-                (0, 1, leader(0, 0)),
-                (1, 1, apply(1)),
-                (1, 1, acknowledge(1)),
-                (4, 2, leader(0, 1)),
-                (ends_ms, 1, follower(0)),
-                (6, 2, apply(2)),
-                (6, 2, acknowledge(2)),
+                (0, N1, leader(SHARD, TERM_0)),
+                (1, N1, apply(WRITE_1)),
+                (1, N1, acknowledge(WRITE_1)),
+                (4, N2, leader(SHARD, TERM_1)),
+                (ends_ms, N1, follower(SHARD)),
+                (6, N2, apply(WRITE_2)),
+                (6, N2, acknowledge(WRITE_2)),
             ];
-            certificates_at(&[put(1, 1), put(2, 2)], &steps).len()
+            certificates_at(&[put(WRITE_1, N1), put(WRITE_2, N2)], &steps).len()
         };
 
         assert_eq!(handed_over(4), 0);
@@ -586,7 +611,7 @@ mod tests {
 
     /// Returns the same violation twice, to test that its operations are counted once.
     fn duplicated_violation(steps: &[(u16, EventKind)]) -> Vec<Violation> {
-        let certificate = certificates(&[put(1, 1), put(2, 2)], steps).remove(0);
+        let certificate = certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], steps).remove(0);
         let violation = Violation {
             check: CheckName::SplitBrain,
             certificate,
@@ -597,7 +622,7 @@ mod tests {
     #[test]
     fn stale_read_alone_is_not_split_brain() {
         let get = operation(2, 2, Op::Get { key: KEY }, Response::Value(None));
-        assert!(certificates(&[put(1, 1), get], &fork()).is_empty());
+        assert!(certificates(&[put(WRITE_1, N1), get], &fork()).is_empty());
 
         let missed = operation(
             2,
@@ -609,19 +634,19 @@ mod tests {
             },
             Response::Mismatch { found: Some(9) },
         );
-        assert!(certificates(&[put(1, 1), missed], &fork()).is_empty());
+        assert!(certificates(&[put(WRITE_1, N1), missed], &fork()).is_empty());
     }
 
     #[test]
     fn applied_write_is_not_a_conflict() {
         let mut steps = fork();
-        steps.insert(4, (2, apply(1)));
-        assert!(certificates(&[put(1, 1), put(2, 2)], &steps).is_empty());
+        steps.insert(4, (N2, apply(WRITE_1)));
+        assert!(certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &steps).is_empty());
 
         let mut late = fork();
-        late.push((2, apply(1)));
+        late.push((N2, apply(WRITE_1)));
         assert_eq!(
-            certificates(&[put(1, 1), put(2, 2)], &late).len(),
+            certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &late).len(),
             1,
             "applied only after acknowledging"
         );
@@ -629,10 +654,12 @@ mod tests {
 
     #[test]
     fn causal_path_is_not_a_conflict_without_apply_events() {
+        // Two leaders each acknowledge their own write, and exchange no messages.
         let mut steps = fork();
         steps.retain(|(_, kind)| !matches!(kind, EventKind::Apply { .. }));
-        assert_eq!(certificates(&[put(1, 1), put(2, 2)], &steps).len(), 1);
+        assert_eq!(certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &steps).len(), 1);
 
+        // A message between the two acknowledgements may have told n2 of n1's write.
         let message = MessageId {
             host: HostId(1),
             number: 1,
@@ -650,10 +677,11 @@ mod tests {
             message,
             class,
         };
-        steps.insert(3, (1, send));
-        steps.insert(4, (2, deliver));
+        let first_ack = position_of(&steps, (N1, acknowledge(WRITE_1)));
+        steps.insert(first_ack + 1, (N1, send));
+        steps.insert(first_ack + 2, (N2, deliver));
 
-        assert!(certificates(&[put(1, 1), put(2, 2)], &steps).is_empty());
+        assert!(certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &steps).is_empty());
     }
 
     #[test]
@@ -664,7 +692,7 @@ mod tests {
             index,
         };
         let apply_at_index_7 = EventKind::Apply {
-            request_id: request_id(1),
+            request_id: request_id(WRITE_1),
             key: KEY,
             entry: Some(at(7)),
         };
@@ -674,14 +702,12 @@ mod tests {
                 payload: 0,
             };
 
+            // Both nodes lead. n2 installs the snapshot after n1 has applied its write, and before its own write.
             let mut steps = fork();
-            let applied = steps
-                .iter()
-                .position(|step| *step == (1, apply(1)))
-                .expect("n1 should apply its own operation");
-            steps[applied] = (1, apply_at_index_7);
-            steps.insert(applied + 1, (2, install));
-            certificates(&[put(1, 1), put(2, 2)], &steps).len()
+            let applied = position_of(&steps, (N1, apply(WRITE_1)));
+            steps[applied] = (N1, apply_at_index_7);
+            steps.insert(applied + 1, (N2, install));
+            certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &steps).len()
         };
 
         assert_eq!(violations_with_snapshot(7), 0);
@@ -689,35 +715,49 @@ mod tests {
     }
 
     #[test]
-    fn tenures_must_overlap_in_the_same_scope() {
-        let mut handed_over = fork();
-        let second = handed_over.remove(1);
-        handed_over.insert(3, (1, follower(0)));
-        handed_over.insert(4, second);
-        assert!(certificates(&[put(1, 1), put(2, 2)], &handed_over).is_empty());
+    fn tenures_must_overlap() {
+        let handed_over = [
+            (N1, leader(SHARD, TERM_0)),
+            (N1, apply(WRITE_1)),
+            (N1, acknowledge(WRITE_1)),
+            (N1, follower(SHARD)),
+            (N2, leader(SHARD, TERM_1)),
+            (N2, apply(WRITE_2)),
+            (N2, acknowledge(WRITE_2)),
+        ];
+        assert!(certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &handed_over).is_empty());
 
+        let start_ms = 0;
+        let handover_ms = 5;
         let at_one_instant = [
-            (0, 2, leader(0, 1)),
-            (5, 1, leader(0, 0)),
-            (5, 1, apply(1)),
-            (5, 1, acknowledge(1)),
-            (5, 2, apply(2)),
-            (5, 2, acknowledge(2)),
-            (5, 2, follower(0)),
+            (start_ms, N2, leader(SHARD, TERM_1)),
+            (handover_ms, N1, leader(SHARD, TERM_0)),
+            (handover_ms, N1, apply(WRITE_1)),
+            (handover_ms, N1, acknowledge(WRITE_1)),
+            (handover_ms, N2, apply(WRITE_2)),
+            (handover_ms, N2, acknowledge(WRITE_2)),
+            (handover_ms, N2, follower(SHARD)),
         ];
         assert!(
-            certificates_at(&[put(1, 1), put(2, 2)], &at_one_instant).is_empty(),
+            certificates_at(&[put(WRITE_1, N1), put(WRITE_2, N2)], &at_one_instant).is_empty(),
             "one tenure ends as the other starts"
         );
+    }
 
+    #[test]
+    fn leaders_of_different_shards_do_not_conflict() {
         let mut other_shard = fork();
-        other_shard[1] = (2, leader(1, 1));
-        assert!(certificates(&[put(1, 1), put(2, 2)], &other_shard).is_empty());
+        let election = position_of(&other_shard, (N2, leader(SHARD, TERM_1)));
+        other_shard[election] = (N2, leader(OTHER_SHARD, TERM_1));
+        assert!(certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &other_shard).is_empty());
+    }
 
+    #[test]
+    fn both_leaders_must_acknowledge_a_write() {
         let mut without_ack = fork();
-        without_ack.remove(5);
+        without_ack.retain(|step| *step != (N2, acknowledge(WRITE_2)));
         assert!(
-            certificates(&[put(1, 1), put(2, 2)], &without_ack).is_empty(),
+            certificates(&[put(WRITE_1, N1), put(WRITE_2, N2)], &without_ack).is_empty(),
             "n2 acknowledged nothing"
         );
     }
@@ -727,16 +767,21 @@ mod tests {
         let mut steps = fork();
         steps.splice(
             2..2,
-            [(1, apply(7)), (1, acknowledge(7)), (2, apply(8)), (2, acknowledge(8))],
+            [
+                (N1, apply(7)),
+                (N1, acknowledge(7)),
+                (N2, apply(8)),
+                (N2, acknowledge(8)),
+            ],
         );
 
-        let both = certificates(&[put(7, 1), put(8, 2), put(1, 1), put(2, 2)], &steps);
+        let both = certificates(&[put(7, N1), put(8, N2), put(WRITE_1, N1), put(WRITE_2, N2)], &steps);
         assert_eq!(both[0].operations, [1, 2]);
 
-        let one = certificates(&[put(7, 1), put(8, 2), put(1, 1)], &steps);
+        let one = certificates(&[put(7, N1), put(8, N2), put(WRITE_1, N1)], &steps);
         assert!(one[0].operations.contains(&1));
 
-        let none = certificates(&[put(7, 1), put(8, 2)], &steps);
+        let none = certificates(&[put(7, N1), put(8, N2)], &steps);
         assert_eq!(none[0].operations, [7, 8]);
     }
 }

@@ -191,37 +191,32 @@ impl CheckArgs {
     fn check(&self, file: &str, terminal: &Terminal) -> Result<(CheckReport, Option<String>), CliError> {
         let started = Instant::now();
         let model_name = self.model.as_deref();
-        let finish = |report: CheckReport, read_s| {
-            let keys_omitted = report
-                .keys_violated
-                .saturating_sub(max_keys_shown(self.timeline_detail()));
-            CheckReport {
-                file: file.to_owned(),
-                read_s,
-                keys_omitted,
-                ..report
-            }
-        };
-
         let contents = self.input.read(file, terminal)?;
-        let columns = match (contents, model_name) {
-            (HistoryFileContents::Register(columns), None | Some("register")) => Ok(columns),
-            (HistoryFileContents::Register(_), Some(name)) => {
-                let reason =
-                    format!("this format holds only register operations, not {name} operations; use an event format");
-                Err(FormatError { line: 1, reason })
-            }
-            (HistoryFileContents::Events(history), _) => {
-                let model = match model_name {
+
+        let columns = match contents {
+            HistoryFileContents::Register(columns) => match model_name {
+                None | Some("register") => Ok(columns),
+                Some(name) => {
+                    let reason = format!(
+                        "this format holds only register operations, not {name} operations; use an event format"
+                    );
+                    Err(FormatError { line: 1, reason })
+                }
+            },
+            HistoryFileContents::Events(history) => {
+                let non_register_model = match model_name {
                     Some(name) => MODELS.iter().find(|model| model.name == name),
                     None => infer_model(&history),
                 };
-                if let Some(model) = model {
+                if let Some(model) = non_register_model {
                     let read_s = started.elapsed().as_secs_f64();
                     let report = self.check_model(file, model, &history)?;
-                    return Ok((finish(report, read_s), None));
+                    return Ok((self.complete_report(report, file, read_s), None));
                 }
-                history.into_register(model_name.is_some())
+
+                // The only name that is not in `MODELS` is `register`.
+                let assume_register = model_name.is_some();
+                history.into_register(assume_register)
             }
         };
         let columns = columns.map_err(|error| history_error(file, error))?;
@@ -229,9 +224,23 @@ impl CheckArgs {
 
         let registers = self.check_registers(file, columns, terminal)?;
         let svg = if self.svg.is_some() { registers.svg() } else { None };
-        Ok((finish(registers.report, read_s), svg))
+        Ok((self.complete_report(registers.report, file, read_s), svg))
     }
 
+    /// Adds the fields that do not depend on the model.
+    fn complete_report(&self, report: CheckReport, file: &str, read_s: f64) -> CheckReport {
+        let keys_omitted = report
+            .keys_violated
+            .saturating_sub(max_keys_shown(self.timeline_detail()));
+        CheckReport {
+            file: file.to_owned(),
+            read_s,
+            keys_omitted,
+            ..report
+        }
+    }
+
+    /// Checks a register history for linearizability, and adds the details that the options request.
     fn check_registers(
         &self,
         file: &str,
@@ -239,6 +248,7 @@ impl CheckArgs {
         terminal: &Terminal,
     ) -> Result<RegisterCheck, CliError> {
         if let Some(consistency) = self.consistency {
+            // This only rejects a level that does not apply to registers.
             consistency.select(ConsistencyModel::LINEARIZABLE, file, "a register")?;
         }
 
@@ -261,6 +271,7 @@ impl CheckArgs {
         Ok(registers)
     }
 
+    /// Checks a history against a model other than the register.
     fn check_model(&self, file: &str, model: &NamedModel, history: &RawHistory) -> Result<CheckReport, CliError> {
         let register_only_options = [
             (self.verify, "--verify"),
@@ -277,23 +288,29 @@ impl CheckArgs {
 
         let consistency = match self.consistency {
             Some(consistency) => consistency.select(model.consistency_models, file, model.description)?,
+            // The first is the default.
             None => model.consistency_models[0],
         };
 
+        let choice = self.model_choice(model, consistency);
+
+        let budget = self.check_options().budget;
+        non_register_report::check(model, consistency, choice, history, budget, self.timeline_detail())
+            .map_err(|error| history_error(file, error))
+    }
+
+    /// Returns whether the options determine the model. Otherwise, the user may have meant a weaker one.
+    fn model_choice(&self, model: &NamedModel, consistency: ConsistencyModel) -> ModelChoice {
         // `--consistency linearizable` rules out an eventually consistent set or counter. No level says whether a lock
         // is a semaphore.
         let rules_out_eventual = self.consistency.is_some()
             && consistency != ConsistencyModel::Eventual
             && model.consistency_models.contains(&ConsistencyModel::Eventual);
-        let choice = if self.model.is_some() || rules_out_eventual {
+        if self.model.is_some() || rules_out_eventual {
             ModelChoice::Explicit
         } else {
             ModelChoice::Inferred
-        };
-
-        let budget = self.check_options().budget;
-        non_register_report::check(model, consistency, choice, history, budget, self.timeline_detail())
-            .map_err(|error| history_error(file, error))
+        }
     }
 
     fn timeline_detail(&self) -> TimelineDetail {
@@ -316,7 +333,8 @@ impl CheckArgs {
         let (Some(path), Some(svg)) = (&self.svg, svg) else {
             return Ok(());
         };
-        let should_write = match svg_output.verdict {
+        let previous_verdict = svg_output.verdict;
+        let should_write = match previous_verdict {
             None => true,
             Some(CheckVerdict::Violation) => false,
             Some(_) => verdict == CheckVerdict::Violation,

@@ -71,6 +71,8 @@ impl ExportArgs {
         };
         let scenario = self.load_scenario(&system_arg)?;
         ensure_no_overwrite([input_path(&self.source)], &[("--out", &self.out)])?;
+
+        // The source is either a scenario or recording to simulate, or a history file.
         let simulated = match scenario {
             Some(scenario) => Some(self.simulate(scenario, &system_arg)?),
             None => None,

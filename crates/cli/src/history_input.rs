@@ -73,8 +73,9 @@ fn read_bytes(
     terminal: &Terminal,
 ) -> Result<Vec<u8>, CliError> {
     let unreadable = |error: std::io::Error| CliError::input(format!("{file}: {error}"));
+    const UNKNOWN_LENGTH: u64 = 0;
     let (source, length): (Box<dyn Read>, u64) = if file == "-" {
-        (Box::new(stdin().lock()), 0)
+        (Box::new(stdin().lock()), UNKNOWN_LENGTH)
     } else {
         let opened = File::open(file).map_err(unreadable)?;
         let length = opened.metadata().map_err(unreadable)?.len();
@@ -94,8 +95,9 @@ fn read_bytes(
             break;
         }
 
-        let is_first_chunk = bytes.len() as u64 == CHUNK_SIZE;
-        if is_first_chunk && format.is_none() && formats::detect_format(&bytes).is_none() {
+        // An input that is shorter than one chunk has ended, and needs no early check.
+        let is_first_full_chunk = bytes.len() as u64 == CHUNK_SIZE;
+        if is_first_full_chunk && format.is_none() && formats::detect_format(&bytes).is_none() {
             if bytes.trim_ascii().is_empty() {
                 let blank = format!("{file}: the first {} MiB are blank; remove them", CHUNK_SIZE >> 20);
                 return Err(CliError::input(blank));
@@ -104,7 +106,8 @@ fn read_bytes(
             break;
         }
 
-        if bytes.len() as u64 > u64::from(limit_mib) << 20 {
+        let limit_bytes = u64::from(limit_mib) << 20;
+        if bytes.len() as u64 > limit_bytes {
             return Err(CliError::input(format!(
                 "{file}: the history is larger than {limit_mib} MiB; raise --input-limit, or split the history \
                  by key"

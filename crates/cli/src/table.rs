@@ -85,6 +85,7 @@ impl TableArgs {
                 .systems
                 .iter()
                 .map(|system| SystemRow {
+                    // The span is empty, because the name is not from the file.
                     name: toml::Spanned::new(0..0, system.to_string()),
                     note: None,
                 })
@@ -115,14 +116,7 @@ impl TableArgs {
         let (mut spec, scenarios) = TableSpec::read(&self.file).map_err(invalid)?;
         let systems = self.systems(&mut spec)?;
 
-        let mut inputs = Vec::new();
-        for column in &spec.scenarios {
-            inputs.push(self.file.with_file_name(&column.name));
-            inputs.push(PathBuf::from(&column.name));
-        }
-        let table_file = self.file.display().to_string();
-        inputs.extend(scenario_inputs(&table_file, &scenarios[0].clone().into(), &systems));
-        ensure_no_overwrite(inputs, &[("--markdown", &self.markdown)])?;
+        self.ensure_inputs_are_kept(&spec, &scenarios, &systems)?;
 
         let seeds = self.seeds(&spec)?;
         for scenario in &scenarios {
@@ -152,6 +146,25 @@ impl TableArgs {
         })
     }
 
+    /// Checks that `--markdown` overwrites neither the table file, nor a scenario, nor a file of a system.
+    fn ensure_inputs_are_kept(
+        &self,
+        spec: &TableSpec,
+        scenarios: &[Scenario],
+        systems: &[System],
+    ) -> Result<(), CliError> {
+        let mut inputs = Vec::new();
+        for column in &spec.scenarios {
+            // A scenario is looked up next to the table file, and then in the working directory.
+            inputs.push(self.file.with_file_name(&column.name));
+            inputs.push(PathBuf::from(&column.name));
+        }
+
+        let table_file = self.file.display().to_string();
+        inputs.extend(scenario_inputs(&table_file, &scenarios[0].clone().into(), systems));
+        ensure_no_overwrite(inputs, &[("--markdown", &self.markdown)])
+    }
+
     /// Performs all runs in parallel, and adds them to `table` in a fixed order.
     fn run_cells(
         &self,
@@ -161,6 +174,7 @@ impl TableArgs {
         seeds: SeedRange,
         terminal: &Terminal,
     ) -> Result<(), CliError> {
+        // Each run has a number, which encodes its row (a system), its column (a scenario) and its seed.
         let rows = systems.to_vec();
         let columns = scenarios.to_vec();
         let job = move |number| {
@@ -172,17 +186,12 @@ impl TableArgs {
         let run_count = seeds.count() * table.cells().len() as u64;
         let bar = terminal.progress_bar(run_count, "table");
         let mut results = BTreeMap::new();
-        sweep(
-            0..run_count,
-            self.jobs.count(),
-            job,
-            &|| SweepControl::Continue,
-            |number, result| {
-                bar.inc(1);
-                results.insert(number, result);
-                SweepControl::Continue
-            },
-        );
+        let never_stop = || SweepControl::Continue;
+        sweep(0..run_count, self.jobs.count(), job, &never_stop, |number, result| {
+            bar.inc(1);
+            results.insert(number, result);
+            SweepControl::Continue
+        });
         bar.finish_and_clear();
 
         for (number, result) in results {

@@ -1,6 +1,9 @@
 //! Tests that the same seeds give the same verdict through `sweep`, `fuzz`, shards, a resumed log and
 //! `#[schism::test]`.
 
+#[path = "cli/exit.rs"]
+mod exit;
+
 use schism::run::System;
 use serde_json::Value;
 use std::path::Path;
@@ -68,11 +71,11 @@ fn run_test(system: &str, seeds: &str) -> (i32, String) {
 
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     let code = if text.contains("1 passed") {
-        0
+        exit::OK
     } else if text.contains(" failed with seed ") {
-        1
+        exit::VIOLATION
     } else if text.contains(" is inconclusive: ") {
-        2
+        exit::INCONCLUSIVE
     } else {
         panic!("{text}")
     };
@@ -97,12 +100,12 @@ fn common_verdict(system: &str, seeds: &str) -> SweepResult {
     assert_eq!(merged, expected, "shards of {seeds}");
     assert_eq!(read("merged.jsonl"), read("whole.jsonl"));
 
-    // The last line is that of a replacement, if there is one.
+    // Without its last seed, which may be the replacement of an inconclusive one, the log is incomplete until resumed.
     let log = read("whole.jsonl");
     let (without_last_line, _) = log.trim_end().rsplit_once('\n').unwrap();
     std::fs::write(dir.join("cut.jsonl"), format!("{without_last_line}\n")).unwrap();
     let incomplete = schism(dir, &["sweep", "merge"], "cut.jsonl");
-    assert_ne!(incomplete.code, 0, "a seed of {seeds} is missing");
+    assert_ne!(incomplete.code, exit::OK, "a seed of {seeds} is missing");
 
     let resumed = sweep("--out cut.jsonl --resume");
     assert_eq!(resumed, expected, "resumed sweep of {seeds}");
@@ -110,7 +113,7 @@ fn common_verdict(system: &str, seeds: &str) -> SweepResult {
 
     let (test_code, text) = run_test(system, seeds);
     assert_eq!(test_code, expected.code, "{seeds}: {text}");
-    let is_violation = expected.code == 1;
+    let is_violation = expected.code == exit::VIOLATION;
     if !is_violation && expected.inconclusive > 0 {
         let counts = format!(
             "{} of {} seeds were inconclusive",
@@ -125,22 +128,22 @@ fn common_verdict(system: &str, seeds: &str) -> SweepResult {
 fn entry_points_agree_on_seeds_that_are_inconclusive_by_chance() {
     // One replaced seed is allowed among so few, and two are not. If the runs of `raft` change, choose other ranges.
     let passing = common_verdict("raft", "6..10");
-    assert_eq!(passing.code, 0);
+    assert_eq!(passing.code, exit::OK);
     assert_eq!(passing.replaced, 1);
 
     let inconclusive = common_verdict("raft", "0..4");
-    assert_eq!(inconclusive.code, 2);
+    assert_eq!(inconclusive.code, exit::INCONCLUSIVE);
     assert_eq!(inconclusive.replaced, 2);
 }
 
 #[test]
 fn entry_points_agree_on_a_known_limitation() {
     let result = common_verdict("raft-memory", "0..9");
-    assert_eq!(result.code, 0, "{result:?}");
+    assert_eq!(result.code, exit::OK, "{result:?}");
     assert!(result.replaced > 1, "{result:?}");
 }
 
 #[test]
 fn entry_points_agree_on_a_violation() {
-    assert_eq!(common_verdict("dual-primary", "0..4").code, 1);
+    assert_eq!(common_verdict("dual-primary", "0..4").code, exit::VIOLATION);
 }

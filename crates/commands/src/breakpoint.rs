@@ -22,6 +22,9 @@ use std::{fs, io};
 /// The simulated time for which a run continues after `--signal`, so that the process can print its response.
 const SIGNAL_RESPONSE_TIME: Duration = Duration::from_secs(1);
 
+/// The text to print, or `None` until the breakpoint is reached.
+type SharedReport = Rc<RefCell<Option<Result<String, CliError>>>>;
+
 /// The options that stop a replay.
 #[derive(Args, Clone)]
 pub(crate) struct BreakpointArgs {
@@ -65,15 +68,44 @@ impl BreakpointArgs {
             )));
         }
 
-        // The breakpoint is reached once, or with `--signal` a second time, to collect the response of the process.
-        let report: Rc<RefCell<Option<Result<String, CliError>>>> = Rc::default();
-        let shared_report = report.clone();
+        let report = SharedReport::default();
+        let hooks = RunHooks {
+            breakpoint: Some(self.breakpoint(at, node, terminal, report.clone())),
+            ..RunHooks::default()
+        };
+        let run = execute_with_hooks(spec, system, &RunOptions::default(), hooks);
+
+        // Without a report, the run ended before the breakpoint.
+        let Some(text) = report.take() else {
+            let end = format_time(ScenarioTime::from_nanos((run?.outcome.simulated_s * 1e9) as u64));
+            return Err(CliError::Usage(format!(
+                "the run ends at {end}; give --at an earlier time"
+            )));
+        };
+        terminal.print_note(text?.trim_end());
+        Ok(CommandStatus::Expected)
+    }
+
+    /// Returns a breakpoint that inspects `node` or all nodes, and stores the result in `shared_report`.
+    ///
+    /// With `--signal`, it stops a second time, to append the response of the process to the report.
+    fn breakpoint(
+        &self,
+        at: ScenarioTime,
+        node: Option<HostId>,
+        terminal: &Terminal,
+        shared_report: SharedReport,
+    ) -> Breakpoint {
         let args = self.clone();
         let style = terminal.style;
+
+        // Returns the time of the next stop, if there is one.
         let inspect = move |nodes: &[Host]| {
             let is_selected = |host: &&Host| node.is_none_or(|node| node == host.id());
             let nodes: Vec<&Host> = nodes.iter().filter(is_selected).collect();
             let mut report = shared_report.borrow_mut();
+
+            // A report exists only at the second stop.
             if let Some(Ok(text)) = &mut *report {
                 *text += &format_new_output(nodes[0], style);
                 return None;
@@ -85,23 +117,10 @@ impl BreakpointArgs {
             awaits_response.then_some(at + SIGNAL_RESPONSE_TIME)
         };
 
-        let hooks = RunHooks {
-            breakpoint: Some(Breakpoint {
-                at,
-                inspect: Box::new(inspect),
-            }),
-            ..RunHooks::default()
-        };
-        let run = execute_with_hooks(spec, system, &RunOptions::default(), hooks);
-
-        let Some(text) = report.take() else {
-            let end = format_time(ScenarioTime::from_nanos((run?.outcome.simulated_s * 1e9) as u64));
-            return Err(CliError::Usage(format!(
-                "the run ends at {end}; give --at an earlier time"
-            )));
-        };
-        terminal.print_note(text?.trim_end());
-        Ok(CommandStatus::Expected)
+        Breakpoint {
+            at,
+            inspect: Box::new(inspect),
+        }
     }
 
     /// Acts on the stopped `nodes`, and returns the text to print.
@@ -198,6 +217,7 @@ fn copy_data(host: &Host, to: &Path) -> io::Result<u64> {
         return copy_tree(&dir, to);
     }
 
+    // The callback cannot return an error, so the result of each write is checked afterwards.
     let mut results = Vec::new();
     let has_data_dir = host.export_data_dir(&mut |name: &str, contents: &[u8]| {
         let path = to.join(name);

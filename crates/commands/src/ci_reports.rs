@@ -76,6 +76,7 @@ fn title(summary: &SweepSummary) -> String {
     format!("{} under {}", summary.scenario, summary.system)
 }
 
+/// Renders one test case per seed, and an additional failing one if the sweep as a whole lacks evidence.
 fn render_junit(results: &SeedResults) -> String {
     let summary = &results.summary;
     let mut suite = TestSuite::new(title(summary));
@@ -140,6 +141,7 @@ fn group_failures(results: &SeedResults) -> BTreeMap<String, Vec<&SeedFailure>> 
     groups
 }
 
+/// Renders the verdict of the sweep, and a table with one row per group of failures.
 fn render_markdown(results: &SeedResults) -> String {
     let summary = &results.summary;
     let seeds = pluralize(summary.tally.seeds, "seed");
@@ -181,6 +183,7 @@ fn format_failure_row(summary: &SweepSummary, name: &str, group: &[&SeedFailure]
         seeds.push(format!("and {} more", group.len() - MAX_LISTED_SEEDS));
     }
 
+    // A group without a recorded symptom is represented by its first failure.
     let (label, replay) = match summary.symptoms.get(name) {
         Some(symptom) => (name, &symptom.replay),
         None => (group[0].report.reason.as_str(), &group[0].replay),
@@ -226,9 +229,12 @@ mod tests {
             check: CheckName::LostWrite,
             certificate: Default::default(),
         }];
-        for (seed, violations) in [(1, &[][..]), (2, &[]), (7, &violations), (3, &violations)] {
+        for seed in [1, 2] {
+            results.add(&SeedEntry::Outcome(Box::new(passing_outcome(seed))), || None);
+        }
+        for seed in [7, 3] {
             let outcome = RunOutcome {
-                violations: violations.to_vec(),
+                violations: violations.clone(),
                 ..passing_outcome(seed)
             };
             results.add(&SeedEntry::Outcome(Box::new(outcome)), || None);
@@ -237,6 +243,7 @@ mod tests {
         let aborted = AbortedSeed {
             seed: 4,
             cause: ErrorClass::Panicked,
+            // These characters need escaping in the reports.
             reason: "<a|b> 100 %\nat \u{1b}[1m".into(),
         };
         results.add(&SeedEntry::NoOutcome(aborted), || None);

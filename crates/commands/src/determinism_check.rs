@@ -125,6 +125,7 @@ impl DeterminismCheck<'_> {
             Some(_) if first.inputs.has_processes() => PROGRAM_NONDETERMINISM.to_owned(),
             Some(conclusion) => conclusion,
             None => {
+                // All repetitions agree, so it remains to check that the recording reproduces the run.
                 let recording = Recording::parse("the recording", &first.to_recording().to_toml())?;
                 let (digest, trace) = self.run_in_fresh_process(&[], &recording.spec)?;
                 let is_identical = report_repetition(first, "from its recording", digest, &trace, terminal);
@@ -165,6 +166,7 @@ impl DeterminismCheck<'_> {
         let (digest, trace) = self.run_in_fresh_process(&factors, self.spec)?;
         let matches_in_changed_env = report_repetition(first, description, digest, &trace, terminal);
 
+        // If only the changed environment makes a difference, change one factor at a time to find the cause.
         let mut culprits = Vec::new();
         let depends_on_env = matches_in_fresh_process && !matches_in_changed_env;
         if depends_on_env {
@@ -324,6 +326,12 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[test]
     fn all_environment_factors_are_changed() {
+        // The indices of the lines that the shell prints.
+        const WORKING_DIR: usize = 0;
+        const VARIABLES: usize = 1;
+        const TIME_ZONE: usize = 2;
+        const CPU_COUNT: usize = 3;
+
         let dir = tempfile::tempdir().unwrap();
         let observe = |varied: &[EnvFactor]| {
             let mut command = Command::new("/bin/sh");
@@ -342,11 +350,14 @@ mod tests {
         let original = observe(&[]);
         let changed = observe(&EnvFactor::ALL);
 
-        // The fourth line, the number of CPUs, does not change on a machine that has only one.
-        for (original, changed) in original.iter().zip(&changed).take(3) {
-            assert_ne!(original, changed);
+        // The number of CPUs does not change on a machine that has only one.
+        for line in [WORKING_DIR, VARIABLES, TIME_ZONE] {
+            assert_ne!(original[line], changed[line]);
         }
-        assert_eq!(changed[3], "1");
-        assert_eq!(changed[1], format!("{0}|{0}|tr_TR.UTF-8|debug", dir.path().display()));
+        assert_eq!(changed[CPU_COUNT], "1");
+        assert_eq!(
+            changed[VARIABLES],
+            format!("{0}|{0}|tr_TR.UTF-8|debug", dir.path().display())
+        );
     }
 }

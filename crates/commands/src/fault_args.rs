@@ -54,6 +54,7 @@ impl FaultArgs {
             ));
         }
 
+        // Patterns belong to a nemesis. A scenario without one gets a nemesis that generates nothing else.
         let without_faults = Nemesis {
             faults: 0,
             start_ms: scenario.workload.start_ms,

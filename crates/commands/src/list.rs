@@ -216,6 +216,8 @@ impl Report for ScenarioEntry<'_> {
         if self.is_first {
             text.paragraph(Highlight::Strong, "Scenarios");
         }
+
+        // Only an entry of the overview has a column. It takes one row, whereas a single scenario is shown in full.
         if let Some(column) = self.column {
             text.row(column, &format!("  {}", self.name), self.title);
             return;

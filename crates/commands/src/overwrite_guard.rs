@@ -44,7 +44,7 @@ pub fn ensure_no_overwrite(
     Ok(())
 }
 
-/// Returns the files that may be read to run `scenario`, which was loaded from `argument`, with `systems`: the scenario
+/// Returns the files that may be read to run `input`, which was loaded from `argument`, with `systems`: the scenario
 /// file, the trace of a recording, system files, and the files that the commands of their programs name.
 pub fn scenario_inputs(argument: &str, input: &RunInput, systems: &[System]) -> Vec<PathBuf> {
     let mut inputs = Vec::new();

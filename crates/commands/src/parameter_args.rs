@@ -22,10 +22,7 @@ impl ParameterArgs {
     pub fn apply_to_names(&self, names: &[&str]) -> Result<Vec<String>, CliError> {
         let mut suffix = String::new();
         for assignment in &self.assignments {
-            // As part of a system's name, the assignment must not be read as several.
-            let sample_name = format!(".toml:{assignment}");
-            let (_, parameters) = split_parameters(&sample_name);
-            if !assignment.contains('=') || parameters.len() > 1 {
+            if !Self::is_single_assignment(assignment) {
                 return Err(CliError::Usage(format!(
                     "--set {assignment}: expected NAME=VALUE, with a value in which no `=` follows a `:`"
                 )));
@@ -46,6 +43,13 @@ impl ParameterArgs {
             }
         });
         Ok(with_parameters.collect())
+    }
+
+    /// Returns `true` if `text` is read as exactly one `NAME=VALUE` when it is appended to the name of a system file.
+    fn is_single_assignment(text: &str) -> bool {
+        let sample_name = format!(".toml:{text}");
+        let (_, parameters) = split_parameters(&sample_name);
+        text.contains('=') && parameters.len() <= 1
     }
 
     /// Returns `systems`, with the parameters set in each that is a system file.

@@ -57,6 +57,7 @@ impl PartitionsArgs {
         let mut statuses = Vec::new();
         let bar = terminal.progress_bar(bound.count(), &input.settings().name);
         for seed in bar.wrap_iter(0..bound.count()) {
+            // In an enumeration, the seed is the number of a schedule. Its only phase is the partition.
             let groups = bound.schedule(seed)[0]
                 .connectivity
                 .groups(bound.nodes)

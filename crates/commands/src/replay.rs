@@ -135,29 +135,33 @@ pub(crate) fn replay(
         load_trace_for(Path::new(file))?
     };
 
-    let described = &options.with_message_descriptions(output.writes_html());
+    let run_options = &options.with_message_descriptions(output.writes_html());
     let (entry, replayed) = if is_same_schedule {
         let replay = Replay {
             file,
             recording: &recording,
             trace,
             system,
-            options: described,
+            options: run_options,
         };
         replay.run()?
     } else {
-        let replayed = execute(&spec, system, described)?;
+        let replayed = execute(&spec, system, run_options)?;
         (ReplayEntry::new(file, &recording, &replayed.outcome), replayed)
     };
 
     // If the recorded violation did not recur, `replayed` may be a run with another seed.
     let spec = spec.with_seed(replayed.outcome.seed);
-    let is_recorded = !is_overridden && spec.seed == recording.spec.seed;
+    let is_recorded_run = !is_overridden && spec.seed == recording.spec.seed;
     let mut command = format_replay_command(Path::new(file), system.name());
-    if !is_recorded {
+    if !is_recorded_run {
         command += &format_overrides(&spec, system);
     }
-    let reproduction = Reproduction { command, is_recorded };
+    let reproduction = Reproduction {
+        command,
+        is_recorded: is_recorded_run,
+    };
+
     let determinism = DeterminismCheck {
         spec: &spec,
         system,
@@ -165,20 +169,25 @@ pub(crate) fn replay(
     };
     let output_status = output.write_output(&replayed, &determinism, &reproduction, terminal)?;
 
-    let status = match replayed.outcome.verdict {
-        Verdict::Pass | Verdict::Inconclusive if entry.is_deterministic == Some(false) => CommandStatus::Harness,
-        verdict => verdict.into(),
-    };
-    let mut recorded = summarize_verdict(&recording.verdict);
+    let status = replay_status(replayed.outcome.verdict, &entry);
+    let mut recorded_verdict = summarize_verdict(&recording.verdict);
     if is_overridden {
-        recorded += &describe_recorded_run(&recording);
+        recorded_verdict += &describe_recorded_run(&recording);
     }
     terminal.print_report(&ReplayVerdict {
         entry,
-        recorded,
+        recorded: recorded_verdict,
         is_overridden,
     });
     Ok(output_status.status(status))
+}
+
+/// Returns the status for the verdict of a replay. Nondeterminism takes precedence over everything but a violation.
+fn replay_status(verdict: Verdict, entry: &ReplayEntry) -> CommandStatus {
+    match verdict {
+        Verdict::Pass | Verdict::Inconclusive if entry.is_deterministic == Some(false) => CommandStatus::Harness,
+        verdict => verdict.into(),
+    }
 }
 
 /// Returns the options, each with a leading space, that make a replay run `spec` on `system`.

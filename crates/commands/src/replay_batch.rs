@@ -107,6 +107,7 @@ fn list_recordings(path: &Path) -> Result<Vec<PathBuf>, CliError> {
     }
 }
 
+/// Replays one recording with `system`, or else the recorded one. Unless the replay is identical, the entry says why.
 fn replay_file(
     file: &Path,
     system: Option<System>,
@@ -155,6 +156,9 @@ fn replay_file(
         )),
         _ => Some(format!("recorded: {expected}; now: {actual}")),
     };
-    entry.first_diverging_event = entry.first_diverging_event.or(trace_error);
+    if entry.first_diverging_event.is_none() {
+        // In place of the event, report why the trace could not be read.
+        entry.first_diverging_event = trace_error;
+    }
     Ok((entry, replayed))
 }

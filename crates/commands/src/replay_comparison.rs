@@ -51,12 +51,12 @@ impl Replay<'_> {
             return Ok((entry, replayed));
         }
 
-        let has_system_changed = if is_recorded_system(system, recording) {
-            self.explain_divergence(&replayed, &mut entry)?
-        } else {
-            true
-        };
+        let mut has_system_changed = true;
+        if is_recorded_system(system, recording) {
+            has_system_changed = self.explain_divergence(&replayed, &mut entry)?;
+        }
 
+        // The search for a failing schedule needs no message descriptions.
         let runner = InProcessRunner {
             system,
             options: options.with_message_descriptions(false),
@@ -66,6 +66,7 @@ impl Replay<'_> {
             return Ok((entry, replayed));
         };
 
+        // Repeat the failing schedule with the caller's options.
         if let Some(seed) = schedules.failing_seed {
             let runner = InProcessRunner {
                 system,
@@ -97,13 +98,14 @@ impl Replay<'_> {
             entry.first_diverging_event = Some(describe_digest_mismatch(&trace, &replayed.trace));
         }
 
-        let digest = execute(&recording.spec, self.system, self.options)?.outcome.digest;
-        entry.is_deterministic = Some(digest == replayed.outcome.digest);
+        let second_replay = execute(&recording.spec, self.system, self.options)?;
+        entry.is_deterministic = Some(second_replay.outcome.digest == replayed.outcome.digest);
 
         let has_system_changed = match self.system.program() {
-            // A node program whose command names no file can be identified only by its behaviour.
+            // A node program whose command names no file can be identified only by its behaviour, which has diverged.
             Some(_) if recording.inputs.programs.is_empty() => !replayed.inputs.has_processes(),
             Some(_) => changes.has_system_changed,
+            // The system is part of this executable. An unknown build counts as a different one.
             None => entry.same_build != Some(true),
         };
         Ok(has_system_changed)

@@ -51,8 +51,8 @@ impl RunArgs {
 
         let input = self.sim.apply(input, &[system])?;
         let spec = generate(input, system, seed)?;
-        let described = options.with_message_descriptions(self.output.writes_html());
-        let result = execute(&spec, system, &described)?;
+        let run_options = options.with_message_descriptions(self.output.writes_html());
+        let result = execute(&spec, system, &run_options)?;
 
         let determinism = DeterminismCheck {
             spec: &spec,

@@ -85,7 +85,9 @@ impl SeedResults {
             .iter()
             .partition(|(seed, _)| log.headers.iter().any(|header| header.contains(**seed)));
         for (_, entry) in requested.into_iter().chain(replacements) {
-            results.add(entry, || None);
+            // A log holds no recording that could be saved.
+            let no_recording = || None;
+            results.add(entry, no_recording);
         }
 
         for seed in &log.nondeterministic_seeds {
@@ -119,6 +121,7 @@ impl SeedResults {
     }
 
     /// Counts the symptoms of a run. Returns the command that reproduces it, if it is the smallest with any of them.
+    /// Only in that case is `record` called, which may save the run and return a command that replays the saved file.
     fn add_symptoms(
         &mut self,
         report: &SeedReport,
@@ -142,24 +145,29 @@ impl SeedResults {
         }
 
         for symptom in &report.symptoms {
-            let known = self.summary.tally.rule.find_known(symptom);
-            let new = SymptomGroup {
-                seeds: 0,
-                known: known.map(|known| known.because.clone()),
-                replay: String::new(),
-                smallest: size,
-            };
-            let group = self.summary.symptoms.entry(symptom.clone()).or_insert(new);
-
-            group.seeds += 1;
-            if let Some(replay) = &replay
-                && size <= group.smallest
-            {
-                group.smallest = size;
-                group.replay = replay.clone();
-            }
+            self.count_symptom(symptom, size, replay.as_deref());
         }
         replay
+    }
+
+    /// Counts a run with `symptom`. If it is the smallest of them, its `replay` command becomes that of the symptom.
+    fn count_symptom(&mut self, symptom: &str, size: RunSize, replay: Option<&str>) {
+        let known = self.summary.tally.rule.find_known(symptom);
+        let empty_group = SymptomGroup {
+            seeds: 0,
+            known: known.map(|known| known.because.clone()),
+            replay: String::new(),
+            smallest: size,
+        };
+        let group = self.summary.symptoms.entry(symptom.to_owned()).or_insert(empty_group);
+
+        group.seeds += 1;
+        if let Some(replay) = replay
+            && size <= group.smallest
+        {
+            group.smallest = size;
+            group.replay = replay.to_owned();
+        }
     }
 
     /// Adds the comparison of two runs of a seed, and returns a failure if they differ.

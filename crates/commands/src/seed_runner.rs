@@ -198,7 +198,24 @@ mod tests {
         assert_eq!(chosen("100", None), [33, 66, 99]);
         assert_eq!(chosen("1000", None).len(), 5);
         assert_eq!(chosen("4", Some(9)), [0, 1, 2, 3]);
-        assert_eq!(chosen("4", Some(0)), [0; 0]);
+        assert!(chosen("4", Some(0)).is_empty());
+    }
+
+    /// Returns a worker's reply for a run of `scenario` as JSON, in two parts: the text before and after the digest.
+    #[cfg(unix)]
+    fn reply_around_digest(scenario: &schism_core::scenario::Scenario) -> (String, String) {
+        let placeholder = Digest(0);
+        let run = schism_core::run::run(scenario, RAFT, 0, &RunOptions::default()).unwrap();
+        let mut summary = RunSummary::new(run, Capture::default());
+        summary.outcome.digest = placeholder;
+
+        let reply = WorkerResponse {
+            summary,
+            violation_file: None,
+        };
+        let reply = serde_json::to_string(&Ok::<_, RunError>(reply)).unwrap();
+        let (before, after) = reply.split_once(&placeholder.to_string()).unwrap();
+        (before.to_string(), after.to_string())
     }
 
     /// Returns a runner with a fake worker, a shell script that always gives the same reply except for the digest.
@@ -206,20 +223,9 @@ mod tests {
     #[cfg(unix)]
     fn fake_runner(digest_expression: &str) -> SeedRunner {
         let scenario = schism_core::scenario::load("split-brain").unwrap();
-        let run = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default()).unwrap();
-        let mut summary = RunSummary::new(run, Capture::default());
-        summary.outcome.digest = Digest(0);
+        let (before, after) = reply_around_digest(&scenario);
 
-        let reply = WorkerResponse {
-            summary,
-            violation_file: None,
-        };
-        let reply = serde_json::to_string(&Ok::<_, RunError>(reply)).unwrap();
-        let digest = Digest(0).to_string();
-        let (before, after) = reply.split_once(&digest).unwrap();
-        let before = before.to_string();
-        let after = after.to_string();
-
+        // For each request, the script updates `n` and prints the reply with `n` as its 32-digit digest.
         let script = format!(
             "n=0; while read seed; do n={digest_expression}; printf '%s%032d%s\\n' \"$BEFORE\" $n \"$AFTER\"; done"
         );

@@ -78,11 +78,9 @@ impl ShrinkArgs {
         let input = self.scenario_args.load()?;
         let options = self.scenario_args.run_options();
         let (system, seed) = self.system_and_seed(&input)?;
-        let trace = self.out.as_deref().map(recording_file::trace_path);
-        let inputs = scenario_inputs(&self.scenario_args.scenario, &input, &[system]);
-        ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace)])?;
+        self.ensure_inputs_are_kept(&input, system)?;
 
-        let was_violation = input
+        let is_recorded_violation = input
             .recording()
             .is_some_and(|recording| recording.verdict.is_violation());
         let input = self.sim.apply(input, &[system])?;
@@ -93,7 +91,7 @@ impl ShrinkArgs {
         shrinker.is_cancelled = &is_cancelled;
 
         let Some(check) = self.check_to_preserve(&shrinker.first_trial)? else {
-            let help = if was_violation {
+            let help = if is_recorded_violation {
                 "; `replay` names what has changed, and tries other schedules"
             } else {
                 ""
@@ -130,6 +128,14 @@ impl ShrinkArgs {
             file: &path,
         });
         Ok(write_errors.final_status(CommandStatus::Expected))
+    }
+
+    /// Returns an error if `--out`, or the trace that is written beside it, would overwrite an input of the run.
+    fn ensure_inputs_are_kept(&self, input: &RunInput, system: System) -> Result<(), CliError> {
+        let trace = self.out.as_deref().map(recording_file::trace_path);
+        let inputs = scenario_inputs(&self.scenario_args.scenario, input, &[system]);
+        ensure_no_overwrite(inputs, &[("--out", &self.out), ("the trace of --out", &trace)])?;
+        Ok(())
     }
 
     /// Reruns the shrunk scenario and writes its recording and trace. Returns the path and the rerun. A run that panics

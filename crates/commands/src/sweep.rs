@@ -104,13 +104,10 @@ impl SweepArgs {
     /// Runs every seed and prints the summary.
     pub(crate) fn run(mut self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let (input, system) = self.prepare()?;
-        let limits = WorkerLimits {
-            timeout: Duration::from_secs(self.seed_timeout),
-            memory_mb: self.memory,
-        };
-        let workers = Workers::new(system, &self.scenario_args.run_options(), limits);
+        let workers = self.create_workers(system);
         let generator = create_generator(input.clone(), &*system.instantiate(input.settings()).cluster, &workers)?;
 
+        // An enumeration has one seed for each schedule.
         if let Some(bound) = generator.schedule_bound() {
             self.limits.set_default_count(bound.count());
         }
@@ -119,16 +116,16 @@ impl SweepArgs {
 
         let interrupt = InterruptFlag::install()?;
         let header = self.header(&input, &generator, system, seeds);
-        let (log, previous) = self.open_log(&header, &generator, system)?;
+        let (log, resumed_log) = self.open_log(&header, &generator, system)?;
         if let Some(profile) = generator.profile() {
             terminal.print_report(profile);
         }
 
-        // Expected violations are not recorded.
         let runner = SeedRunner {
             workers,
             generator,
             sample,
+            // Expected violations are not recorded.
             records_violations: self.expect == ExpectedVerdict::Pass,
         };
         let mut state = SweepState {
@@ -138,16 +135,10 @@ impl SweepArgs {
             log,
             write_errors: DeferredWriteErrors::default(),
             has_recording_failed: false,
-            results: SeedResults::new(&header, self.expect, &previous),
+            results: SeedResults::new(&header, self.expect, &resumed_log),
         };
         state.mark_resumed();
-
-        // Keep only the seed numbers, because the outcomes of a long sweep use too much memory.
-        let finished: BTreeSet<u64> = previous.entries.into_keys().collect();
-        let replacements = state.results.summary.tally.pending.clone();
-        let remaining = replacements
-            .into_iter()
-            .chain(seeds.iter().filter(move |seed| !finished.contains(seed)));
+        let remaining = state.remaining_seeds(seeds, resumed_log);
 
         let started = Instant::now();
         state.run_seeds(remaining, runner, &interrupt, started)?;
@@ -158,6 +149,14 @@ impl SweepArgs {
             self.limits.stop_reason(started, state.results.failure_count)
         };
         state.finish(started, seeds, stop_reason)
+    }
+
+    fn create_workers(&self, system: System) -> Workers {
+        let limits = WorkerLimits {
+            timeout: Duration::from_secs(self.seed_timeout),
+            memory_mb: self.memory,
+        };
+        Workers::new(system, &self.scenario_args.run_options(), limits)
     }
 
     /// Loads the scenario, and selects the system and the simulator.
@@ -226,6 +225,16 @@ impl SweepArgs {
 }
 
 impl SweepState<'_> {
+    /// Returns the seeds that have yet to run: the pending replacements, then those of `seeds` that `log` lacks.
+    fn remaining_seeds(&self, seeds: SeedRange, log: ParsedLog) -> impl Iterator<Item = u64> + Send + use<> {
+        // Keep only the seed numbers, because the outcomes of a long sweep use too much memory.
+        let finished: BTreeSet<u64> = log.entries.into_keys().collect();
+        let unfinished = seeds.iter().filter(move |seed| !finished.contains(seed));
+
+        let replacements = self.results.summary.tally.pending.clone();
+        replacements.into_iter().chain(unfinished)
+    }
+
     /// Excludes the seeds that came from the log from the speed and the estimated time.
     fn mark_resumed(&mut self) {
         self.results.summary.mark_resumed();
@@ -248,10 +257,12 @@ impl SweepState<'_> {
                 SweepControl::Stop
             } else {
                 // Only the time limit can be reached between two results.
-                args.limits.sweep_control(started, 0)
+                let failures = 0;
+                args.limits.sweep_control(started, failures)
             }
         };
 
+        // The callback cannot return an error, so it stores the error here and stops the sweep.
         let mut sweep_result = Ok(());
         let run_seed = move |seed| runner.run(seed);
         sweep(seeds, args.jobs.count(), run_seed, &poll_control, |seed, result| {
@@ -332,11 +343,11 @@ impl SweepState<'_> {
         sweep.reports.write(&results, &mut write_errors, terminal)?;
 
         let status = write_errors.final_status(results.status());
-        Ok(if is_log_complete || status == CommandStatus::Violation {
-            status
-        } else {
-            CommandStatus::Harness
-        })
+        // An incomplete log is a harness error, but that must not hide a violation.
+        if !is_log_complete && status != CommandStatus::Violation {
+            return Ok(CommandStatus::Harness);
+        }
+        Ok(status)
     }
 
     /// Logs and counts a finished seed, and reports any failure immediately.
@@ -400,8 +411,10 @@ impl SweepState<'_> {
     fn add_entry(&mut self, seed: u64, entry: &SeedEntry, recording: Option<String>) -> Result<SweepControl, CliError> {
         let system = self.results.summary.system.clone();
         let scenario = self.results.summary.scenario.clone();
+
+        // `results.add` calls this at most once. It returns the command that replays the file, if one was written.
         let mut write_error = None;
-        let record = || {
+        let save_recording = || {
             if self.has_recording_failed {
                 return None;
             }
@@ -417,7 +430,8 @@ impl SweepState<'_> {
                 }
             }
         };
-        let Some(failure) = self.results.add(entry, record) else {
+        let failure = self.results.add(entry, save_recording);
+        let Some(failure) = failure else {
             return Ok(SweepControl::Continue);
         };
 
@@ -448,14 +462,16 @@ fn find_change(log: &ParsedLog, generator: &Generator, system: System, options: 
         }
     }
 
-    // The command may now start another file, or the program may have read files that are not known.
+    // The command may now start another file, or the program may have read files that are not known. Repeating one
+    // logged seed reveals both.
     let logged = log.entries.values().find_map(SeedEntry::outcome)?;
-    let spec = generator.generate(logged.seed).ok();
-    let rerun = spec
-        .and_then(|spec| execute(&spec, system, options).ok())
-        .filter(|run| run.outcome.digest == logged.digest);
-    let Some(rerun) = rerun else {
-        return Some(format!("seed {} no longer gives the same run", logged.seed));
+    let rerun = match generator.generate(logged.seed) {
+        Ok(spec) => execute(&spec, system, options).ok(),
+        Err(_) => None,
+    };
+    let rerun = match rerun {
+        Some(run) if run.outcome.digest == logged.digest => run,
+        _ => return Some(format!("seed {} no longer gives the same run", logged.seed)),
     };
 
     let changes = log.inputs.compare(&(&rerun.inputs).into());

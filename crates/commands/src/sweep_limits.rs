@@ -168,7 +168,7 @@ fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> R
         return Ok(text.into());
     };
 
-    let number = |name: &'static str| {
+    let read_index = |name: &'static str| {
         let Some(value) = variable(name) else { return Ok(None) };
         match value.parse::<u64>() {
             Ok(number) => Ok(Some(number)),
@@ -177,9 +177,11 @@ fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> R
     };
 
     // Kubernetes counts from 0, and Slurm from the array's first index.
-    let kubernetes = number("JOB_COMPLETION_INDEX")?.map(|index| index.saturating_add(1));
-    let first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(1);
-    let slurm = number("SLURM_ARRAY_TASK_ID")?.map(|index| index.saturating_add(1).saturating_sub(first));
+    let one_based = |index: u64, first_index: u64| index.saturating_add(1).saturating_sub(first_index);
+    let kubernetes = read_index("JOB_COMPLETION_INDEX")?.map(|index| one_based(index, 0));
+    let first_slurm_index = read_index("SLURM_ARRAY_TASK_MIN")?.unwrap_or(1);
+    let slurm = read_index("SLURM_ARRAY_TASK_ID")?.map(|index| one_based(index, first_slurm_index));
+
     match (kubernetes, slurm) {
         (Some(index), None) | (None, Some(index)) => Ok(format!("{index}/{shard_count}")),
         (None, None) => Err(ShardArgError::NoJobIndex),
@@ -191,28 +193,36 @@ fn resolve_job_index(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> R
 mod tests {
     use super::*;
 
+    /// Resolves the shard `job/8` with these environment variables.
+    fn resolve_with(environment: &[(&str, &str)]) -> Result<String, ShardArgError> {
+        resolve_job_index("job/8", &|name: &str| {
+            let (_, value) = environment.iter().find(|(key, _)| *key == name)?;
+            Some(value.to_string())
+        })
+    }
+
     #[test]
     fn shard_index_comes_from_scheduler() {
-        let with = |pairs: &'static [(&str, &str)]| {
-            resolve_job_index("job/8", &move |name: &str| {
-                pairs
-                    .iter()
-                    .find(|(key, _)| *key == name)
-                    .map(|(_, value)| value.to_string())
-            })
-        };
+        assert_eq!(resolve_with(&[("JOB_COMPLETION_INDEX", "0")]).unwrap(), "1/8");
+        assert_eq!(resolve_with(&[("SLURM_ARRAY_TASK_ID", "8")]).unwrap(), "8/8");
 
-        assert_eq!(with(&[("JOB_COMPLETION_INDEX", "0")]).unwrap(), "1/8");
-        assert_eq!(with(&[("SLURM_ARRAY_TASK_ID", "8")]).unwrap(), "8/8");
-        assert_eq!(
-            with(&[("SLURM_ARRAY_TASK_ID", "0"), ("SLURM_ARRAY_TASK_MIN", "0")]).unwrap(),
-            "1/8"
-        );
+        let zero_based_array = [("SLURM_ARRAY_TASK_ID", "0"), ("SLURM_ARRAY_TASK_MIN", "0")];
+        assert_eq!(resolve_with(&zero_based_array).unwrap(), "1/8");
+
         assert_eq!(resolve_job_index("3/8", &|_| None).unwrap(), "3/8");
+    }
 
-        assert!(with(&[]).unwrap_err().to_string().contains("JOB_COMPLETION_INDEX"));
-        assert!(with(&[("JOB_COMPLETION_INDEX", "0"), ("SLURM_ARRAY_TASK_ID", "8")]).is_err());
-        let error = with(&[("JOB_COMPLETION_INDEX", "x")]).unwrap_err();
+    #[test]
+    fn missing_ambiguous_or_invalid_job_index_is_rejected() {
+        assert!(
+            resolve_with(&[])
+                .unwrap_err()
+                .to_string()
+                .contains("JOB_COMPLETION_INDEX")
+        );
+        assert!(resolve_with(&[("JOB_COMPLETION_INDEX", "0"), ("SLURM_ARRAY_TASK_ID", "8")]).is_err());
+
+        let error = resolve_with(&[("JOB_COMPLETION_INDEX", "x")]).unwrap_err();
         assert!(error.to_string().contains("JOB_COMPLETION_INDEX=x"));
     }
 }

@@ -51,6 +51,8 @@ impl LogWriter {
                 path.display(),
                 backup.display()
             ));
+
+            // The open file is now the backup, so create a new one at `path`.
             file = open().map_err(to_write_error)?;
             lock(&file, path)?;
         }
@@ -96,7 +98,9 @@ impl LogWriter {
                 .map_err(|error| invalid(&error))?;
         }
 
-        if let Some(first) = parsed_log.headers.first().filter(|first| !first.is_same_sweep(header)) {
+        if let Some(first) = parsed_log.headers.first()
+            && !first.is_same_sweep(header)
+        {
             return Err(mismatch_error(path, first, header));
         }
         if let Some(change) = find_change(&parsed_log) {
@@ -111,6 +115,8 @@ impl LogWriter {
             inputs: parsed_log.inputs.clone(),
             ..LogWriter::from_file(path, file, last_seed)
         };
+
+        // The same sweep has another header if it is resumed with other seeds, for example.
         if !parsed_log.headers.contains(header) {
             log.write(&json_lines::to_json_line("log", header))
                 .map_err(to_write_error)?;

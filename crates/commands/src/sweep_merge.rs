@@ -55,13 +55,13 @@ impl MergeArgs {
         }
         merge.log.headers = merge.headers();
 
-        let missing = merge.missing_shards();
-        // In an unbounded sweep, the number of seeds in a missing shard is unknown.
+        let missing_shards = merge.missing_shards();
+        // In an unbounded sweep, the number of seeds in a missing shard is unknown, so the shard counts as one seed.
         let is_unbounded = merge.log.headers.iter().all(|header| header.is_unbounded);
         let seeds_in_missing_shards = if is_unbounded {
-            missing.len() as u64
+            missing_shards.len() as u64
         } else {
-            missing
+            missing_shards
                 .iter()
                 .map(|(_, seeds)| seeds.end - seeds.start)
                 .fold(0, u64::saturating_add)
@@ -71,7 +71,7 @@ impl MergeArgs {
         // many missing seeds as there are unreadable lines.
         let missing_seeds = merge.log.missing_seed_count().saturating_add(seeds_in_missing_shards);
         let status = self.report(&merge.log, missing_seeds.max(unreadable_lines), terminal)?;
-        for (shard, seeds) in missing {
+        for (shard, seeds) in missing_shards {
             warn(&format!("missing: shard {shard}, seeds {seeds:?}"));
         }
 
@@ -82,13 +82,14 @@ impl MergeArgs {
     }
 
     /// Prints the seeds with unexpected results, then the summary.
-    fn report(&self, log: &ParsedLog, missing: u64, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
+    fn report(&self, log: &ParsedLog, missing_seeds: u64, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let Some(header) = log.headers.first() else {
             return Err(CliError::input("no log"));
         };
         let mut results = SeedResults::new(header, self.expect, log);
         results.failures.sort_by_key(|failure| failure.report.seed);
 
+        // Both lists are sorted by seed. In JSON, every outcome is printed, followed by the failures of its seed.
         let mut failures = results.failures.iter().peekable();
         for (seed, entry) in &log.entries {
             if terminal.json
@@ -101,7 +102,8 @@ impl MergeArgs {
             }
         }
 
-        results.summary.finish(Duration::ZERO, missing);
+        let unknown_wall_time = Duration::ZERO;
+        results.summary.finish(unknown_wall_time, missing_seeds);
         let mut write_errors = DeferredWriteErrors::default();
         terminal.print_report(&results.summary);
         self.reports.write(&results, &mut write_errors, terminal)?;
@@ -136,6 +138,7 @@ fn read_log(path: &Path, merge: &mut LogMerger) -> Result<u64, CliError> {
     let file = File::open(path).map_err(|error| invalid(&error))?;
     merge.read(BufReader::new(file)).map_err(|error| invalid(&error))?;
 
+    // Reset both records of damage, so that they describe one file at a time.
     let is_truncated = std::mem::take(&mut merge.log.is_truncated);
     if is_truncated {
         warn(&format!(

@@ -18,12 +18,15 @@ pub fn warn_about_latency(settings: &RunSettings, system: System) {
     };
 
     let topology = settings.topology();
-    let links = topology
-        .node_ids()
-        .flat_map(|b| topology.node_ids().filter(move |a| *a < b).map(move |a| (a, b)));
-    let round_trip = |a, b| 2 * settings.one_way_latency(&topology, a, b);
-    let round_trips = links.map(|(a, b)| (round_trip(a, b).as_millis(), a, b));
-    let Some((round_trip_ms, a, b)) = round_trips.max() else {
+    let mut round_trips = Vec::new();
+    for b in topology.node_ids() {
+        for a in topology.node_ids().filter(|a| *a < b) {
+            let round_trip = 2 * settings.one_way_latency(&topology, a, b);
+            round_trips.push((round_trip.as_millis(), a, b));
+        }
+    }
+    let slowest = round_trips.into_iter().max();
+    let Some((round_trip_ms, a, b)) = slowest else {
         return;
     };
 

@@ -189,7 +189,7 @@ pub fn compare_while(
 
 /// Compares completed runs.
 pub fn compare_runs(runs: Vec<CompletedRun>) -> SystemComparison {
-    let involved: BTreeSet<u32> = runs
+    let safety_evidence: BTreeSet<u32> = runs
         .iter()
         .flat_map(|run| &run.outcome.violations)
         .filter(|violation| violation.check.is_safety())
@@ -207,16 +207,21 @@ pub fn compare_runs(runs: Vec<CompletedRun>) -> SystemComparison {
         }
     }
 
+    let first_availability_difference = first_difference(&runs, |_id, statuses| is_partly_acknowledged(statuses));
+    let first_safety_difference = first_difference(&runs, |id, _statuses| safety_evidence.contains(&id));
     SystemComparison {
-        first_availability_difference: first_difference(&runs, |_, statuses| {
-            statuses.contains(&CompletionStatus::Ok) && statuses.iter().any(|status| *status != CompletionStatus::Ok)
-        }),
-        first_safety_difference: first_difference(&runs, |operation, _| involved.contains(&operation)),
+        first_availability_difference,
+        first_safety_difference,
         as_expected: unexpected.is_empty() && runs.iter().all(|run| run.outcome.verdict != Verdict::Inconclusive),
         unexpected,
         inconclusive,
         runs,
     }
+}
+
+/// Returns `true` if some systems acknowledged an operation and others did not.
+fn is_partly_acknowledged(statuses: &[CompletionStatus]) -> bool {
+    statuses.contains(&CompletionStatus::Ok) && statuses.iter().any(|status| *status != CompletionStatus::Ok)
 }
 
 /// Returns the host to which each role target resolved, in the order in which the faults started.
@@ -323,13 +328,14 @@ pub fn unmet_expectations(settings: &RunSettings, outcome: &RunOutcome) -> Vec<U
     let default = SystemExpectation::default();
     let expected = settings.expect.get(system).unwrap_or(&default);
 
-    // Overload can explain anything except a safety violation.
-    if outcome.overloaded && outcome.safety_violations().next().is_none() {
-        return Vec::new();
-    }
     let safety = unmet_safety(expected.safety, outcome);
     if outcome.overloaded {
-        return safety.into_iter().collect();
+        // Overload can explain anything except a safety violation.
+        let has_safety_violation = outcome.safety_violations().next().is_some();
+        return match safety {
+            Some(unmet) if has_safety_violation => vec![unmet],
+            _ => Vec::new(),
+        };
     }
 
     let tolerance = match system.parse() {
@@ -426,6 +432,7 @@ fn unmet_liveness(expected: &SystemExpectation, outcome: &RunOutcome) -> Option<
     Some(UnmetExpectation::new(format!("{} {problem}", outcome.system)))
 }
 
+/// Describes how the share of operations that a site served in time during the faults misses `bound`, if it does.
 fn describe_missed_bound(bound: &AvailabilityBound, outcome: &RunOutcome) -> Option<String> {
     let system = &outcome.system;
     let site = &bound.site;

@@ -130,18 +130,20 @@ fn completed_trial(run: RunSummary) -> TrialResult {
         Verdict::Inconclusive => format!("inconclusive: {}", outcome.inconclusive.join("; ")),
     };
 
-    let at = outcome
+    let first_violation_at = outcome
         .violations
         .iter()
         .filter_map(|violation| violation.certificate.at)
         .min();
+
+    // The shrinker's budget is in simulated time, so the cost of starting programs is charged in that unit.
     let start_cost_ms = if run.inputs.has_processes() { START_COST_MS } else { 0 };
     let simulated_ms = (outcome.simulated_s * 1000.0) as u64 + start_cost_ms;
 
     TrialResult {
         failed,
         verdict,
-        at,
+        at: first_violation_at,
         simulated_ms,
         recording: run.recording,
         probes: run.probes,

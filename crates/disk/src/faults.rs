@@ -133,9 +133,15 @@ impl DiskOperationCounter {
 mod tests {
     use super::*;
 
+    #[derive(PartialEq)]
+    enum CountFrom {
+        Now,
+        NextSeek,
+    }
+
     /// Returns the index of the operation at which the power fails. In `operations`, `Some(range)` is a write and
     /// `None` is a sync.
-    fn power_loss_index(nth: u64, from_seek: bool, operations: &[Option<Range<u64>>]) -> Option<usize> {
+    fn power_loss_index(nth: u64, count_from: CountFrom, operations: &[Option<Range<u64>>]) -> Option<usize> {
         let mut counter = DiskOperationCounter::default();
         assert_eq!(counter.record(Some((0, 0..9))), IoOutcome::Done);
         counter.set_faults(
@@ -143,7 +149,7 @@ mod tests {
             Some(PowerLossPoint {
                 fault_id: 3,
                 nth,
-                from_seek,
+                from_seek: count_from == CountFrom::NextSeek,
             }),
         );
 
@@ -158,24 +164,29 @@ mod tests {
 
     #[test]
     fn power_loss_is_counted_from_now_or_from_the_next_seek() {
+        const SYNC: Option<Range<u64>> = None;
+        let write = Some;
+
+        // Bytes 0..9 are already written, so the first seek is `write(0..2)`, at index 4.
         let journal = [
-            Some(9..12),
-            None,
-            Some(12..15),
-            None,
-            Some(0..2),
-            None,
-            Some(15..18),
-            None,
+            write(9..12),
+            SYNC,
+            write(12..15),
+            SYNC,
+            write(0..2),
+            SYNC,
+            write(15..18),
+            SYNC,
         ];
 
-        let from_now = |nth| power_loss_index(nth, false, &journal);
+        // `nth` counts from 1. The result is the index in `journal` at which the power fails.
+        let from_now = |nth| power_loss_index(nth, CountFrom::Now, &journal);
         assert_eq!(from_now(1), Some(0));
         assert_eq!(from_now(2), Some(1));
         assert_eq!(from_now(8), Some(7));
         assert_eq!(from_now(9), None);
 
-        let from_seek = |nth| power_loss_index(nth, true, &journal);
+        let from_seek = |nth| power_loss_index(nth, CountFrom::NextSeek, &journal);
         assert_eq!(from_seek(1), Some(4));
         assert_eq!(from_seek(2), Some(5));
         assert_eq!(from_seek(4), Some(7));

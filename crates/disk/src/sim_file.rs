@@ -250,7 +250,8 @@ impl SimFile {
 
         let old_pages = self.content.page_count();
         self.content.write(offset, bytes);
-        if end > self.length || self.content.page_count() > old_pages {
+        let has_allocated_page = self.content.page_count() > old_pages;
+        if end > self.length || has_allocated_page {
             self.resized_at = time;
         }
         self.length = self.length.max(end);
@@ -345,10 +346,12 @@ impl SimFile {
             unwritten.entry(offset).or_insert_with(|| padded_page(&durable, offset));
         }
 
+        // Mark everything as clean, as a successful sync does, but remember the pages that were not written.
         let old_length = self.length_before_last_writes();
         self.sync();
         self.unwritten = unwritten;
 
+        // If the file has grown, its new length remains unsynced.
         if old_length < self.length {
             self.unsynced.push_back(UnsyncedChange {
                 kind: ChangeKind::Length(self.length),
@@ -451,29 +454,32 @@ impl SimFile {
     pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> LostData {
         self.discard_durable_undo(durable_up_to);
         let old_length = self.length;
+
+        // Undo every unsynced change. What survives of them is reapplied below.
         let undone = self.undo_all();
 
         // Restore the pages that a failed sync did not write.
-        let mut changes = self.unwritten.len() as u64;
-        let mut ranges = Vec::new();
+        let mut lost_changes = self.unwritten.len() as u64;
+        let mut lost_ranges = Vec::new();
         for (offset, old) in std::mem::take(&mut self.unwritten) {
             self.content.write(offset, &old);
-            ranges.push(offset..old_length.min(offset + PAGE_SIZE));
+            lost_ranges.push(offset..old_length.min(offset + PAGE_SIZE));
         }
 
         let rules = SurvivalRules::new(&undone, durable_up_to, torn, self.length);
         for change in &undone {
-            let is_complete = self.reapply(change, &rules, &mut ranges);
-            if !is_complete {
-                changes += 1;
+            let survives_entirely = self.reapply(change, &rules, &mut lost_ranges);
+            if !survives_entirely {
+                lost_changes += 1;
             }
         }
 
+        // Everything beyond the surviving length is lost too.
         self.content.clear(self.length, u64::MAX);
-        ranges.push(self.length..old_length);
+        lost_ranges.push(self.length..old_length);
         LostData {
-            changes,
-            ranges,
+            changes: lost_changes,
+            ranges: lost_ranges,
             old_length,
             new_length: self.length,
         }
@@ -501,23 +507,31 @@ impl SimFile {
     fn reapply_write(&mut self, write: &UndoneChange, rules: &SurvivalRules, lost: &mut Vec<Range<u64>>) -> bool {
         let range = write.change.range();
         let old_length = write.change.length;
+        // This is `None` if the write's effect on the file's length is lost entirely.
         let new_length = rules.surviving_length(write);
-        let new_blocks = old_length.next_multiple_of(PAGE_SIZE)..new_length.unwrap_or(0);
+        let appended_blocks = match new_length {
+            Some(new_length) => old_length.next_multiple_of(PAGE_SIZE)..new_length,
+            None => Range::default(),
+        };
 
-        let mut is_complete = rules.keeps_length(write) || range.end <= rules.synced_length;
+        let end_survives = rules.keeps_length(write) || range.end <= rules.synced_length;
+        let mut all_sectors_survive = true;
         for sector in range.start / SECTOR_SIZE..range.end.div_ceil(SECTOR_SIZE) {
             let start = range.start.max(sector * SECTOR_SIZE);
             let end = range.end.min((sector + 1) * SECTOR_SIZE);
 
-            let was_written_before_length = rules.durable_up_to.is_ordered && new_blocks.contains(&start);
+            // In ordered mode, appended blocks reach the disk before the length that includes them.
+            let was_written_before_length = rules.durable_up_to.is_ordered && appended_blocks.contains(&start);
             if was_written_before_length || rules.keeps_sector(write, sector) {
                 let part = (start - range.start) as usize..(end - range.start) as usize;
                 self.content.write(start, &write.bytes[part]);
                 continue;
             }
 
-            is_complete = false;
+            all_sectors_survive = false;
             lost.push(start..end);
+
+            // If the file has grown without this sector, its appended part may hold garbage.
             if new_length.is_some()
                 && let Some(seed) = rules.garbage_seed()
             {
@@ -525,8 +539,10 @@ impl SimFile {
             }
         }
 
-        self.length = self.length.max(new_length.unwrap_or(0));
-        is_complete
+        if let Some(new_length) = new_length {
+            self.length = self.length.max(new_length);
+        }
+        end_survives && all_sectors_survive
     }
 
     /// Fills `from..to` with random bytes, which stand for the earlier contents of a block.
@@ -542,6 +558,7 @@ impl SimFile {
         let mut undone = Vec::with_capacity(self.unsynced.len());
         while let Some(mut change) = self.unsynced.pop_back() {
             let Range { start, end } = change.range();
+            // Save what a write has written, so that it can be reapplied.
             let mut bytes = Vec::new();
             if change.is_write() {
                 self.content.read(start, end, &mut bytes);
@@ -553,6 +570,7 @@ impl SimFile {
             }
             self.length = change.length;
 
+            // The changes that remain are those before this one.
             let index = self.unsynced.len() as u64;
             undone.push(UndoneChange { index, change, bytes });
         }
@@ -640,11 +658,15 @@ mod tests {
 
     #[test]
     fn ext4_append_ends_at_a_block_boundary_and_has_zeros_only_in_the_old_block() {
+        // `tear` returns every state in which a power loss can leave `appended` bytes that follow `synced` bytes. A
+        // state is the surviving length of the append, and what those bytes consist of.
         let states = |states: &[(usize, &str)]| states.iter().map(|(length, runs)| (*length, (*runs).into())).collect();
         let tear = |synced, appended| torn_appends(CrashModel::Ext4, synced, appended);
 
-        assert_eq!(tear(40, 40), states(&[(0, ""), (40, "data"), (40, "zeros")]));
+        let within_sector = [(0, ""), (40, "data"), (40, "zeros")];
+        assert_eq!(tear(40, 40), states(&within_sector));
 
+        // A sector ends at byte 512, and each of the two survives independently.
         let across_sectors = [
             (0, ""),
             (40, "data"),
@@ -654,13 +676,12 @@ mod tests {
         ];
         assert_eq!(tear(500, 40), states(&across_sectors));
 
+        // The old block ends at byte 4096, which is 6 bytes into the append.
         let across_blocks = [(0, ""), (6, "data"), (6, "zeros"), (40, "data"), (40, "zeros data")];
         assert_eq!(tear(4090, 40), states(&across_blocks));
 
-        assert_eq!(
-            tear(0, 10_000),
-            states(&[(0, ""), (4096, "data"), (8192, "data"), (10_000, "data")])
-        );
+        let only_new_blocks = [(0, ""), (4096, "data"), (8192, "data"), (10_000, "data")];
+        assert_eq!(tear(0, 10_000), states(&only_new_blocks));
     }
 
     #[test]
@@ -717,26 +738,26 @@ mod tests {
             let mut expected = self.versions.last().unwrap().clone();
 
             match step {
-                Step::Write(at, bytes) => {
-                    self.file.write(at, &bytes, now);
+                Step::Write(start, bytes) => {
+                    self.file.write(start, &bytes, now);
                     if bytes.is_empty() {
                         return;
                     }
-                    let end = at as usize + bytes.len();
+                    let end = start as usize + bytes.len();
                     expected.resize(expected.len().max(end), 0);
-                    expected[at as usize..end].copy_from_slice(&bytes);
+                    expected[start as usize..end].copy_from_slice(&bytes);
                 }
-                Step::Length(to) => {
-                    self.file.set_length(to, CrashModel::Ext4, now);
-                    expected.resize(to as usize, 0);
+                Step::Length(length) => {
+                    self.file.set_length(length, CrashModel::Ext4, now);
+                    expected.resize(length as usize, 0);
                 }
-                Step::Clear(at, end) => {
-                    self.file.clear(at, end, CrashModel::Ext4, now);
+                Step::Clear(start, end) => {
+                    self.file.clear(start, end, CrashModel::Ext4, now);
                     let end = expected.len().min(end as usize);
-                    if end <= at as usize {
+                    if end <= start as usize {
                         return;
                     }
-                    expected[at as usize..end].fill(0);
+                    expected[start as usize..end].fill(0);
                 }
                 Step::Sync => {
                     self.file.sync();
@@ -775,6 +796,8 @@ mod tests {
             surviving
         }
 
+        /// Asserts that the `surviving` length is possible, and that each sector is from some version since the last
+        /// sync.
         fn assert_is_mix_of_versions(&self, surviving: &[u8]) {
             let lengths: BTreeSet<usize> = self.versions.iter().map(Vec::len).collect();
             let shortest = *lengths.first().unwrap();

@@ -358,8 +358,9 @@ impl SimFileSystem {
             InodeKind::Directory(_) => {
                 stat.length = PAGE_SIZE;
                 stat.pages = 1;
-                // The directory's own `.` and the `..` of each subdirectory are links too.
-                stat.links = node.link_count * 2 + node.subdir_count;
+                // The directory's own `.` and the `..` of each subdirectory are links too. A removed one has no `.`.
+                let dot_links = node.link_count;
+                stat.links = node.link_count + dot_links + node.subdir_count;
             }
             InodeKind::Special => {}
         }
@@ -418,6 +419,7 @@ impl SimFileSystem {
             _ => InodeKind::Special,
         };
 
+        // A set-group-ID directory passes its group on to new entries, and the bit itself to subdirectories.
         if parent_meta.mode & S_ISGID != 0 {
             meta.group = parent_meta.group;
             if matches!(kind, InodeKind::Directory(_)) {
@@ -547,6 +549,7 @@ impl SimFileSystem {
         let id = self.lookup(from_dir, from_name)?;
         let replaced = match self.lookup(to_dir, to_name) {
             Ok(replaced) => Some(replaced),
+            // Only an exchange needs an existing target. The target's directory must not have been removed.
             Err(Errno::ENOENT) if mode == RenameMode::Replace && self.inode(to_dir)?.link_count > 0 => None,
             Err(error) => return Err(error),
         };
@@ -684,6 +687,7 @@ impl SimFileSystem {
             self.ensure_free_space()?;
         }
 
+        // A failed operation changes nothing. One during which the power fails is still applied, as an unsynced change.
         let outcome = self.counter.record(written.map(|range| (id, range)));
         if outcome == IoOutcome::Failed {
             return Err(self.inject_failure(Errno::EIO));

@@ -102,24 +102,26 @@ impl SimDirectory {
     /// Simulates a power loss and returns the number of lost changes. If torn writes are enabled, `torn` holds the seed
     /// that selects which unsynced changes survive.
     pub fn lose_power(&mut self, durable_up_to: &DurableHorizon, torn: Option<u64>) -> u64 {
+        // Undo all unsynced changes, newest first.
         let mut surviving = Vec::new();
         let mut lost = 0;
         while let Some(change) = self.unsynced.pop_back() {
-            let current = self.replace_entry(&change.name, change.before);
+            let after = self.replace_entry(&change.name, change.before);
 
             // Derive the random choice from the timestamp. The two halves of a rename share a timestamp, so they
             // survive or are lost together.
-            let survives_by_chance = !durable_up_to.is_ordered
-                && torn.is_some_and(|seed| keyed_random(seed, change.time.as_nanos()) & 1 == 0);
+            let wins_coin_toss = |seed| keyed_random(seed, change.time.as_nanos()) & 1 == 0;
+            let survives_by_chance = !durable_up_to.is_ordered && torn.is_some_and(wins_coin_toss);
             if survives_by_chance || durable_up_to.is_durable(change.time, change.journal_time) {
-                surviving.push((change.name, current));
+                surviving.push((change.name, after));
             } else {
                 lost += 1;
             }
         }
 
-        for (name, to) in surviving.into_iter().rev() {
-            self.replace_entry(&name, to);
+        // Redo those that survive, oldest first.
+        for (name, after) in surviving.into_iter().rev() {
+            self.replace_entry(&name, after);
         }
         lost
     }

@@ -88,14 +88,16 @@ impl SimFileSystem {
         self.start_sync(None, true)
     }
 
-    /// Applies the disk faults to a sync, and finishes it unless syncs are deferred.
+    /// Applies the disk faults to a sync of `inode`, or of all inodes if that is `None`. Finishes the sync unless syncs
+    /// are deferred.
     fn start_sync(&mut self, inode: Option<InodeId>, needs_journal: bool) -> Result<(), Errno> {
         if let Err(error) = self.check_writable() {
             return Err(if self.is_off { error } else { self.fail_sync(inode) });
         }
 
         self.counts.syncs += 1;
-        match self.counter.record(None) {
+        let written_range = None;
+        match self.counter.record(written_range) {
             IoOutcome::PowerLost => return Err(self.power_off()),
             IoOutcome::Failed => {
                 self.inject_failure(Errno::EIO);
@@ -133,7 +135,9 @@ impl SimFileSystem {
         }
     }
 
+    /// Makes the changes durable that preceded the start of `sync`. A change becomes durable by losing its undo record.
     fn finish_sync(&mut self, sync: StartedSync) {
+        // This horizon selects changes by their time alone. The journal is committed separately below.
         let covered = DurableHorizon {
             journal_time: DiskTime::ZERO,
             writeback_time: sync.time,
@@ -321,6 +325,7 @@ impl SimFileSystem {
                 _ => {}
             }
 
+            // No open file or unsynced change remains. The links are counted again below.
             node.link_count = 0;
             node.subdir_count = 0;
             node.undo_count = 0;

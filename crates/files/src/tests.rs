@@ -12,6 +12,12 @@ use schism_disk::time::DiskTime;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+const MIB: u64 = 1 << 20;
+const GIB: u64 = 1 << 30;
+const SECTOR: usize = 512;
+/// The seed of a power loss matters only if writes are torn.
+const ANY_SEED: u64 = 0;
+
 const FILE: FileAttributes = FileAttributes {
     mode: S_IFREG | 0o644,
     user: 0,
@@ -54,10 +60,11 @@ enum Step {
     PowerLoss,
 }
 
+/// Generates sequences of operations on three names in each of two directories.
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let path = || (0..2usize, 0..3u8).prop_map(|(dir, letter)| EntryPath::new(dir, letter));
     // Offsets and lengths near sector and page boundaries.
-    let at = || prop_oneof![0..40u64, 500..530u64, 4080..4110u64, 8180..8200u64];
+    let offset = || prop_oneof![0..40u64, 500..530u64, 4080..4110u64, 8180..8200u64];
     let bytes = prop_oneof![
         prop::collection::vec(1..=255u8, 0..30),
         (1..=255u8, 500..9000usize).prop_map(|(byte, length)| vec![byte; length])
@@ -65,9 +72,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
     let step = prop_oneof![
         4 => path().prop_map(Step::Create),
-        8 => (path(), at(), bytes).prop_map(|(path, at, bytes)| Step::Write(path, at, bytes)),
-        2 => (path(), at()).prop_map(|(path, to)| Step::SetLength(path, to)),
-        1 => (path(), at(), at()).prop_map(|(path, at, length)| Step::Clear(path, at, at + length)),
+        8 => (path(), offset(), bytes).prop_map(|(path, offset, bytes)| Step::Write(path, offset, bytes)),
+        2 => (path(), offset()).prop_map(|(path, length)| Step::SetLength(path, length)),
+        1 => (path(), offset(), offset()).prop_map(|(path, offset, length)| Step::Clear(path, offset, offset + length)),
         3 => (path(), path()).prop_map(|(from, to)| Step::Rename(from, to)),
         1 => (path(), path()).prop_map(|(from, to)| Step::Link(from, to)),
         2 => path().prop_map(Step::Remove),
@@ -152,26 +159,39 @@ impl ReferenceFs {
         self.committed.max(self.now - Duration::from_secs(5))
     }
 
+    /// Returns the contents of a file, by replaying those of its changes that are part of `view`.
     fn content(&self, id: InodeId, view: View) -> Vec<u8> {
-        let journal = self.journal();
-        let writeback_time = self.now - Duration::from_secs(30);
-
         let mut bytes = self.contents.get(&id).cloned().unwrap_or_default();
-        for (at, _, step) in self.content_changes.iter().filter(|(_, file, _)| *file == id) {
-            let is_synced = self.synced.iter().any(|(when, file)| when > at && *file == id);
-            let is_journalled = !matches!(step, Step::Write(..)) && *at <= journal;
-            let is_flushed_by_rename = self
-                .replaced
-                .iter()
-                .any(|(when, file)| when > at && *file == id && *when <= journal);
-            let is_written_back = self.crash_model == CrashModel::Ext4
-                && (*at <= writeback_time || is_flushed_by_rename || is_journalled);
-
-            if is_synced || is_written_back || view == View::Current {
+        for (changed_at, _, step) in self.content_changes.iter().filter(|(_, file, _)| *file == id) {
+            if self.is_durable(id, step, *changed_at) || view == View::Current {
                 ReferenceFs::apply(&mut bytes, step);
             }
         }
         bytes
+    }
+
+    /// Returns `true` if the change that `step` made to the contents of a file survives a power loss.
+    fn is_durable(&self, id: InodeId, step: &Step, changed_at: DiskTime) -> bool {
+        let is_synced = self
+            .synced
+            .iter()
+            .any(|(synced_at, file)| *file == id && *synced_at > changed_at);
+        if self.crash_model != CrashModel::Ext4 {
+            return is_synced;
+        }
+
+        let journalled_until = self.journal();
+        let writeback_delay = Duration::from_secs(30);
+        let is_written_back = changed_at <= self.now - writeback_delay;
+        // The journal covers every kind of change except written data.
+        let is_journalled = !matches!(step, Step::Write(..)) && changed_at <= journalled_until;
+        // A file that replaces another is written before the rename is journalled.
+        let is_flushed_by_rename = self
+            .replaced
+            .iter()
+            .any(|(renamed_at, file)| *file == id && changed_at < *renamed_at && *renamed_at <= journalled_until);
+
+        is_synced || is_written_back || is_journalled || is_flushed_by_rename
     }
 
     fn lose_power(&mut self) {
@@ -227,6 +247,7 @@ impl Lockstep {
         }
     }
 
+    /// Renames an entry in the file system and, if that succeeds, in the reference model.
     fn rename(&mut self, from: EntryPath, to: EntryPath) -> Result<(), Errno> {
         self.files.rename(
             (self.dirs[from.dir], &from.name),
@@ -242,6 +263,7 @@ impl Lockstep {
         }
 
         if let Some(replaced) = replaced {
+            // The model logs the file that replaces the other, because ext4 flushes its contents.
             self.reference.replaced.push((self.reference.now, id));
             self.reference.touch(*replaced);
         }
@@ -303,36 +325,38 @@ impl Lockstep {
         self.files.set_time(now);
 
         match step {
-            Step::Create(at) => {
-                let id = self.files.create(self.dirs[at.dir], &at.name, FILE, None)?;
-                self.record_link(*at, id);
+            Step::Create(path) => {
+                let id = self.files.create(self.dirs[path.dir], &path.name, FILE, None)?;
+                self.record_link(*path, id);
             }
-            Step::Write(at, ..) | Step::SetLength(at, _) | Step::Clear(at, ..) => self.change_content(*at, step)?,
+            Step::Write(path, ..) | Step::SetLength(path, _) | Step::Clear(path, ..) => {
+                self.change_content(*path, step)?
+            }
             Step::Rename(from, to) => self.rename(*from, *to)?,
             Step::Link(from, to) => {
                 let id = self.lookup(*from)?;
                 self.files.link(id, self.dirs[to.dir], &to.name)?;
                 self.record_link(*to, id);
             }
-            Step::Remove(at) => {
-                let id = self.lookup(*at)?;
-                self.files.remove(self.dirs[at.dir], &at.name, EntryKind::File)?;
-                self.record_unlink(*at, id);
+            Step::Remove(path) => {
+                let id = self.lookup(*path)?;
+                self.files.remove(self.dirs[path.dir], &path.name, EntryKind::File)?;
+                self.record_unlink(*path, id);
             }
-            Step::SyncFile(at) => {
-                let id = self.lookup(*at)?;
+            Step::SyncFile(path) => {
+                let id = self.lookup(*path)?;
                 self.files.sync(id)?;
                 self.reference.synced.push((now, id));
                 self.commit(id);
             }
-            Step::SyncDir(at) => {
-                self.files.sync(self.dirs[*at])?;
-                self.reference.synced_dirs.push((now, *at));
-                self.commit(self.dirs[*at]);
+            Step::SyncDir(dir) => {
+                self.files.sync(self.dirs[*dir])?;
+                self.reference.synced_dirs.push((now, *dir));
+                self.commit(self.dirs[*dir]);
             }
             Step::Wait(_) => {}
             Step::PowerLoss => {
-                self.files.lose_power(0);
+                self.files.lose_power(ANY_SEED);
                 self.reference.lose_power();
             }
         }
@@ -383,17 +407,19 @@ proptest! {
     /// After a torn write, each sector holds a version that existed at some time since the last sync.
     #[test]
     fn torn_sector_holds_a_previous_version(
-        synced in 0..4usize, writes in prop::collection::vec((0..8u64, 1..5u64), 1..12), seed: u64, is_ext4: bool
+        synced_writes in 0..4usize, writes in prop::collection::vec((0..8u64, 1..5u64), 1..12), seed: u64, is_ext4: bool
     ) {
-        let mut files = SimFileSystem::new(if is_ext4 { CrashModel::Ext4 } else { CrashModel::Posix }, 1 << 30);
+        let mut files = SimFileSystem::new(if is_ext4 { CrashModel::Ext4 } else { CrashModel::Posix }, GIB);
         files.set_faults(DiskFaults { torn: true, ..DiskFaults::default() });
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
 
+        // The contents at the last sync, and after each later write. Each write has its own non-zero byte.
         let mut versions = vec![Vec::new()];
-        for (number, (sector, length)) in writes.iter().enumerate() {
+        for (number, (first_sector, sector_count)) in writes.iter().enumerate() {
+            let bytes = vec![number as u8 + 1; *sector_count as usize * SECTOR];
             files.advance_time();
-            files.write(id, sector * 512, &vec![number as u8 + 1; *length as usize * 512]).unwrap();
-            if number < synced {
+            files.write(id, first_sector * SECTOR as u64, &bytes).unwrap();
+            if number < synced_writes {
                 files.sync_all();
                 versions.clear();
             }
@@ -404,14 +430,17 @@ proptest! {
         files.lose_power(seed);
         let surviving = read_all(&mut files, id);
 
-        let zeros = [0; 512];
+        let synced_length = versions[0].len();
+        let latest_length = versions.last().unwrap().len();
+        prop_assert!((synced_length..=latest_length).contains(&surviving.len()));
+
         // POSIX does not define the contents of a torn append.
-        let defined = if is_ext4 { surviving.len() } else { versions[0].len() };
-        for (number, sector) in surviving[..defined].chunks(512).enumerate() {
-            let has_sector = |version: &Vec<u8>| version.chunks(512).nth(number).unwrap_or(&zeros) == sector;
+        let defined_length = if is_ext4 { surviving.len() } else { synced_length };
+        let beyond_end = [0; SECTOR];
+        for (number, sector) in surviving[..defined_length].chunks(SECTOR).enumerate() {
+            let has_sector = |version: &Vec<u8>| version.chunks(SECTOR).nth(number).unwrap_or(&beyond_end) == sector;
             prop_assert!(versions.iter().any(has_sector), "sector {number}");
         }
-        prop_assert!((versions[0].len()..=versions[versions.len() - 1].len()).contains(&surviving.len()));
     }
 }
 
@@ -419,7 +448,7 @@ proptest! {
 fn torn_power_loss_keeps_any_subset_of_sectors() {
     let mut outcomes = BTreeMap::new();
     for seed in 0..200 {
-        let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 30);
+        let mut files = SimFileSystem::new(CrashModel::Ext4, GIB);
         files.set_faults(DiskFaults {
             torn: true,
             power_loss_at: Some(PowerLossPoint {
@@ -430,19 +459,22 @@ fn torn_power_loss_keeps_any_subset_of_sectors() {
             ..DiskFaults::default()
         });
         let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
-        files.write(id, 0, &[0; 1024]).unwrap();
+        files.write(id, 0, &[0; 2 * SECTOR]).unwrap();
         files.sync_all();
 
-        // Power is lost while this write is in flight.
-        assert_eq!(files.write(id, 0, &[1; 1024]), Err(Errno::EIO));
+        // Power is lost during this write, the second operation: `create` and `sync_all` are not counted.
+        assert_eq!(files.write(id, 0, &[1; 2 * SECTOR]), Err(Errno::EIO));
         assert!(files.is_powered_off());
         assert_eq!(files.write(id, 0, b"late"), Err(Errno::EIO));
 
         files.lose_power(seed);
         let bytes = read_all(&mut files, id);
-        *outcomes.entry((bytes[0], bytes[1023])).or_insert(0) += 1;
+        let first_sector = bytes[0];
+        let second_sector = bytes[2 * SECTOR - 1];
+        *outcomes.entry((first_sector, second_sector)).or_insert(0) += 1;
     }
 
+    // Each of the two sectors is old or new, and all four combinations are common.
     assert_eq!(outcomes.len(), 4, "{outcomes:?}");
     assert!(outcomes.values().all(|count| *count > 20), "{outcomes:?}");
 }
@@ -467,8 +499,9 @@ fn deleted_file_has_no_effect_whether_or_not_the_kernel_has_forgotten_it() {
 
 #[test]
 fn ext4_replace_by_rename_never_leaves_an_empty_file() {
+    // Replaces `f` without a sync, cuts the power after `wait`, and returns what `f` then contains.
     let replace = |crash_model: CrashModel, wait: Duration| {
-        let mut files = SimFileSystem::new(crash_model, 1 << 30);
+        let mut files = SimFileSystem::new(crash_model, GIB);
         let old = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
         files.write(old, 0, b"old").unwrap();
         files.sync_all();
@@ -481,30 +514,38 @@ fn ext4_replace_by_rename_never_leaves_an_empty_file() {
             .unwrap();
 
         files.set_time(DiskTime::after_epoch(wait));
-        files.lose_power(0);
+        files.lose_power(ANY_SEED);
         let id = files.lookup(ROOT_INODE, b"f").unwrap();
         read_all(&mut files, id)
     };
 
-    assert_eq!(replace(CrashModel::Ext4, Duration::from_secs(1)), b"old");
-    assert_eq!(replace(CrashModel::Ext4, Duration::from_secs(6)), b"new");
-    assert_eq!(replace(CrashModel::Posix, Duration::from_secs(6)), b"old");
+    // ext4 commits its journal after five seconds. POSIX promises nothing without a sync.
+    let before_commit = Duration::from_secs(1);
+    let after_commit = Duration::from_secs(6);
+    assert_eq!(replace(CrashModel::Ext4, before_commit), b"old");
+    assert_eq!(replace(CrashModel::Ext4, after_commit), b"new");
+    assert_eq!(replace(CrashModel::Posix, after_commit), b"old");
 }
 
 #[test]
 fn disk_faults_affect_file_operations() {
-    let mut files = SimFileSystem::new(CrashModel::Ext4, 1 << 20);
-    let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
-    files.write(id, 0, &[7; 4096]).unwrap();
+    const FILL: u8 = 7;
 
+    let mut files = SimFileSystem::new(CrashModel::Ext4, MIB);
+    let id = files.create(ROOT_INODE, b"f", FILE, None).unwrap();
+    files.write(id, 0, &[FILL; 4096]).unwrap();
+
+    let fault_id = 3;
+    let second_operation = 2;
     files.set_faults(DiskFaults {
-        fails_at: BTreeMap::from([(3, 2)]),
+        fails_at: BTreeMap::from([(fault_id, second_operation)]),
         ..DiskFaults::default()
     });
     assert_eq!(files.write(id, 0, b"x"), Ok(()));
     assert_eq!(files.write(id, 0, b"x"), Err(Errno::EIO));
     assert_eq!(files.write(id, 0, b"x"), Ok(()));
 
+    // On a full disk, a file can be overwritten but not extended.
     files.set_faults(DiskFaults {
         full: true,
         ..DiskFaults::default()
@@ -525,15 +566,17 @@ fn disk_faults_affect_file_operations() {
     });
     assert_eq!(files.sync(id), Ok(()));
 
+    // Every read flips one bit. Skip the first byte, which is now `x`.
     files.set_faults(DiskFaults {
         corrupt_ppm: 1_000_000,
         ..DiskFaults::default()
     });
     let mut bytes = Vec::new();
     files.read(id, 1, 4095, &mut bytes).unwrap();
-    let flipped_bits: u32 = bytes.iter().map(|byte| (byte ^ 7).count_ones()).sum();
+    let flipped_bits: u32 = bytes.iter().map(|byte| (byte ^ FILL).count_ones()).sum();
     assert_eq!(flipped_bits, 1);
 
+    // Three writes and a sync have failed, and one read was corrupted.
     let failures = files.counts().failures;
     assert_eq!(failures, 5, "every failed or corrupted operation should be counted");
 
@@ -545,7 +588,7 @@ fn disk_faults_affect_file_operations() {
     ];
     let descriptions = descriptions.map(String::from).into();
     assert_eq!(
-        files.lose_power(0),
+        files.lose_power(ANY_SEED),
         LostChanges {
             writes: 2,
             dir_entries: 1,
@@ -554,6 +597,10 @@ fn disk_faults_affect_file_operations() {
     );
     assert_eq!(files.lookup(ROOT_INODE, b"f"), Err(Errno::ENOENT));
 
+    assert_holds_one_mib_and_reuses_space(&mut files);
+}
+
+fn assert_holds_one_mib_and_reuses_space(files: &mut SimFileSystem) {
     let id = files.create(ROOT_INODE, b"g", FILE, None).unwrap();
     for page in 0..256 {
         files
@@ -589,13 +636,14 @@ fn started_sync_is_undone_by_a_power_loss_but_not_by_a_later_failure() {
 
 #[test]
 fn description_of_a_power_loss_is_bounded() {
-    let mut files = SimFileSystem::new(CrashModel::Posix, 1 << 20);
+    let mut files = SimFileSystem::new(CrashModel::Posix, MIB);
     let id = files.create(ROOT_INODE, b"a", FILE, None).unwrap();
     files.create(ROOT_INODE, b"b", FILE, None).unwrap();
     files.create(ROOT_INODE, b"c", FILE, None).unwrap();
     files.set_length(id, 99).unwrap();
     files.sync_all();
 
+    // Nothing below is synced. The writes at 0, 1 and 2 merge, which leaves six ranges, of which four are listed.
     for offset in [50, 2, 0, 1, 10, 20, 30, 40] {
         files.write(id, offset, b"xx").unwrap();
     }
@@ -606,7 +654,8 @@ fn description_of_a_power_loss_is_bounded() {
         files.link(id, ROOT_INODE, &[name]).unwrap();
     }
 
-    let lines = files.lose_power(0).descriptions;
+    // There are 26 losses: the data of `a`, two names in the rename, and 23 links. Ten are listed.
+    let lines = files.lose_power(ANY_SEED).descriptions;
     assert_eq!(lines[0], "`a` lost bytes 0..4, 10..12, 20..22, 30..32 and 2 more");
     assert_eq!(
         lines[1..3],

@@ -42,7 +42,8 @@ fn seed_determines_entropy_and_start_time() {
 
 #[test]
 fn clocks_follow_runtime_or_set_time() {
-    let simulation = start_interposition(7).unwrap();
+    let seed = 7;
+    let simulation = start_interposition(seed).unwrap();
     let start = Instant::now();
     let date = SystemTime::now();
 
@@ -53,7 +54,8 @@ fn clocks_follow_runtime_or_set_time() {
         "real time should not advance the clock"
     );
 
-    set_simulated_time(Duration::from_secs(5), 0);
+    let no_skew = 0;
+    set_simulated_time(Duration::from_secs(5), no_skew);
     assert_eq!(start.elapsed(), Duration::from_secs(5));
 
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -72,7 +74,9 @@ fn clocks_follow_runtime_or_set_time() {
         assert_eq!(start.elapsed(), Duration::from_secs(3605));
         assert_eq!(tokio::time::Instant::now().into_std(), Instant::now());
 
-        set_simulated_time(Duration::from_secs(5), -2_000_000_000);
+        // Inside a runtime, the time that is set is ignored, and only the skew applies.
+        let skew_ns = -2_000_000_000;
+        set_simulated_time(Duration::from_secs(5), skew_ns);
         assert_eq!(
             date.elapsed().unwrap(),
             Duration::from_secs(3603),

@@ -156,6 +156,7 @@ fn literal(value: &Expr) -> syn::Result<Lit> {
     }
 }
 
+/// Generates the `#[test]` function. It defines `location`, to which the code of both kinds of test refers.
 fn expand(arguments: &Arguments, function: &ItemFn) -> syn::Result<Tokens> {
     let run_test = if function.sig.asyncness.is_some() {
         expand_scripted(arguments, function)?

@@ -124,11 +124,11 @@ impl LogObserver {
     ) {
         let hosts = |nodes: &BTreeSet<N>| -> HostSet { nodes.iter().map(|node| host_id(*node)).collect() };
         let learners = learners.map(host_id).collect();
-        let record = |voters, joint| {
+        let record = |voters, outgoing_voters| {
             self.host.record(EventKind::Members {
                 at,
                 voters,
-                joint,
+                joint: outgoing_voters,
                 learners,
             })
         };

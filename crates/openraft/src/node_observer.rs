@@ -58,6 +58,8 @@ struct ConfigurationState<C: SupportedTypeConfig> {
 }
 
 impl<C: SupportedTypeConfig> NodeObserver<C> {
+    /// Records the effective members if they, the term of the last entry or the snapshot have changed. Also records
+    /// `VotersChanged` if the sets of voters differ from those recorded last.
     fn record_configuration(&mut self, server: &RaftServerMetrics<C>, data: &RaftDataMetrics<C>) {
         let Some(last) = data.last_log.as_ref().map(log_position) else {
             return;

@@ -254,6 +254,10 @@ impl ExpectedStorage {
 mod tests {
     use super::*;
 
+    const N1: u16 = 1;
+    const N2: u16 = 2;
+    const N3: u16 = 3;
+
     fn at(term: u64, index: u64) -> LogPosition {
         LogPosition {
             term,
@@ -276,28 +280,31 @@ mod tests {
 
     #[test]
     fn vote_may_be_newer_than_the_last_saved_but_not_older() {
+        // `check_vote` takes the vote that the storage returns, and reports a mismatch or `None`.
         let mut expected = ExpectedStorage::default();
         assert_eq!(expected.check_vote(None), None, "nothing was saved");
 
-        expected.record_vote(vote(3, 2));
-        assert_eq!(expected.check_vote(Some(vote(3, 2))), None);
+        let term = 3;
+        expected.record_vote(vote(term, N2));
+        assert_eq!(expected.check_vote(Some(vote(term, N2))), None);
         assert_eq!(
-            expected.check_vote(Some(vote(4, 1))),
+            expected.check_vote(Some(vote(term + 1, N1))),
             None,
             "the process may have crashed while saving this vote"
         );
 
-        for older in [Some(vote(3, 1)), Some(vote(2, 3)), None] {
+        // Votes are ordered by term, and then by candidate.
+        for older in [Some(vote(term, N1)), Some(vote(term - 1, N3)), None] {
             let mismatch = expected.check_vote(older).unwrap();
             assert_eq!(mismatch.found, older.map(vote_position));
         }
 
         expected.record_vote(ObservedVote {
             committed: true,
-            ..vote(3, 2)
+            ..vote(term, N2)
         });
         assert_eq!(
-            expected.check_vote(Some(vote(3, 1))),
+            expected.check_vote(Some(vote(term, N1))),
             None,
             "only the term of a committed vote matters"
         );
@@ -305,18 +312,28 @@ mod tests {
 
     #[test]
     fn entry_is_checked_unless_it_may_have_changed() {
+        const OLD_TERM: u64 = 1;
+        const NEW_TERM: u64 = 2;
+
         let mut expected = ExpectedStorage::default();
         for index in 1..=4 {
-            expected.record_append(at(1, index), index);
+            let payload = index;
+            expected.record_append(at(OLD_TERM, index), payload);
         }
         assert_eq!(expected.rewrite_count, 0);
 
-        let old = at(1, 3);
-        let old_payload = 3;
+        // `check_entry` takes an entry that the storage returns, and reports a mismatch or `None`.
+        let index = 3;
+        let old = at(OLD_TERM, index);
+        let old_payload = index;
         assert_eq!(expected.check_entry(old, old_payload), None);
-        assert!(expected.check_entry(old, 4).is_some(), "the payload differs");
+        assert!(
+            expected.check_entry(old, old_payload + 1).is_some(),
+            "the payload differs"
+        );
 
-        expected.invalidate_from(3);
+        // A truncation starts.
+        expected.invalidate_from(index);
         assert_eq!(expected.rewrite_count, 1);
         assert_eq!(
             expected.check_entry(old, old_payload),
@@ -324,8 +341,9 @@ mod tests {
             "the old entry may not have been removed yet"
         );
 
-        let new = at(2, 3);
-        expected.record_append(new, 9);
+        let new = at(NEW_TERM, index);
+        let new_payload = 9;
+        expected.record_append(new, new_payload);
         assert!(
             expected.check_entry(old, old_payload).is_some(),
             "a stale cache must not survive the truncation"
@@ -342,41 +360,59 @@ mod tests {
             "the position matches but the payload differs"
         );
 
-        expected.record_purge(3);
+        // A purged entry is no longer checked.
+        expected.record_purge(index);
         assert_eq!(expected.check_entry(new, old_payload), None);
     }
 
     #[test]
     fn membership_must_not_be_older_than_the_last_applied() {
-        let old = membership(at(1, 1), 123);
-        let new = membership(at(1, 7), 12);
+        const TERM: u64 = 1;
+
+        let old = MembershipId {
+            at: at(TERM, 1),
+            hash: 123,
+        };
+        let new_index = 7;
+        let new = MembershipId {
+            at: at(TERM, new_index),
+            hash: 12,
+        };
         let mut expected = ExpectedStorage::default();
         expected.record_membership(old);
         expected.record_membership(new);
 
-        let is_wrong =
-            |expected: &ExpectedStorage, upto, found| expected.check_membership(Some(at(1, upto)), found).is_some();
-        assert!(!is_wrong(&expected, 6, Some(old)));
-        assert!(!is_wrong(&expected, 7, Some(new)));
+        // A check takes the last applied entry and the membership stored with it, and reports a mismatch or `None`.
+        let before_new = Some(at(TERM, new_index - 1));
+        let at_new = Some(new.at);
+        assert_eq!(expected.check_membership(before_new, Some(old)), None);
+        assert_eq!(expected.check_membership(at_new, Some(new)), None);
         assert!(
-            is_wrong(&expected, 7, Some(old)),
+            expected.check_membership(at_new, Some(old)).is_some(),
             "the membership was not saved with the state"
         );
-        assert!(is_wrong(&expected, 7, Some(membership(new.at, 13))));
-        assert!(is_wrong(&expected, 7, None));
+        let other_members = MembershipId { hash: 13, ..new };
+        assert!(expected.check_membership(at_new, Some(other_members)).is_some());
+        assert!(expected.check_membership(at_new, None).is_some());
 
-        assert!(
-            !is_wrong(&expected, 6, Some(new)),
+        assert_eq!(
+            expected.check_membership(before_new, Some(new)),
+            None,
             "a state may have a newer membership"
         );
         assert!(
-            expected.check_snapshot(Some(at(1, 6)), Some(new)).is_some(),
+            expected.check_snapshot(before_new, Some(new)).is_some(),
             "a snapshot must not have a newer membership"
         );
-        assert!(expected.check_snapshot(Some(at(1, 7)), Some(new)).is_none());
+        assert_eq!(expected.check_snapshot(at_new, Some(new)), None);
 
-        expected.record_membership(membership(at(2, 9), 1));
-        assert!(is_wrong(&expected, 9, Some(new)));
-        assert!(!is_wrong(&expected, 8, Some(new)));
+        // A third membership supersedes `new` from its index on, whatever the term.
+        let third_index = 9;
+        let third_hash = 1;
+        expected.record_membership(membership(at(TERM + 1, third_index), third_hash));
+        let at_third = Some(at(TERM, third_index));
+        let before_third = Some(at(TERM, third_index - 1));
+        assert!(expected.check_membership(at_third, Some(new)).is_some());
+        assert_eq!(expected.check_membership(before_third, Some(new)), None);
     }
 }

@@ -41,6 +41,8 @@ pub(crate) struct ChildEnds {
 }
 
 impl Child {
+    /// Creates the handle of a program, and the ends of its pipes and status channel that the process uses. Unless
+    /// `is_piped`, its input is closed and its output is only captured.
     pub(crate) fn new(host: &Host, program: String, is_piped: bool) -> (Child, ChildEnds) {
         let (stdin_reader, stdin_writer) = pipe();
         let (stdout_reader, stdout_writer) = pipe();
@@ -126,17 +128,20 @@ impl Child {
             never = forward_stop => never,
         };
 
+        // The program has stopped as requested.
         let ended_by_harmless_signal = status.code().is_none() && !is_crash(status);
         if stop.is_requested() && (is_orderly_exit(status) || ended_by_harmless_signal) {
             stop.finish();
             std::future::pending::<()>().await;
         }
 
+        // The program has exited by itself. `end_process` decides whether that fails the run, and does not return.
         let is_expected = has_exit_code(status, expected_exits);
         if is_orderly_exit(status) || is_expected {
             self.host.end_process(reason, is_expected)
         }
 
+        // Anything else is a crash.
         self.host
             .sim_state()
             .report_program_panic(self.host.id(), reason.to_string());

@@ -78,7 +78,8 @@ pub fn last_lines(output: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
     if let Some(start) = lines.iter().rposition(|line| has_stack_trace(line)) {
         let trace = &lines[start..];
-        // Python prints the innermost frame and the exception last. It also goes on running after some tracebacks.
+        // Quote the start of a trace, unless it is Python's. Python prints the innermost frame and the exception last,
+        // and goes on running after some tracebacks.
         if trace[0] != PYTHON_TRACEBACK {
             return trace[..trace.len().min(REPORTED_LINES)].join("\n");
         }
@@ -90,9 +91,9 @@ pub fn last_lines(output: &str) -> String {
     } else {
         error_line(output)
     };
-    match cause.filter(|error| !last.contains(error)) {
-        Some(error) => format!("{error}\n...\n{}", last.join("\n")),
-        None => last.join("\n"),
+    match cause {
+        Some(error) if !last.contains(&error) => format!("{error}\n...\n{}", last.join("\n")),
+        _ => last.join("\n"),
     }
 }
 

@@ -90,7 +90,8 @@ impl FixedPaths {
             return ProgramLocation::in_own_dir(fixed_prefix.join("bin").join(name));
         }
 
-        // The scripts in a system directory must keep their real paths too, so its link in `$PATH` leads elsewhere.
+        // A link to the program's directory normally comes first in `$PATH`. For a system directory, that would change
+        // the paths of its scripts. The link then leads to the program that a wrapper such as `env` runs, or nowhere.
         let is_system_dir = SYSTEM_PATH.split(':').any(|system| dir == Path::new(system));
         let searched_dir = if is_system_dir {
             wrapped_program_dir(args).unwrap_or_else(|| "/dev/null".into())

@@ -89,6 +89,7 @@ pub(super) fn apply_behaviour(
         cold_turn: 0,
     };
 
+    // Every `COLD_INTERVAL`th burst goes to the cold keys. The others cycle through the compressions.
     let burst_size = behaviour.burst.max(1) as usize;
     for (index, burst) in script.chunks_mut(burst_size).enumerate() {
         let is_cold = behaviour.cold_keys > 0 && (index as u32 + 1).is_multiple_of(COLD_INTERVAL);
@@ -254,12 +255,15 @@ fn generate_sale(
     for seat in 0..workload.keys {
         let slot_start_us = start_us + u64::from(seat) * slot_us;
         for turn in 0..sites {
-            let clients = &clients_by_site[(seat as usize + turn) % sites];
+            let site = (seat as usize + turn) % sites;
+            // The clients of a site take turns from seat to seat.
+            let clients = &clients_by_site[site];
             let client = clients[seat as usize % clients.len()];
 
             let jitter_us = rng::scale_below(stream.next_u64(), turn_us);
             let at_us = slot_start_us + turn as u64 * turn_us + jitter_us;
-            script.push(ScriptedOp::purchase(script.len() as u32 + 1, client, at_us, Key(seat)));
+            let id = script.len() as u32 + 1;
+            script.push(ScriptedOp::purchase(id, client, at_us, Key(seat)));
         }
     }
     script
@@ -293,6 +297,13 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
+    const NODES: u32 = 3;
+    const CLIENTS: u32 = 6;
+    const CLIENT_SITES: [usize; CLIENTS as usize] = [0; CLIENTS as usize];
+    const BURST_SIZE: u32 = 3;
+    const END_MS: u64 = 30_000;
+    const SEED: u64 = 11;
+
     const WORKLOAD: WorkloadConfig = WorkloadConfig {
         operations: 997,
         start_ms: 2000,
@@ -325,11 +336,12 @@ mod tests {
 
     #[test]
     fn script_is_ordered_unique_and_fair() {
-        let script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
+        let script = generate_script(&WORKLOAD, &CLIENT_SITES, END_MS, SEED);
 
-        assert_eq!(script.len(), 997);
+        assert_eq!(script.len(), WORKLOAD.operations as usize);
         assert_ordered(&script);
-        assert!(script.iter().all(|op| (2_000_000..30_000_000).contains(&op.at_us)));
+        let window_us = WORKLOAD.start_ms * 1000..END_MS * 1000;
+        assert!(script.iter().all(|op| window_us.contains(&op.at_us)));
 
         let values: Vec<u64> = script.iter().filter_map(|op| op.op.written_value()).collect();
         assert_eq!(values.iter().collect::<BTreeSet<_>>().len(), values.len());
@@ -339,15 +351,17 @@ mod tests {
         for op in &script {
             by_client.entry(op.client).or_default().push(op);
         }
-        assert_eq!(by_client.len(), 6);
+        assert_eq!(by_client.len(), CLIENTS as usize);
+
+        let fair_share = script.len() / by_client.len();
         for ops in by_client.values() {
             assert!(
-                (166..=167).contains(&ops.len()),
+                (fair_share..=fair_share + 1).contains(&ops.len()),
                 "round-robin is fair, got {}",
                 ops.len()
             );
             let keys: BTreeSet<Key> = ops.iter().map(|op| op.op.key()).collect();
-            assert_eq!(keys.len(), 7, "every client uses all keys");
+            assert_eq!(keys.len(), WORKLOAD.keys as usize, "every client uses all keys");
         }
     }
 
@@ -357,14 +371,18 @@ mod tests {
             operations: 10_000,
             ..WORKLOAD
         };
-        let script = generate_script(&workload, &[0; 6], 30_000, 11);
+        let script = generate_script(&workload, &CLIENT_SITES, END_MS, SEED);
 
+        // The weights of get, put, delete and CAS are 4, 3, 1 and 2.
         let count = |wanted: fn(&Op) -> bool| script.iter().filter(|op| wanted(&op.op)).count();
         assert!((3_800..4_200).contains(&count(|op| matches!(op, Op::Get { .. }))));
         assert!((2_800..3_200).contains(&count(|op| matches!(op, Op::Put { .. }))));
         assert!((900..1_100).contains(&count(|op| matches!(op, Op::Delete { .. }))));
         assert!((1_850..2_150).contains(&count(|op| matches!(op, Op::Cas { .. }))));
+    }
 
+    #[test]
+    fn generated_cas_leaves_its_expected_value_open() {
         let only_cas = WorkloadConfig {
             get: 0,
             put: 0,
@@ -372,7 +390,10 @@ mod tests {
             cas: 1,
             ..WORKLOAD
         };
-        for op in generate_script(&only_cas, &[0; 2], 30_000, 1) {
+        let client_sites = [0, 0];
+        let seed = 1;
+
+        for op in generate_script(&only_cas, &client_sites, END_MS, seed) {
             assert!(matches!(op.op, Op::Cas { expected: None, .. }));
             assert!(!op.fixed_expectation);
         }
@@ -402,15 +423,20 @@ mod tests {
             keys: 5,
             ..WORKLOAD
         };
-        let script = generate_script(&workload, &[0, 0, 2], 12_000, 1);
+        // Clients 0 and 1 share a site, and client 2 is alone at another.
+        let client_sites = [0, 0, 2];
+        let lone_client = 2;
+        let until_ms = 12_000;
+        let seed = 1;
+        let script = generate_script(&workload, &client_sites, until_ms, seed);
 
         let seats: Vec<u32> = script.iter().map(|op| op.op.key().0).collect();
         assert_eq!(seats, [0, 0, 1, 1, 2, 2, 3, 3, 4, 4]);
         assert_ordered(&script);
 
-        for pair in script.chunks(2) {
+        for requests_for_seat in script.chunks(2) {
             assert_eq!(
-                pair.iter().filter(|op| op.client == 2).count(),
+                requests_for_seat.iter().filter(|op| op.client == lone_client).count(),
                 1,
                 "one buyer at each site"
             );
@@ -423,42 +449,53 @@ mod tests {
 
     /// Returns a script for three nodes and six clients, with bursts of three operations.
     fn script_with_behaviour() -> Vec<ScriptedOp> {
-        let mut script = generate_script(&WORKLOAD, &[0; 6], 30_000, 11);
+        let mut script = generate_script(&WORKLOAD, &CLIENT_SITES, END_MS, SEED);
         let clients = ClientBehaviour {
             read_only: 2,
             pinned: 4,
-            burst: 3,
+            burst: BURST_SIZE,
             quiet_ms: 9000,
             chained_cas: true,
             ..WORKLOAD.clients
         };
-        apply_behaviour(&mut script, &WorkloadConfig { clients, ..WORKLOAD }, 3, 6, 11);
+        apply_behaviour(
+            &mut script,
+            &WorkloadConfig { clients, ..WORKLOAD },
+            NODES,
+            CLIENTS,
+            SEED,
+        );
         script
     }
 
     #[test]
     fn operations_of_a_burst_race_on_one_key() {
         let script = script_with_behaviour();
+        // IDs start at 1.
+        let burst_number = |op: &ScriptedOp| (op.id - 1) / BURST_SIZE;
 
-        let mut values = BTreeMap::new();
-        let mut races = 0;
-        for burst in script.chunk_by(|a, b| (a.id - 1) / 3 == (b.id - 1) / 3) {
-            assert!(burst.iter().all(|op| op.op.key() == burst[0].op.key()));
+        // Apply the writes in order. Each CAS must expect the value from before its burst, so it loses a race if an
+        // earlier write of the burst has changed that value.
+        let mut store: BTreeMap<Key, Option<u64>> = BTreeMap::new();
+        let mut lost_races = 0;
+        for burst in script.chunk_by(|a, b| burst_number(a) == burst_number(b)) {
+            let key = burst[0].op.key();
+            assert!(burst.iter().all(|op| op.op.key() == key));
 
-            let value: &mut Option<u64> = values.entry(burst[0].op.key()).or_default();
-            let before = *value;
+            let current = store.entry(key).or_default();
+            let before_burst = *current;
             for write in burst.iter().map(|op| op.op).filter(Op::is_write) {
                 match write {
-                    Op::Cas { expected, .. } if expected != before => panic!("{write} cannot succeed"),
-                    Op::Cas { expected, .. } if expected != *value => races += 1,
-                    _ => *value = write.written_value(),
+                    Op::Cas { expected, .. } if expected != before_burst => panic!("{write} cannot succeed"),
+                    Op::Cas { expected, .. } if expected != *current => lost_races += 1,
+                    _ => *current = write.written_value(),
                 }
             }
         }
-        assert!(races > 0);
+        assert!(lost_races > 0);
 
         let most_simultaneous = script.chunk_by(|a, b| a.at_us == b.at_us).map(<[_]>::len).max();
-        assert_eq!(most_simultaneous, Some(3));
+        assert_eq!(most_simultaneous, Some(BURST_SIZE as usize));
     }
 
     #[test]
@@ -485,7 +522,7 @@ mod tests {
     #[test]
     fn cold_keys_are_put_and_deleted_once_and_then_read() {
         let clients = ClientBehaviour {
-            burst: 3,
+            burst: BURST_SIZE,
             cold_keys: 20,
             ..WORKLOAD.clients
         };
@@ -494,11 +531,12 @@ mod tests {
             clients,
             ..WORKLOAD
         };
-        let mut script = generate_script(&workload, &[0; 6], 30_000, 11);
-        apply_behaviour(&mut script, &workload, 3, 6, 11);
+        let mut script = generate_script(&workload, &CLIENT_SITES, END_MS, SEED);
+        apply_behaviour(&mut script, &workload, NODES, CLIENTS, SEED);
 
+        let first_cold_key = workload.keys - workload.clients.cold_keys;
         let mut deleted_at_s = BTreeSet::new();
-        for key in (3..23).map(Key) {
+        for key in (first_cold_key..workload.keys).map(Key) {
             let ops: Vec<_> = script.iter().filter(|op| op.op.key() == key).collect();
             let writes: Vec<_> = ops.iter().filter(|op| op.op.is_write()).collect();
 
@@ -508,7 +546,10 @@ mod tests {
             assert_eq!(ops.last().unwrap().op, Op::Get { key });
             deleted_at_s.insert(writes[1].at().since_start().as_secs());
         }
-        assert!(deleted_at_s.len() >= 10, "{deleted_at_s:?}");
+        assert!(
+            deleted_at_s.len() >= 10,
+            "deletes should be spread over the run: {deleted_at_s:?}"
+        );
     }
 
     #[test]

@@ -79,6 +79,8 @@ impl RecordedInputs {
         let mut only_recorded = Vec::new();
         let mut only_replayed: Vec<&String> = replayed.files_missing_from(self).map(|(path, _)| path).collect();
 
+        // A recorded file that the replay lacks has changed if the replay read another of that name, or if it now
+        // differs on disk. The files that remain in the two lists were read by only one of the runs.
         for (path, hash) in self.files_missing_from(replayed) {
             let counterpart = take_counterpart(&mut only_replayed, path);
             if counterpart.is_some() || differs_on_disk(path, *hash) {
@@ -203,6 +205,8 @@ mod tests {
 
     #[test]
     fn only_other_contents_of_a_program_are_a_change_of_the_system() {
+        // The arguments are the programs and the other files, each with the hash of its contents, and the kernel's
+        // version.
         let recorded = inputs(
             &[("/alice/server", 1), ("/alice/recovery", 2)],
             &[("/old/libc.so", 3)],
@@ -210,6 +214,7 @@ mod tests {
         );
         assert_eq!(recorded.compare(&recorded), InputChanges::default());
 
+        // The server has only moved. The library and the kernel differ, but are not programs.
         let elsewhere = inputs(
             &[("/bob/server", 1)],
             &[("/new/libc.so", 4), ("/new/extra.pth", 5)],
@@ -225,6 +230,7 @@ mod tests {
         assert_eq!(changes.descriptions, expected);
         assert!(!changes.has_system_changed);
 
+        // The program `recovery` has other contents.
         let fixed = inputs(
             &[("/bob/server", 1), ("/bob/recovery", 6)],
             &[("/old/libc.so", 3)],

@@ -73,6 +73,8 @@ pub(crate) struct BodyCondition {
 }
 
 impl BodyCondition {
+    /// Returns whether `response` meets each of `status`, `equals` and `contains` that is set. If `field` is set, it
+    /// must also be present and not null.
     fn matches(&self, response: &Response<String>, placeholders: &Placeholders) -> bool {
         let expand = |text: &str| {
             placeholders
@@ -230,19 +232,20 @@ impl HttpSpec {
             (template.ok.as_deref().unwrap_or_default(), ResponseMeaning::Success),
         ];
 
-        let mut first_by_status = None;
+        // Among conditions of the same type, the first match in the order of `lists` wins.
+        let mut status_meaning = None;
         for (conditions, meaning) in lists {
-            for condition in conditions
-                .iter()
-                .filter(|condition| condition.matches(response, placeholders))
-            {
+            for condition in conditions {
+                if !condition.matches(response, placeholders) {
+                    continue;
+                }
                 match condition {
                     ResponseCondition::Body(_) => return meaning,
-                    ResponseCondition::Status(_) => first_by_status = first_by_status.or(Some(meaning)),
+                    ResponseCondition::Status(_) => status_meaning = status_meaning.or(Some(meaning)),
                 }
             }
         }
-        first_by_status.unwrap_or_else(|| template.default_meaning(op, response.status().as_u16()))
+        status_meaning.unwrap_or_else(|| template.default_meaning(op, response.status().as_u16()))
     }
 }
 

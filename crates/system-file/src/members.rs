@@ -143,15 +143,18 @@ impl Members {
         let sim_state = request.client.sim_state();
 
         while let Some(peer) = self.next_peer(&nodes, request.change.members.voters) {
-            // A command runs on a member that stays one.
+            // The command that adds or removes `peer` runs on `node`, which must be a member and remain one.
             let is_running = sim_state.with_active_faults(|active| active.process_state(node) == ProcessState::Running);
-            if node == peer || self.absence(node).is_some() || !is_running {
+            let remains_member = node != peer && self.absence(node).is_none();
+            if !remains_member || !is_running {
                 return ReconfigureResult::Refused { hint: None };
             }
             let Some(step) = self.step_for(peer, adds_first) else {
+                // The peer has yet to erase its data.
                 return ReconfigureResult::Refused { hint: None };
             };
 
+            // If the command fails, the peer stays in this intermediate state.
             self.set(peer, Some(step.during));
             // There is no timeout here. A command that was still waiting on a paused node could undo a later step.
             let has_succeeded = sim_state

@@ -104,9 +104,10 @@ impl Operator {
             .map(|(_, problem)| problem.clone())
     }
 
-    /// Runs the steps of the set-up that `node` still needs before or after its processes start, each until it succeeds.
-    /// `disk` is the number of times that the node's disk has been replaced. `definitions` replace those of the file. Returns
-    /// whether there were any steps.
+    /// Runs the set-up steps of `phase` that `node` still needs, each until it succeeds. Returns whether any step ran.
+    ///
+    /// `disk` is the number of times that the node's disk has been replaced. `definitions`, if set, replace those of the
+    /// file.
     pub async fn set_up(
         &self,
         node: HostId,
@@ -114,31 +115,36 @@ impl Operator {
         phase: SetupPhase,
         definitions: Option<&PlaceholderDefinitions>,
     ) -> bool {
+        const ORIGINAL_DISK: u32 = 0;
+
         let definitions = definitions.unwrap_or(&self.spec.definitions);
         let is_before_start = phase == SetupPhase::BeforeStart;
 
         let mut has_run = false;
         for (index, step) in self.spec.setup.iter().enumerate() {
-            if step.before_start != is_before_start || !self.runs_step(node, step, definitions) {
+            let is_in_phase = step.before_start == is_before_start;
+            if !is_in_phase || !self.runs_step(node, step, definitions) {
                 continue;
             }
 
             // A step for the whole cluster is not repeated on a new disk.
             let disk = match step.per {
                 SetupScope::Node => disk,
-                SetupScope::Cluster => 0,
+                SetupScope::Cluster => ORIGINAL_DISK,
             };
             let task = SetupTask {
                 node,
                 step: index,
                 disk,
             };
+            // A successful attempt adds the task to `completed`.
             while !self.completed.borrow().contains(&task) {
                 has_run = true;
                 self.attempt(task, definitions).await;
             }
         }
 
+        // After the last phase, the node's set-up is complete.
         if !is_before_start {
             self.problems.borrow_mut().remove(&node);
         }
@@ -217,6 +223,8 @@ impl Operator {
         response.unwrap_or(Err(CommandError::Timeout(timeout)))
     }
 
+    /// Sends the HTTP request of `command` from `node`. It succeeds if the response meets one of the command's `ok`
+    /// conditions or, without those, has a 2xx status.
     async fn request(
         &self,
         command: &CommandSpec,

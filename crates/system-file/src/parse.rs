@@ -302,6 +302,8 @@ impl<'v, 'a> Parser<'v, 'a> {
             .collect()
     }
 
+    /// Parses the `protocol` table, whose `kind` selects the type of its other fields. An adapter's directory is
+    /// relative to `directory`, which is that of the file.
     fn parse_protocol(&self, directory: Option<&Path>) -> Checked<ClientProtocol> {
         let table = self.protocol();
         let settings = entries(Some(table)).filter(|(key, _)| key.get_ref() != "kind");
@@ -448,24 +450,26 @@ impl<'v, 'a> Parser<'v, 'a> {
         }
     }
 
+    /// Checks the set-up steps and the named commands. Only the latter may use the placeholders of a peer.
     fn validate_commands(&self, spec: &SystemSpec, placeholders: &Placeholders) -> Checked {
         for (table, step) in elements(field(self.root, "setup")).iter().zip(&spec.setup) {
             self.validate_command(table, step, placeholders)?;
         }
 
+        let example_peer = HostId(1);
         let mut with_peer = placeholders.clone();
-        for (name, value) in peer_parameters(HostId(1)) {
+        for (name, value) in peer_parameters(example_peer) {
             with_peer = with_peer.with(&name, value);
         }
 
         for (key, table) in entries(field(self.root, "commands")) {
             let name = key.get_ref().as_ref();
-            let unused: &[_] = if name == ADD_MEMBER {
+            let forbidden_fields: &[_] = if name == ADD_MEMBER {
                 &["per"]
             } else {
                 &["per", "before_start"]
             };
-            self.reject_fields(table, unused, &format!("the command `{name}`"))?;
+            self.reject_fields(table, forbidden_fields, &format!("the command `{name}`"))?;
             self.validate_command(table, &spec.commands[name], &with_peer)?;
             self.check_command_name(key, spec)?;
         }
@@ -725,9 +729,12 @@ impl<'v, 'a> Parser<'v, 'a> {
         }
     }
 
+    /// Checks the HTTP protocol by expanding its templates for an example of each operation.
     fn validate_http(&self, http: &HttpSpec, placeholders: &Placeholders) -> Checked {
         let key = Key(0);
         let with_key = with_operation(placeholders.clone(), Op::Get { key });
+
+        // These lists apply to all operations, so no operation may give their status codes another meaning.
         let mut common_statuses = Vec::new();
         for list in ["refused", "unknown"] {
             self.check_conditions(self.protocol(), list, &with_key, &mut common_statuses)?;
@@ -758,7 +765,7 @@ impl<'v, 'a> Parser<'v, 'a> {
         placeholders: &Placeholders,
         mut statuses: Vec<u16>,
     ) -> Checked {
-        let (name, unused_fields): (&str, &[&str]) = match op {
+        let (name, forbidden_fields): (&str, &[&str]) = match op {
             Op::Get { .. } => ("get", &["mismatch"]),
             Op::Put { .. } => ("put", &["absent", "mismatch", "value", "optional"]),
             Op::Delete { .. } => ("delete", &["mismatch", "value", "optional"]),
@@ -771,7 +778,7 @@ impl<'v, 'a> Parser<'v, 'a> {
             return Ok(());
         };
 
-        self.reject_fields(table, unused_fields, &format!("a {name}"))?;
+        self.reject_fields(table, forbidden_fields, &format!("a {name}"))?;
         for list in ["ok", "absent", "mismatch"] {
             self.check_conditions(table, list, placeholders, &mut statuses)?;
         }
@@ -854,17 +861,18 @@ impl<'v, 'a> Parser<'v, 'a> {
             }
         };
 
-        let is_node = |name| {
-            placeholders
-                .expand(name)
-                .is_ok_and(|node| Some(node.as_str()) == url.host())
+        let expands_to_url_host = |placeholder| match placeholders.expand(placeholder) {
+            Ok(node) => url.host() == Some(node.as_str()),
+            Err(_) => false,
         };
-        if !["{address}", "{node}", "{first}"].into_iter().any(is_node) {
+        let node_placeholders = ["{address}", "{node}", "{first}"];
+        if !node_placeholders.into_iter().any(expands_to_url_host) {
             return self.error_at(table, "url", "the host of the URL is not a node", example);
         }
         Ok(())
     }
 
+    /// Checks that `template` forms a request to a node that carries all arguments of `op`.
     fn validate_request(
         &self,
         table: &Value<'_>,
@@ -875,13 +883,14 @@ impl<'v, 'a> Parser<'v, 'a> {
     ) -> Checked {
         self.check_request(table, self.protocol(), &http.request(template, op), placeholders)?;
 
-        // The request must contain every placeholder that the operation has.
-        let mut sent = format!("{}{}", template.url, template.body.as_deref().unwrap_or("{value}"));
-        sent.extend(http.headers.values().map(String::as_str));
+        // Only the placeholders for the arguments of `op` are defined. Each must occur in the URL, body or headers.
+        let body = template.body.as_deref().unwrap_or("{value}");
+        let mut request_text = format!("{}{body}", template.url);
+        request_text.extend(http.headers.values().map(String::as_str));
         for name in OPERATION_PLACEHOLDERS {
             let placeholder = format!("{{{name}}}");
             let is_defined = placeholders.expand(&placeholder).is_ok();
-            if is_defined && !sent.contains(&placeholder) {
+            if is_defined && !request_text.contains(&placeholder) {
                 let problem = format!("the request lacks {placeholder}");
                 return self.error_at(table, "url", problem, "add it to `url` or `body`");
             }

@@ -88,26 +88,29 @@ fn lost_items(history: &History) -> Vec<Violation> {
     }
     let Some(empty) = last_empty else { return Vec::new() };
 
-    let missing = history
-        .operations
-        .iter()
-        .filter_map(|operation| match to_queue_call(operation) {
-            (QueueOp::Enqueue(item), Some(_)) if operation.end < empty.start && !dequeued.contains(&item) => {
-                Some((operation, item))
-            }
-            _ => None,
-        });
+    let mut missing = Vec::new();
+    for operation in &history.operations {
+        let (QueueOp::Enqueue(item), Some(QueueResponse::Enqueued)) = to_queue_call(operation) else {
+            continue;
+        };
+        if operation.end < empty.start && !dequeued.contains(&item) {
+            missing.push((operation, item));
+        }
+    }
+
     missing
+        .into_iter()
         .skip(indeterminate)
         .map(|(enqueue, item)| lost_item_violation(enqueue, item, empty, indeterminate))
         .collect()
 }
 
+/// Reports that `item` was lost between its `enqueue` and the dequeue that found the queue `empty`. `indeterminate` is
+/// the number of dequeues with unknown outcomes.
 fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, indeterminate: usize) -> Violation {
-    let by = |operation: &Operation, preposition: &str| {
-        operation
-            .acknowledger()
-            .map_or(String::new(), |by| format!(" {preposition} {}", by.node))
+    let node_phrase = |operation: &Operation, preposition: &str| match operation.acknowledger() {
+        Some(acknowledger) => format!(" {preposition} {}", acknowledger.node),
+        None => String::new(),
     };
     let seconds = |time: ScenarioTime| format!("{:.3} s", time.as_secs_f64());
 
@@ -122,10 +125,10 @@ fn lost_item_violation(enqueue: &Operation, item: Value, empty: &Operation, inde
         "client {}'s item {item}, acknowledged{} at {}, was lost: client {} found the queue empty{} at {} \
          although the item was never dequeued{others}",
         enqueue.client,
-        by(enqueue, "by"),
+        node_phrase(enqueue, "by"),
         seconds(enqueue.end),
         empty.client,
-        by(empty, "at"),
+        node_phrase(empty, "at"),
         seconds(empty.end),
     );
 
@@ -163,7 +166,7 @@ mod tests {
         outcome: Option<Response>,
     }
 
-    /// Returns the operation for a call that starts after `id` seconds.
+    /// Returns the operation for a call that starts after `id` seconds. An enqueue is a put, and a dequeue is a get.
     fn operation(id: u32, Call { item, outcome }: &Call) -> Operation {
         let start = ScenarioTime::from_secs(id.into());
         let key = Key(id);

@@ -101,6 +101,7 @@ impl RoleMonitor {
         };
     }
 
+    /// Stores the status of `node`, and records its role in the trace if its role, term or shard has changed.
     fn update_status(&self, sim_state: &SimState, node: HostId, new: NodeStatus) {
         let previous = self.statuses.borrow_mut().insert(node, new);
 

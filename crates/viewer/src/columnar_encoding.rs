@@ -87,6 +87,7 @@ impl ColumnTable {
         };
 
         let column = self.columns.entry(path.to_owned()).or_default();
+        // A new column has no cells for the earlier rows yet.
         column.resize(self.rows, Cell::Absent);
         column.push(cell);
     }
@@ -102,12 +103,17 @@ impl ColumnTable {
     }
 }
 
+/// Encodes a column as strings, as numbered hashes or as plain numbers.
 fn encode_column(name: &str, cells: &[Cell], hashes: &mut HashInterner) -> Value {
     let is_hash = HASH_FIELDS.contains(&name);
 
-    // If any number is too large for JavaScript, encode the whole column as strings.
-    let is_text = |cell: &Cell| matches!(cell, Cell::Text(_)) || (!is_hash && matches!(cell, Cell::Large(_)));
-    if cells.iter().any(is_text) {
+    // One text, or one number that is too large for JavaScript, turns the whole column into strings.
+    let needs_string = |cell: &Cell| match cell {
+        Cell::Text(_) => true,
+        Cell::Large(_) => !is_hash,
+        Cell::Small(_) | Cell::Absent => false,
+    };
+    if cells.iter().any(needs_string) {
         return encode_strings(cells);
     }
 
@@ -116,6 +122,7 @@ fn encode_column(name: &str, cells: &[Cell], hashes: &mut HashInterner) -> Value
         let number = match cell {
             Cell::Small(small) if is_hash => Some(hashes.intern(*small as u64)),
             Cell::Small(small) => Some(*small),
+            // Only a column of hashes gets here with a large number.
             Cell::Large(large) => Some(hashes.intern(*large)),
             Cell::Absent | Cell::Text(_) => None,
         };
@@ -126,6 +133,7 @@ fn encode_column(name: &str, cells: &[Cell], hashes: &mut HashInterner) -> Value
     json!({ encoding: delta_encode(numbers) })
 }
 
+/// Encodes cells as indices into a dictionary of their distinct texts.
 fn encode_strings(cells: &[Cell]) -> Value {
     let mut indices_by_text: BTreeMap<String, usize> = BTreeMap::new();
     let mut dictionary = Vec::new();
@@ -139,7 +147,8 @@ fn encode_strings(cells: &[Cell]) -> Value {
 
         let next_index = dictionary.len();
         let index = *indices_by_text.entry(text.clone()).or_insert(next_index);
-        if index == next_index {
+        let is_new_text = index == next_index;
+        if is_new_text {
             dictionary.push(text);
         }
         indices.push(Some(index));

@@ -23,6 +23,7 @@ pub fn shell_quote(word: &str) -> String {
 /// Outside quotes, a backslash escapes only a space or a quote, and is otherwise this platform's path separator. A command
 /// that was written on Windows therefore works on every platform.
 pub fn split_command(command: &str) -> Option<Vec<String>> {
+    // Rewrite the path separators as POSIX escapes, and leave the splitting to `shlex`.
     let mut posix = String::new();
     let mut open_quote = None;
     let mut characters = command.chars().peekable();
@@ -37,6 +38,7 @@ pub fn split_command(command: &str) -> Option<Vec<String>> {
 
         posix.push(character);
         match (character, open_quote) {
+            // An escaped character is copied at once, so that it cannot open or close a quote.
             ('\\', None | Some('"')) => {
                 if let Some(escaped) = characters.next() {
                     posix.push(escaped);

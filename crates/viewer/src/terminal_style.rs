@@ -221,8 +221,9 @@ mod tests {
 
     #[test]
     fn prefixed_lines_use_the_full_width() {
+        const PREFIX_WIDTH: usize = 30;
         let text = "one two three four five ".repeat(20);
-        let wrapped = wrap_with_prefix(&format!("{:30}", "name"), &text, 30);
+        let wrapped = wrap_with_prefix(&format!("{:PREFIX_WIDTH$}", "name"), &text, PREFIX_WIDTH);
         let lines: Vec<_> = wrapped.lines().collect();
         let (last, full) = lines.split_last().unwrap();
 
@@ -235,12 +236,14 @@ mod tests {
         );
         assert!(last.len() <= LINE_WIDTH, "{wrapped}");
         assert!(
-            lines[1..].iter().all(|line| line.starts_with(&" ".repeat(30))),
+            lines[1..]
+                .iter()
+                .all(|line| line.starts_with(&" ".repeat(PREFIX_WIDTH))),
             "{wrapped}"
         );
 
-        let joined = wrapped.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
-        assert_eq!(joined, text.trim());
+        let words_after_prefix: Vec<_> = wrapped.split_whitespace().skip(1).collect();
+        assert_eq!(words_after_prefix.join(" "), text.trim());
     }
 
     #[test]

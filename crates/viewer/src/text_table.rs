@@ -129,6 +129,7 @@ mod tests {
             },
         );
 
+        // Every column is four characters wide. A longer text is followed by one space.
         assert_eq!(lines, ["\x1b[31mno\x1b[0m  a   b", "    too long c"]);
     }
 }

@@ -24,6 +24,7 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
     let mut reasons = Vec::new();
     for violation in violations {
         let Some(overload) = explain_violation(&violation, delay, recovery, lease) else {
+            // The violation stands.
             run.outcome.violations.push(violation);
             continue;
         };
@@ -48,7 +49,8 @@ pub(crate) fn excuse_delayed_results(run: &mut CompletedRun, delay: &SchedulingD
     }
 }
 
-/// Describes the overload that may have caused `violation`, if any.
+/// Describes the overload that may have caused `violation`, if any. A violation lasts from `since`, if that is known,
+/// until `at`. `recovery` is the time that the cluster has to recover, and `lease` the duration of a lease.
 fn explain_violation(
     violation: &Violation,
     delay: &SchedulingDelay,
@@ -59,12 +61,13 @@ fn explain_violation(
     let at = violation.certificate.at?;
 
     match violation.check {
-        // Any delay while the lease is valid can extend it by as much.
+        // Any delay while the lease is valid can extend it by as much, so a delay as long as the overlap is enough.
         CheckName::LeaseExclusivity => {
-            let period = (since.unwrap_or(at) - lease)..at;
+            let lease_start = since.unwrap_or(at) - lease;
             let overlap = since.map(|since| at - since);
-            describe_overload(delay, &period, overlap)
+            describe_overload(delay, &(lease_start..at), overlap)
         }
+        // The other safety checks must hold under any delay.
         check if check.is_safety() => None,
         _ => {
             let from = since.unwrap_or(at - recovery);
@@ -138,42 +141,66 @@ workload = { operations = 20, keys = 1 }
         }
     }
 
-    #[test]
-    fn only_concurrent_overload_excuses_only_timing_violations() {
-        use CheckName::{CatchUp, ConnectedMajority, LeaseExclusivity, Linearizability, Liveness, LostWrite};
-
-        // Each violation ends after 30 s.
-        let passing = passing_run();
-        let assert_verdict = |check: CheckName, since_ms: Option<u64>, delay: SchedulingDelay, verdict: Verdict| {
-            let certificate = Certificate {
-                since: since_ms.map(ScenarioTime::from_millis),
-                at: Some(ScenarioTime::from_secs(30)),
-                ..Certificate::default()
-            };
-            let mut run = passing.clone();
-            run.outcome.verdict = Verdict::Violation;
-            run.outcome.violations = vec![Violation { check, certificate }];
-
-            excuse_delayed_results(&mut run, &delay, LEASE);
-            assert_eq!(run.outcome.verdict, verdict, "{check:?} with {delay:?}");
+    /// Returns the verdict of a run under `delay` whose only violation lasts from `since` until 30 s.
+    fn verdict(check: CheckName, since: Option<ScenarioTime>, delay: &SchedulingDelay) -> Verdict {
+        let certificate = Certificate {
+            since,
+            at: Some(ScenarioTime::from_secs(30)),
+            ..Certificate::default()
         };
+        let mut run = passing_run();
+        run.outcome.verdict = Verdict::Violation;
+        run.outcome.violations = vec![Violation { check, certificate }];
 
-        assert_verdict(Liveness, None, delay(20..30, 30), Verdict::Inconclusive);
-        assert_verdict(Liveness, None, delay(20..30, 20), Verdict::Violation);
-        assert_verdict(Liveness, None, delay(0..20, 100), Verdict::Violation);
-        assert_verdict(CatchUp, None, delay(20..23, 100), Verdict::Inconclusive);
-        assert_verdict(
-            ConnectedMajority,
-            Some(10_000),
-            delay(10..15, 100),
-            Verdict::Inconclusive,
+        excuse_delayed_results(&mut run, delay, LEASE);
+        run.outcome.verdict
+    }
+
+    #[test]
+    fn only_concurrent_overload_excuses_a_timing_violation() {
+        // Without a start, the period is the recovery time, from 20 s to 30 s.
+        let overload = delay(20..30, 30);
+        let light_load = delay(20..30, 20);
+        let earlier_overload = delay(0..20, 100);
+        let short_stall = delay(20..23, 100);
+        assert_eq!(verdict(CheckName::Liveness, None, &overload), Verdict::Inconclusive);
+        assert_eq!(verdict(CheckName::Liveness, None, &light_load), Verdict::Violation);
+        assert_eq!(
+            verdict(CheckName::Liveness, None, &earlier_overload),
+            Verdict::Violation
         );
+        assert_eq!(verdict(CheckName::CatchUp, None, &short_stall), Verdict::Inconclusive);
+    }
 
-        assert_verdict(LeaseExclusivity, Some(29_900), delay(26..27, 10), Verdict::Inconclusive);
-        assert_verdict(LeaseExclusivity, Some(25_000), delay(0..30, 10), Verdict::Violation);
+    #[test]
+    fn overload_counts_from_the_start_of_a_violation() {
+        let since = Some(ScenarioTime::from_secs(10));
+        let stall_at_start = delay(10..15, 100);
+        assert_eq!(
+            verdict(CheckName::ConnectedMajority, since, &stall_at_start),
+            Verdict::Inconclusive
+        );
+    }
 
-        assert_verdict(Linearizability, None, delay(0..30, 100), Verdict::Violation);
-        assert_verdict(LostWrite, None, delay(0..30, 100), Verdict::Violation);
+    #[test]
+    fn delay_excuses_an_overlap_of_leases_that_is_no_longer() {
+        let check = CheckName::LeaseExclusivity;
+
+        // The overlap and the delay both last 100 ms.
+        let since = Some(ScenarioTime::from_millis(29_900));
+        assert_eq!(verdict(check, since, &delay(26..27, 10)), Verdict::Inconclusive);
+
+        // The overlap lasts 5 s, and the delay only 3 s in the whole run.
+        let since = Some(ScenarioTime::from_secs(25));
+        assert_eq!(verdict(check, since, &delay(0..30, 10)), Verdict::Violation);
+    }
+
+    #[test]
+    fn overload_never_excuses_other_safety_violations() {
+        let constant_stall = delay(0..30, 100);
+        for check in [CheckName::Linearizability, CheckName::LostWrite] {
+            assert_eq!(verdict(check, None, &constant_stall), Verdict::Violation, "{check:?}");
+        }
     }
 
     #[test]

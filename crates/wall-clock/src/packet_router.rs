@@ -104,6 +104,7 @@ impl PacketRouter {
         };
 
         Ok(Arc::new(PacketRouter {
+            // `HostId::WORLD` has no device.
             hosts: devices.len() + 1,
             sim_state,
             devices,
@@ -123,6 +124,7 @@ impl PacketRouter {
     /// Returns an error if a device, the timer or epoll fails.
     pub(crate) fn run(&self) -> io::Result<()> {
         let poller = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+        // The token of a device is the ID of its host.
         for (device, host) in self.devices.iter().zip(1..) {
             epoll::add(&poller, device, EventData::new_u64(host), EventFlags::IN)?;
         }
@@ -225,7 +227,8 @@ impl PacketRouter {
         else {
             return;
         };
-        if source != from || to == from || !(1..self.hosts).contains(&to.index()) {
+        let is_host_of_run = (1..self.hosts).contains(&to.index());
+        if source != from || to == from || !is_host_of_run {
             return;
         }
 
@@ -282,12 +285,14 @@ impl PacketRouter {
                 return Some(at);
             }
 
+            // Rescheduling a link leaves its old entry in the heap. `scheduled` has the time of the valid one.
             table.due.pop();
             let is_stale = table.scheduled[index] != at;
             if is_stale {
                 continue;
             }
 
+            // Take at most one packet, and schedule the link again for whatever is due next.
             table.scheduled[index] = TrueTime::NEVER;
             let effects = table.links[index].depart(now);
             let arrived = table.take_arrived(index, now);

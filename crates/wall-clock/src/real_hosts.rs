@@ -39,7 +39,8 @@ impl ClientHosts for RealHosts {
         tokio::task::spawn_local(task);
     }
 
-    /// The adapter is killed with the other processes of the run, when the supervisor exits.
+    /// Starts an adapter in the network namespace of `host`. It is killed with the other processes of the run, when the
+    /// supervisor exits.
     fn start_adapter(&self, host: HostId, config: &AdapterConfig) -> io::Result<AdapterPipes> {
         if !self.adapter_dir.exists() {
             fs::create_dir(&self.adapter_dir)?;
@@ -91,6 +92,7 @@ impl ClientHosts for RealHosts {
             while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
                 tokio::time::sleep(EXIT_POLL_INTERVAL).await;
             }
+            // This ends a program that has timed out, and has no effect on one that has exited.
             child.kill()?;
 
             let status = child.wait()?;

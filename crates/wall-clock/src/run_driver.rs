@@ -125,15 +125,17 @@ impl RunDriver<'_> {
             // The warm-up is started once, and awaited in short steps so that the nodes are still polled.
             let host = Host::new(id, self.sim_state.clone());
             let task = warm_up.get_or_insert_with(|| host.spawn(clients.warm_up(&host, WARM_UP_TIMEOUT)));
-            match tokio::time::timeout(STATUS_INTERVAL, task).await {
-                Err(_elapsed) => continue,
-                Ok(Err(_join_error)) => return Err(RealRunError::ClientPanicked),
-                Ok(Ok(Err(reason))) => {
-                    let failure = self.describe_failure(HostId(1));
-                    return Err(RealRunError::Node(format!("{reason}\n{failure}")));
-                }
-                Ok(Ok(Ok(()))) => return Ok(()),
+            let Ok(joined) = tokio::time::timeout(STATUS_INTERVAL, task).await else {
+                continue;
+            };
+
+            let warm_up_result = joined.map_err(|_| RealRunError::ClientPanicked)?;
+            if let Err(reason) = warm_up_result {
+                let first_node = HostId(1);
+                let failure = self.describe_failure(first_node);
+                return Err(RealRunError::Node(format!("{reason}\n{failure}")));
             }
+            return Ok(());
         }
     }
 
@@ -256,7 +258,7 @@ impl RunDriver<'_> {
         }
     }
 
-    /// Moves a node's processes from one state to another.
+    /// Moves a node's processes from one state to another. `index` counts the nodes from 0, whereas their IDs start at 1.
     fn change_process_state(&self, index: usize, old: ProcessState, new: ProcessState) {
         if old == new {
             return;

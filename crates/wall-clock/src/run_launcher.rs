@@ -165,7 +165,8 @@ fn with_diagnosis(error: RunError) -> RunError {
 /// Performs a run in a new supervisor process.
 fn run_supervisor(request: &RunRequest) -> Result<SupervisorOutput, RunError> {
     let program = std::env::current_exe().map_err(|error| RealRunError::Harness(error.to_string()))?;
-    let mut child = sandboxed_command(&program, supervisor::SUBCOMMAND, true)
+    let with_user_namespace = true;
+    let mut child = sandboxed_command(&program, supervisor::SUBCOMMAND, with_user_namespace)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -83,12 +83,14 @@ impl DelaySampler {
     }
 }
 
+/// Takes a sample in each interval. Its delay is the longest wait for a CPU since the previous sample, or the time by
+/// which this thread woke up late, whichever is greater.
 fn sample_until_stopped(sim_state: &SimState, stopped: &mpsc::Receiver<()>) -> SchedulingDelay {
     let mut samples = Vec::new();
     let mut previous_waits = read_waits();
     let mut sampled_at = Instant::now();
     loop {
-        let woken = stopped.recv_timeout(SAMPLE_INTERVAL);
+        let is_stopped = stopped.recv_timeout(SAMPLE_INTERVAL) != Err(RecvTimeoutError::Timeout);
 
         let waits = read_waits();
         let length = sampled_at.elapsed();
@@ -102,7 +104,7 @@ fn sample_until_stopped(sim_state: &SimState, stopped: &mpsc::Receiver<()>) -> S
             let period = (now - length)..now;
             samples.push(DelaySample { period, delay });
         }
-        if woken != Err(RecvTimeoutError::Timeout) {
+        if is_stopped {
             return SchedulingDelay { samples };
         }
     }

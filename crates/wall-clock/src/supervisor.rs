@@ -115,6 +115,7 @@ fn supervise(request: &RunRequest) -> Result<SupervisorOutput, RealRunError> {
     tokio::task::LocalSet::new().block_on(&runtime, run(&spec, &request.run.settings, &plan))
 }
 
+/// Sets up the cluster, runs the scenario on it, and collects the results.
 async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Result<SupervisorOutput, RealRunError> {
     let (driver, cluster) = set_up(spec, settings, plan).await?;
     let clients = ClusterSimulation::new(&plan.spec, &plan.load, cluster, None);
@@ -142,12 +143,14 @@ async fn run(spec: &SystemSpec, settings: &RunSettings, plan: &RunPlan) -> Resul
     }
 
     let layout = ClusterLayout::new(settings);
-    let program = layout
+    let first_program = layout
         .nodes()
         .into_iter()
         .flat_map(|node| expand_programs(spec, &layout, node))
         .next();
-    output.version = program.map(|program| query_version(spec, &program)).unwrap_or_default();
+    if let Some(program) = first_program {
+        output.version = query_version(spec, &program);
+    }
     Ok(output)
 }
 
@@ -163,6 +166,7 @@ async fn set_up<'a>(
     let topology = &plan.spec.topology;
     let layout = ClusterLayout::new(settings);
 
+    // Every host except `HostId::WORLD` gets a namespace, and the router connects them.
     let (networks, devices) = NetworkNamespaces::new(topology.host_count() - 1).map_err(RealRunError::Network)?;
     let networks = Arc::new(networks);
     let sim_state = build_sim_state(&plan.spec)?;
@@ -173,6 +177,7 @@ async fn set_up<'a>(
         routing.run().unwrap_or_else(|_| std::process::exit(1))
     });
 
+    // The clients, the operator and the monitor all reach the store through those namespaces.
     let adapter_dir = Path::new(DATA_ROOT).join("adapters");
     let hosts = Rc::new(RealHosts {
         networks: networks.clone(),
@@ -183,6 +188,7 @@ async fn set_up<'a>(
     let operator = Operator::new(spec, &layout, hosts);
     clients.store.start(&all_hosts(topology)).await?;
     let monitor = RoleMonitor::new(clients.store.clone(), spec.serving_nodes(&layout));
+
     let store = RunningStore {
         spec: spec.clone(),
         clients: Some(clients),

@@ -70,6 +70,7 @@ fn normalize(output: &str) -> String {
         }
 
         let mut line = line.replace(&target_dir, "target");
+        // The name of a shrunk recording contains a digest.
         if let Some(at) = line.find("-shrunk-") {
             let start = at + "-shrunk-".len();
             line.replace_range(start..start + PLACEHOLDER_DIGEST.len(), PLACEHOLDER_DIGEST);

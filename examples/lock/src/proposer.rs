@@ -68,9 +68,11 @@ impl Proposer {
                 AttemptOutcome::NotPromised(higher) => highest_seen = highest_seen.max(higher),
                 AttemptOutcome::NotAccepted(higher) => {
                     highest_seen = highest_seen.max(higher);
+                    // A minority may have accepted the change, so it can take effect even if all later attempts fail.
                     error = ChangeError::Unknown;
                 }
             }
+            // Each node waits for a different time, so that competing proposers stop interrupting each other.
             tokio::time::sleep(BACKOFF * attempt_number * self.node as u32).await;
         }
 

@@ -206,6 +206,7 @@ impl Service for LockService {
         let response = match *call.op {
             LockOp::Acquire { lock, holder } => locks.acquire(request(lock, holder)).await,
             LockOp::Release { lock, holder } => locks.release(request(lock, holder)).await,
+            // An inspection ignores the holder.
             LockOp::Inspect { lock } => locks.inspect(request(lock, 0)).await,
         };
 

@@ -166,6 +166,7 @@ impl RaftLogStorage<TypeConfig> for Store {
             self.memory().persistent.entries.insert(entry.log_id.index, entry);
         }
 
+        // The injected bug: report the entries as durable now, and nothing after the flush.
         if self.reports_before_flush {
             callback.io_completed(Ok(()));
             callback = IOFlushed::noop();

@@ -51,6 +51,7 @@ impl Wal {
         let mut intact_length = 0;
         while let Some(line) = lines.next() {
             let Some(record) = disk::decode::<Record>(line) else {
+                // A torn write damages only the tail. An intact record after the damage means corruption.
                 let is_tail = lines.all(|line| disk::decode::<Record>(line).is_none());
                 if is_tail && !wal.has(Bug::RejectsTornTail) {
                     break;

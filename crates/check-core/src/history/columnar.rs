@@ -195,6 +195,7 @@ struct EncodedCall {
 }
 
 impl EncodedCall {
+    /// Encodes what `call` observed and wrote. A state of `None` is the absence of the key.
     fn new(call: RegisterCall, completion: CompletionType) -> EncodedCall {
         let blank = |kind| EncodedCall {
             kind,
@@ -215,11 +216,13 @@ impl EncodedCall {
             RegisterCall::DeleteWithResult { found: false } => blank(CallKind::DeleteWithResult).with_observed(None),
             RegisterCall::Cas { expected, new } => blank(CallKind::Cas).with_observed(expected).with_written(Some(new)),
             RegisterCall::CasMismatch { expected, new, found } => {
+                // `new` is stored only for decoding. Without `with_written`, it does not count as a write.
                 let mismatch = EncodedCall {
                     written: new,
                     ..blank(CallKind::CasMismatch)
                 };
                 match found {
+                    // The store did not report what it found.
                     None => mismatch.with_excluded(expected),
                     // A cas that finds its expected value cannot fail.
                     Some(found) if found == expected => mismatch.with_observed(found).with_flags(EffectFlags::SPECIAL),
@@ -423,9 +426,12 @@ impl ColumnarHistory {
     /// A completion time before the invocation time is clamped to the invocation time. The file parsers reject such
     /// input instead.
     pub fn push(&mut self, row: OperationRow) {
+        // No column holds the expected value of a failed cas.
         if let RegisterCall::CasMismatch { expected, .. } = row.call {
-            let row = self.len() as u32;
-            self.mismatches.push(Mismatch { row, expected });
+            self.mismatches.push(Mismatch {
+                row: self.len() as u32,
+                expected,
+            });
         }
 
         self.ids.push(row.id);
@@ -460,6 +466,7 @@ impl ColumnarHistory {
             CallKind::Put => RegisterCall::Put(written),
             CallKind::Delete => RegisterCall::Delete,
             CallKind::DeleteWithResult => RegisterCall::DeleteWithResult {
+                // A delete that found the key is encoded as excluding absence.
                 found: effect.is_negated(),
             },
             CallKind::Cas => RegisterCall::Cas {
@@ -467,13 +474,14 @@ impl ColumnarHistory {
                 new: written,
             },
             CallKind::CasMismatch => {
-                let at = self
+                let position = self
                     .mismatches
                     .binary_search_by_key(&(index as u32), |mismatch| mismatch.row)
                     .expect("`push` should record every mismatch");
                 RegisterCall::CasMismatch {
-                    expected: self.mismatches[at].expected,
+                    expected: self.mismatches[position].expected,
                     new: written,
+                    // A cas that did not report what it found is encoded as excluding its expected value.
                     found: (!effect.is_negated()).then_some(observed),
                 }
             }
@@ -676,6 +684,7 @@ mod tests {
 
         let columns: ColumnarHistory = rows.iter().copied().collect();
 
+        // An unacknowledged read loses its result.
         let normalized = |row: &OperationRow| match row.call {
             RegisterCall::Get(_) if row.completion != CompletionType::Ok => OperationRow {
                 call: RegisterCall::Get(None),
@@ -683,8 +692,8 @@ mod tests {
             },
             _ => *row,
         };
-        for (at, row) in rows.iter().enumerate() {
-            assert_eq!(columns.row(at), normalized(row));
+        for (index, row) in rows.iter().enumerate() {
+            assert_eq!(columns.row(index), normalized(row));
         }
     }
 }

@@ -36,25 +36,18 @@ pub(super) fn decide(interned: &InternTable, operations: &[PackedOp], budget: Se
 fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> (SearchOutcome, u64) {
     let mut resolver = Resolver::new(graph, operations);
     resolver.propagate_forwards();
-    for edges in graph.edges.chunk_by(|left, right| left.to == right.to).rev() {
-        let is_possible = resolver.propagate_backwards(edges);
+    for edges_into_node in graph.edges.chunk_by(|left, right| left.to == right.to).rev() {
+        let is_possible = resolver.propagate_backwards(edges_into_node);
         if !is_possible {
             return (SearchOutcome::NotLinearizable, 0);
         }
     }
-    let rewritten: Vec<PackedOp> = (0..operations.len()).map(|at| resolver.rewrite(at)).collect();
+    let rewritten: Vec<PackedOp> = (0..operations.len()).map(|index| resolver.rewrite(index)).collect();
 
     // The zone algorithm needs distinct values, whereas the search benefits from equal ones.
-    let make_unique = |(at, operation): (usize, &PackedOp)| match operation.written {
-        UNOBSERVABLE => PackedOp {
-            written: (graph.node_count + at) as u64,
-            ..*operation
-        },
-        _ => *operation,
-    };
-    let unique: Vec<PackedOp> = rewritten.iter().enumerate().map(make_unique).collect();
-
-    let order = match check_with_zones(&unique, true) {
+    let unique = with_distinct_unobservable_values(graph, &rewritten);
+    let record_order = true;
+    let order = match check_with_zones(&unique, record_order) {
         ZoneOutcome::Decided(verdict) => verdict.ok(),
         ZoneOutcome::NeedsPresence(layout) => key_existence_check::linearize(&unique, &layout).ok().flatten(),
         ZoneOutcome::NotApplicable => {
@@ -65,6 +58,18 @@ fn check(graph: &PrefixGraph, operations: &[PackedOp], budget: SearchBudget) -> 
         Some(order) => (SearchOutcome::Linearizable(order), 0),
         None => (SearchOutcome::NotLinearizable, 0),
     }
+}
+
+/// Replaces each write of [`UNOBSERVABLE`] with a value of its own, above those of the graph's nodes.
+fn with_distinct_unobservable_values(graph: &PrefixGraph, operations: &[PackedOp]) -> Vec<PackedOp> {
+    let make_unique = |(index, operation): (usize, &PackedOp)| match operation.written {
+        UNOBSERVABLE => PackedOp {
+            written: (graph.node_count + index) as u64,
+            ..*operation
+        },
+        _ => *operation,
+    };
+    operations.iter().enumerate().map(make_unique).collect()
 }
 
 /// The number of appends of one piece above which they are all considered ambiguous. Telling them apart takes time
@@ -93,6 +98,8 @@ fn direct_node_times(graph: &PrefixGraph, operations: &[PackedOp]) -> Vec<NodeTi
         deadline: NEVER,
     };
     let mut nodes = vec![unknown; graph.node_count];
+
+    // The key is absent from the start.
     nodes[ABSENT].first_write = 0;
     nodes[ABSENT].earliest = 0;
 
@@ -108,6 +115,7 @@ fn direct_node_times(graph: &PrefixGraph, operations: &[PackedOp]) -> Vec<NodeTi
         if let Some(observed) = operation.observed_value().and_then(|value| graph.node(value)) {
             let node = &mut nodes[observed];
             node.latest = node.latest.max(operation.end);
+            // A negated observation only excludes the value, so the key need not hold it.
             if !operation.effect.is_negated() {
                 node.deadline = node.deadline.min(operation.end);
             }
@@ -120,9 +128,18 @@ fn direct_node_times(graph: &PrefixGraph, operations: &[PackedOp]) -> Vec<NodeTi
 #[derive(Debug, Clone, Copy)]
 struct Append {
     /// The index of the operation, or `None` if this stands for more than [`MAX_EQUAL_APPENDS`] operations.
-    at: Option<usize>,
+    index: Option<usize>,
     start: EventTime,
     end: EventTime,
+}
+
+impl Append {
+    /// Stands for all appends of a piece that has more than [`MAX_EQUAL_APPENDS`].
+    const ANY_AT_ANY_TIME: Append = Append {
+        index: None,
+        start: 0,
+        end: NEVER,
+    };
 }
 
 /// The classification of an append.
@@ -139,7 +156,7 @@ struct Resolver<'a> {
     graph: &'a PrefixGraph,
     operations: &'a [PackedOp],
     /// The appends of each piece.
-    appends: Vec<Vec<Append>>,
+    appends_by_piece: Vec<Vec<Append>>,
     nodes: Vec<NodeTimes>,
     /// The classification of each operation. Meaningful only for appends.
     resolutions: Vec<Resolution>,
@@ -148,34 +165,35 @@ struct Resolver<'a> {
 }
 
 impl<'a> Resolver<'a> {
+    /// Groups the appends by the string (piece) that they append. Each counts as unobservable until shown otherwise.
     fn new(graph: &'a PrefixGraph, operations: &'a [PackedOp]) -> Resolver<'a> {
-        let mut appends = vec![Vec::new(); graph.piece_count];
-        for (at, operation) in operations.iter().enumerate() {
+        let mut appends_by_piece = vec![Vec::new(); graph.piece_count];
+        for (index, operation) in operations.iter().enumerate() {
             if operation.is_append() {
-                appends[graph.piece(operation)].push(Append {
-                    at: Some(at),
+                appends_by_piece[graph.piece(operation)].push(Append {
+                    index: Some(index),
                     start: operation.start,
                     end: operation.end,
                 });
             }
         }
 
+        // Telling equal appends apart takes quadratic time, so a large group is treated as one ambiguous append.
         let mut resolutions = vec![Resolution::Unobservable; operations.len()];
-        for equal in appends.iter_mut().filter(|equal| equal.len() > MAX_EQUAL_APPENDS) {
-            for at in equal.iter().filter_map(|append| append.at) {
-                resolutions[at] = Resolution::Ambiguous;
+        for group in &mut appends_by_piece {
+            if group.len() <= MAX_EQUAL_APPENDS {
+                continue;
             }
-            *equal = vec![Append {
-                at: None,
-                start: 0,
-                end: NEVER,
-            }];
+            for index in group.iter().filter_map(|append| append.index) {
+                resolutions[index] = Resolution::Ambiguous;
+            }
+            *group = vec![Append::ANY_AT_ANY_TIME];
         }
 
         Resolver {
             graph,
             operations,
-            appends,
+            appends_by_piece,
             nodes: direct_node_times(graph, operations),
             resolutions,
             uses: Vec::new(),
@@ -186,7 +204,9 @@ impl<'a> Resolver<'a> {
     fn propagate_forwards(&mut self) {
         for edge in &self.graph.edges {
             let held = self.nodes[edge.from].earliest;
-            let in_time = self.appends[edge.piece].iter().filter(|append| append.end > held);
+            let in_time = self.appends_by_piece[edge.piece]
+                .iter()
+                .filter(|append| append.end > held);
             let earliest = in_time.map(|append| append.start.max(held)).min().unwrap_or(NEVER);
             self.nodes[edge.to].earliest = self.nodes[edge.to].earliest.min(earliest);
         }
@@ -211,17 +231,17 @@ impl<'a> Resolver<'a> {
     /// Records the appends that can follow `edge` before `latest`, the last time at which its result can be observed.
     fn record_uses(&mut self, edge: Edge, latest: EventTime) {
         let source = &mut self.nodes[edge.from];
-        for append in &self.appends[edge.piece] {
+        for append in &self.appends_by_piece[edge.piece] {
             let is_in_time = append.end > source.earliest && append.start < latest;
             if !is_in_time {
                 continue;
             }
 
             source.latest = source.latest.max(latest.min(append.end));
-            if let Some(at) = append.at
-                && matches!(self.resolutions[at], Resolution::Unobservable)
+            if let Some(index) = append.index
+                && matches!(self.resolutions[index], Resolution::Unobservable)
             {
-                self.resolutions[at] = Resolution::Ambiguous;
+                self.resolutions[index] = Resolution::Ambiguous;
             }
             self.uses.push((edge, *append));
         }
@@ -230,61 +250,69 @@ impl<'a> Resolver<'a> {
     /// Records that one of the appends in `uses[first_use..]` must produce their common result by `deadline`. Returns
     /// `false` if none can.
     fn require_append(&mut self, first_use: usize, deadline: EventTime) -> bool {
-        let mut sources = self.uses[first_use..]
+        let mut producers = self.uses[first_use..]
             .iter()
             .filter(|(edge, append)| append.start < deadline && edge.from != edge.to);
-        let Some(&(edge, append)) = sources.next() else {
+        let Some(&(edge, append)) = producers.next() else {
             return false;
         };
+        let mut alternatives = producers;
 
         // If all of them extend the same value, the key must hold that value too.
-        let previous = &mut self.nodes[edge.from];
-        if sources.clone().all(|(other, _)| other.from == edge.from) {
-            previous.deadline = previous.deadline.min(deadline);
+        let prefix_times = &mut self.nodes[edge.from];
+        if alternatives.clone().all(|(other, _)| other.from == edge.from) {
+            prefix_times.deadline = prefix_times.deadline.min(deadline);
         }
 
         // If there is only one, it must follow its edge.
-        let has_alternative = sources.next().is_some();
-        if !has_alternative && let Some(at) = append.at {
-            previous.deadline = previous.deadline.min(append.end);
+        let has_alternative = alternatives.next().is_some();
+        if !has_alternative && let Some(index) = append.index {
+            prefix_times.deadline = prefix_times.deadline.min(append.end);
 
             // One append cannot produce two values.
-            if matches!(self.resolutions[at], Resolution::Forced(_)) {
+            if matches!(self.resolutions[index], Resolution::Forced(_)) {
                 return false;
             }
-            self.resolutions[at] = Resolution::Forced(edge);
+            self.resolutions[index] = Resolution::Forced(edge);
         }
         true
     }
 
     /// Returns the edges that an ambiguous append may follow.
     fn ambiguous_edges(&self) -> Vec<Edge> {
-        let is_ambiguous = |at: usize| matches!(self.resolutions[at], Resolution::Ambiguous);
+        let is_ambiguous = |index: usize| matches!(self.resolutions[index], Resolution::Ambiguous);
         self.uses
             .iter()
-            .filter(|(_, append)| append.at.is_none_or(is_ambiguous))
+            .filter(|(_, append)| append.index.is_none_or(is_ambiguous))
             .map(|(edge, _)| *edge)
             .collect()
     }
 
-    /// Returns the operation at `at` with nodes in place of values. An ambiguous append holds its piece instead.
-    fn rewrite(&self, at: usize) -> PackedOp {
-        let operation = self.operations[at];
+    /// Replaces the values of an operation other than an append with their nodes.
+    fn rewrite_register_operation(&self, operation: PackedOp) -> PackedOp {
+        let written_node = operation.written_value().and_then(|value| self.graph.node(value));
+        let observed_node = operation.observed_value().and_then(|value| self.graph.node(value));
+
+        // A write that starts after the last observation of its value cannot be observed.
+        let written = match written_node {
+            Some(node) if operation.start < self.nodes[node].latest => node as u64,
+            _ => UNOBSERVABLE,
+        };
+        PackedOp {
+            observed: observed_node.unwrap_or(ABSENT) as u64,
+            written,
+            ..operation
+        }
+    }
+
+    /// Returns the operation at `index` with nodes in place of values. An ambiguous append holds its piece instead.
+    fn rewrite(&self, index: usize) -> PackedOp {
+        let operation = self.operations[index];
         if !operation.is_append() {
-            let node = |value: Option<Option<u64>>| self.graph.node(value?);
-            let written = match node(operation.written_value()) {
-                Some(node) if operation.start < self.nodes[node].latest => node as u64,
-                _ => UNOBSERVABLE,
-            };
-            let observed = node(operation.observed_value()).unwrap_or(ABSENT) as u64;
-            return PackedOp {
-                observed,
-                written,
-                ..operation
-            };
+            return self.rewrite_register_operation(operation);
         }
 
-        match self.resolutions[at] {
+        match self.resolutions[index] {
             Resolution::Unobservable => PackedOp {
                 written: UNOBSERVABLE,
                 effect: operation.effect.as_put(),

@@ -59,14 +59,18 @@ struct Barrier {
     zone: Zone,
 }
 
-/// The assignment of a delete to a read that found the key absent. Includes the time window in which the delete must
-/// take effect.
+/// A read of absence that needs a delete between `barrier.low` and its own completion.
+#[derive(Debug, Clone, Copy)]
+struct Need {
+    read: Window,
+    barrier: Barrier,
+}
+
+/// The assignment of a delete to a read that found the key absent.
 #[derive(Debug, Clone, Copy)]
 struct Assignment {
     delete: u32,
-    read: Window,
-    barrier: Option<Barrier>,
-    low: EventTime,
+    need: Need,
 }
 
 /// Assigns linearization points to deletes and reads of absence, or returns the conflict that makes this impossible.
@@ -99,10 +103,11 @@ pub(super) fn place(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Dele
     greedy.run(&reads)
 }
 
-/// Returns one barrier per chain, sorted by `end`. Each barrier's `low` is the maximum over that chain and all earlier
-/// ones.
+/// Returns one barrier per chain of writes, sorted by `end`. A read of absence that is invoked after a barrier's `end`
+/// needs a delete after its `low`.
 fn barriers(layout: &ZoneLayout) -> Vec<Barrier> {
     let forward = layout.forward.iter().map(|zone| Barrier {
+        // One less, so that a read whose window was clamped to the end of the zone follows the chain.
         end: zone.high - 1,
         low: zone.high,
         zone: *zone,
@@ -115,11 +120,12 @@ fn barriers(layout: &ZoneLayout) -> Vec<Barrier> {
     let mut barriers: Vec<Barrier> = forward.chain(backward).collect();
     barriers.sort_unstable_by_key(|barrier| barrier.end);
 
-    for at in 1..barriers.len() {
-        let previous = barriers[at - 1];
-        if previous.low > barriers[at].low {
-            barriers[at].low = previous.low;
-            barriers[at].zone = previous.zone;
+    // A read that follows a chain also follows all earlier ones, so carry the greatest `low` forwards.
+    for index in 1..barriers.len() {
+        let previous = barriers[index - 1];
+        if previous.low > barriers[index].low {
+            barriers[index].low = previous.low;
+            barriers[index].zone = previous.zone;
         }
     }
     barriers
@@ -142,44 +148,45 @@ impl GreedyScheduler<'_> {
     fn run(&mut self, reads: &[Window]) -> Result<DeletePlacement, Conflict> {
         let mut placement = DeletePlacement::default();
         // The latest delete placed so far. The initial absence counts as a delete at instant 0.
-        let mut latest: EventTime = 0;
+        let mut latest_delete: EventTime = 0;
 
         for read in reads {
+            // Place the deletes whose deadlines come before that of the read.
             self.open_deletes_before(read.high);
             while let Some(Reverse((deadline, delete))) = self.open.peek().copied()
                 && deadline < read.high
             {
                 self.open.pop();
                 placement.place_delete(delete, deadline);
-                latest = deadline;
+                latest_delete = deadline;
             }
 
             // The read needs another delete if it follows a chain that made the key present after the latest one.
-            let passed = self.barriers.partition_point(|barrier| barrier.end < read.low);
-            let barrier = passed.checked_sub(1).map(|at| self.barriers[at]);
-            let low = barrier.map_or(0, |barrier| barrier.low);
-            if latest < low {
+            if let Some(barrier) = self.last_barrier_before(read.low)
+                && latest_delete < barrier.low
+            {
+                let need = Need { read: *read, barrier };
                 let Some(Reverse((_, delete))) = self.open.pop() else {
-                    return Err(self.hall_violation(*read, barrier, low));
+                    return Err(self.hall_violation(need));
                 };
                 placement.place_delete(delete, read.high);
-                latest = read.high;
-                self.assignments.push(Assignment {
-                    delete,
-                    read: *read,
-                    barrier,
-                    low,
-                });
+                latest_delete = read.high;
+                self.assignments.push(Assignment { delete, need });
             }
 
             placement.reads.push(Placed {
-                point: read.low.max(latest),
+                point: read.low.max(latest_delete),
                 operation: read.index,
             });
         }
 
         self.place_remaining_deletes(&mut placement);
         Ok(placement)
+    }
+
+    fn last_barrier_before(&self, instant: EventTime) -> Option<Barrier> {
+        let passed = self.barriers.partition_point(|barrier| barrier.end < instant);
+        self.barriers[..passed].last().copied()
     }
 
     fn open_deletes_before(&mut self, instant: EventTime) {
@@ -206,57 +213,53 @@ impl GreedyScheduler<'_> {
 
     /// Collects a set of reads that needs more deletes than are available, which violates Hall's marriage condition.
     /// Every delete that could explain one of these reads is already assigned, and one read is left without a delete.
-    fn hall_violation(&self, read: Window, barrier: Option<Barrier>, low: EventTime) -> Conflict {
-        let mut set = vec![Assignment {
-            delete: u32::MAX,
-            read,
-            barrier,
-            low,
-        }];
+    fn hall_violation(&self, unmet: Need) -> Conflict {
+        let (needs, deletes) = self.competing_needs(unmet);
+
+        let bounds = |zone: Zone| self.layout.bounds(self.operations, zone);
+        let required = needs.iter().map(|need| RequiredDelete {
+            read: need.read.index,
+            after: bounds(need.barrier.zone),
+        });
+        Conflict::TooFewDeletes {
+            needs: required.collect(),
+            deletes,
+            lifetimes: self.covering_zones(&needs).into_iter().map(bounds).collect(),
+        }
+    }
+
+    /// Starting from `unmet`, collects the deletes that could serve a need, and the needs to which those deletes are
+    /// assigned, until there are no more.
+    fn competing_needs(&self, unmet: Need) -> (Vec<Need>, Vec<u32>) {
+        let mut needs = vec![unmet];
         let mut deletes: Vec<u32> = Vec::new();
 
-        let mut at = 0;
-        while at < set.len() {
-            let Assignment { read, low, .. } = set[at];
+        let mut examined = 0;
+        while let Some(&Need { read, barrier }) = needs.get(examined) {
             for delete in &self.deletes {
-                let could_serve = delete.low < read.high && delete.high >= low;
+                let could_serve = delete.low < read.high && delete.high >= barrier.low;
                 if !could_serve || deletes.contains(&delete.index) {
                     continue;
                 }
 
                 deletes.push(delete.index);
                 if let Some(competitor) = self.assignments.iter().find(|other| other.delete == delete.index) {
-                    set.push(*competitor);
+                    needs.push(competitor.need);
                 }
             }
-            at += 1;
+            examined += 1;
         }
-
-        let bounds = |zone: Zone| self.layout.bounds(self.operations, zone);
-        let needs = set.iter().map(|assignment| {
-            let barrier = assignment
-                .barrier
-                .expect("a read needs a delete only if it follows a chain");
-            RequiredDelete {
-                read: assignment.read.index,
-                after: bounds(barrier.zone),
-            }
-        });
-        Conflict::TooFewDeletes {
-            needs: needs.collect(),
-            deletes,
-            lifetimes: self.covering_zones(&set).into_iter().map(bounds).collect(),
-        }
+        (needs, deletes)
     }
 
-    /// Returns the forward zones that shorten the interval of a read or chain of `assignments`.
-    fn covering_zones(&self, assignments: &[Assignment]) -> Vec<Zone> {
+    /// Returns the forward zones that shorten the interval of a read or chain of `needs`.
+    fn covering_zones(&self, needs: &[Need]) -> Vec<Zone> {
         let mut instants = Vec::new();
-        for assignment in assignments {
-            let read = &self.operations[assignment.read.index as usize];
+        for need in needs {
+            let read = &self.operations[need.read.index as usize];
             instants.extend([read.start, read.end]);
         }
-        for barrier in assignments.iter().filter_map(|assignment| assignment.barrier) {
+        for Need { barrier, .. } in needs {
             instants.extend([barrier.zone.low, barrier.zone.high]);
         }
 

@@ -7,7 +7,7 @@
 use super::blind_delete_placement::DeletePlacement;
 use super::partition_by_key::{EventTime, PackedOp};
 use super::value_to_write_index::NO_INDEX;
-use super::zone_algorithm::ZoneLayout;
+use super::zone_algorithm::{Zone, ZoneLayout};
 
 /// A contiguous part of a linearization.
 #[derive(Debug, Clone, Copy)]
@@ -72,17 +72,21 @@ fn segments(layout: &ZoneLayout, placement: &DeletePlacement) -> Vec<Segment> {
         add(SegmentKind::ForwardChain, zone.high, zone.head);
     }
 
-    // A chain with a backward zone comes as early as it can without separating a delete from its reads.
     let spans = absence_spans(placement);
     for zone in &layout.backward {
-        let low = layout
-            .forward_zone_at(zone.low)
-            .map_or(zone.low, |forward| forward.high);
-        let earlier_spans = &spans[..spans.partition_point(|span| span.deleted < low)];
-        let point = earlier_spans.last().map_or(low, |span| low.max(span.last_read));
+        let point = backward_chain_point(layout, zone, &spans);
         add(SegmentKind::BackwardChain, point, zone.head);
     }
     segments
+}
+
+/// Returns the earliest point of a backward zone that is neither in a forward zone nor between a delete and its reads.
+fn backward_chain_point(layout: &ZoneLayout, zone: &Zone, spans: &[AbsenceSpan]) -> EventTime {
+    let low = layout
+        .forward_zone_at(zone.low)
+        .map_or(zone.low, |forward| forward.high);
+    let earlier_spans = &spans[..spans.partition_point(|span| span.deleted < low)];
+    earlier_spans.last().map_or(low, |span| low.max(span.last_read))
 }
 
 /// The time of a delete, and of the last read that depends on it, or 0 if none does.
@@ -120,28 +124,29 @@ impl ClusterReads {
             if is_read { layout.observed(operation) } else { None }
         };
 
-        // A counting sort by cluster.
+        // A counting sort: the reads of cluster `c` go to `offsets[c]..offsets[c + 1]`.
         let mut offsets = vec![0u32; layout.clusters.len() + 1];
         for cluster in operations.iter().filter_map(cluster_read_by) {
             offsets[cluster as usize + 1] += 1;
         }
-        for at in 1..offsets.len() {
-            offsets[at] += offsets[at - 1];
+        for index in 1..offsets.len() {
+            offsets[index] += offsets[index - 1];
         }
 
-        let mut next = offsets.clone();
-        let mut sorted = vec![0u32; offsets[offsets.len() - 1] as usize];
-        for (at, operation) in operations.iter().enumerate() {
+        let mut next_free = offsets.clone();
+        let read_count = offsets[layout.clusters.len()];
+        let mut sorted = vec![0u32; read_count as usize];
+        for (index, operation) in operations.iter().enumerate() {
             if let Some(cluster) = cluster_read_by(operation) {
-                let position = &mut next[cluster as usize];
-                sorted[*position as usize] = at as u32;
+                let position = &mut next_free[cluster as usize];
+                sorted[*position as usize] = index as u32;
                 *position += 1;
             }
         }
 
         for cluster in 0..layout.clusters.len() {
             let reads = &mut sorted[offsets[cluster] as usize..offsets[cluster + 1] as usize];
-            reads.sort_by_key(|at| operations[*at as usize].start);
+            reads.sort_by_key(|index| operations[*index as usize].start);
         }
 
         ClusterReads {

@@ -8,7 +8,9 @@ use schism_trace::time::ScenarioTime;
 
 /// Builds a witness by translating the per-key indices in `conflict` to operation IDs.
 pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[PackedOp], conflict: Conflict) -> Witness {
-    let reason = conflict.map_operations(&|at| columns.ids[packed[at as usize].row as usize]);
+    let id_of = |index: u32| columns.ids[packed[index as usize].row as usize];
+    let reason = conflict.map_operations(&id_of);
+
     let mut rows: Vec<usize> = reason
         .operations()
         .iter()
@@ -19,16 +21,7 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
     }
     rows.sort_by_key(|row| (columns.starts[*row], columns.ids[*row]));
 
-    let last_completion = rows
-        .iter()
-        .map(|row| columns.ends[*row])
-        .filter(|end| *end != ScenarioTime::NEVER)
-        .max();
-    let at = match &reason {
-        WitnessReason::NoLinearization { until, .. } if *until != ScenarioTime::NEVER => *until,
-        _ => last_completion.unwrap_or(ScenarioTime::ZERO),
-    };
-
+    let at = time_of_violation(columns, &rows, &reason);
     let operations = rows.iter().map(|row| columns.ids[*row]).collect();
     let explanation = super::explain::describe_reason(columns, key, &reason);
     Witness {
@@ -37,6 +30,19 @@ pub(super) fn build_witness(columns: &ColumnarHistory, key: u32, packed: &[Packe
         reason,
         explanation,
         at,
+    }
+}
+
+/// Returns the end of the searched window if it has one, and otherwise the last completion among `rows`.
+fn time_of_violation(columns: &ColumnarHistory, rows: &[usize], reason: &WitnessReason) -> ScenarioTime {
+    let last_completion = rows
+        .iter()
+        .map(|row| columns.ends[*row])
+        .filter(|end| *end != ScenarioTime::NEVER)
+        .max();
+    match reason {
+        WitnessReason::NoLinearization { until, .. } if *until != ScenarioTime::NEVER => *until,
+        _ => last_completion.unwrap_or(ScenarioTime::ZERO),
     }
 }
 
@@ -52,7 +58,8 @@ fn add_observers(packed: &[PackedOp], rows: &mut Vec<usize>) {
             .find(|operation| operation.row as usize == rows[next])
             .expect("a witness refers only to the operations of one key");
         next += 1;
-        if !operation.effect.is_optional() || !operation.writes_value() {
+        let is_indeterminate_write = operation.effect.is_optional() && operation.writes_value();
+        if !is_indeterminate_write {
             continue;
         }
 

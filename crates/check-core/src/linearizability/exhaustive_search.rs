@@ -121,6 +121,7 @@ pub(super) fn search<M: SearchMachine>(
 
             let is_final = match outcome {
                 SearchOutcome::Linearizable(_) => true,
+                // The limit on runs may have pruned the only linearization.
                 SearchOutcome::NotLinearizable => !search.is_truncated,
                 SearchOutcome::BudgetExhausted => false,
             };
@@ -132,10 +133,13 @@ pub(super) fn search<M: SearchMachine>(
     }
 
     let steps = budget.steps - spent;
-    let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, usize::MAX);
+    let mut search = Search::new(intervals, SearchBudget { steps, ..budget }, UNLIMITED_RUN);
     let outcome = search.run(machine);
     (outcome, spent + search.steps)
 }
+
+/// The value of `max_optional_run` that allows any number of consecutive optional operations.
+const UNLIMITED_RUN: usize = usize::MAX;
 
 /// The number of classes that a machine may use even if it has fewer operations.
 const MIN_CLASSES: usize = 4;
@@ -167,12 +171,12 @@ struct ClassCandidate {
 struct Frame {
     state: u32,
     /// The length of the trail when this frame was pushed.
-    trail: usize,
+    trail_length: usize,
     /// The index of this frame's first candidate. The frame's candidates extend to the first candidate of the next
     /// frame.
-    candidates: usize,
+    first_candidate: usize,
     /// The next candidate to try.
-    next: usize,
+    next_candidate: usize,
 }
 
 struct Search<'a> {
@@ -188,7 +192,7 @@ struct Search<'a> {
     next: Vec<u32>,
     previous: Vec<u32>,
     /// The number of required operations that are not yet linearized.
-    missing: usize,
+    required_left: usize,
     /// The linearization so far.
     trail: Vec<u32>,
     frames: Vec<Frame>,
@@ -200,17 +204,18 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
+    /// Creates a search in which nothing is linearized yet. An optional operation has no completion event.
     fn new(intervals: &'a [Interval], budget: SearchBudget, max_optional_run: usize) -> Self {
         let mut events: Vec<(EventTime, u32)> = Vec::with_capacity(2 * intervals.len());
-        for (at, interval) in intervals.iter().enumerate() {
-            events.push((interval.start, invocation(at as u32)));
+        for (operation, interval) in intervals.iter().enumerate() {
+            events.push((interval.start, invocation(operation as u32)));
             if !interval.optional {
-                events.push((interval.end, completion(at as u32)));
+                events.push((interval.end, completion(operation as u32)));
             }
         }
         events.sort_unstable();
 
-        // Link the events in time order.
+        // Link the events in time order. Each operation has two slots, and the list head has the slot after them.
         let head = 2 * intervals.len() as u32;
         let mut next = vec![END; head as usize + 1];
         let mut previous = vec![END; head as usize + 1];
@@ -229,7 +234,7 @@ impl<'a> Search<'a> {
             is_truncated: false,
             next,
             previous,
-            missing: intervals.iter().filter(|interval| !interval.optional).count(),
+            required_left: intervals.iter().filter(|interval| !interval.optional).count(),
             trail: Vec::with_capacity(intervals.len()),
             frames: Vec::new(),
             candidates: Vec::new(),
@@ -249,20 +254,22 @@ impl<'a> Search<'a> {
                 return SearchOutcome::BudgetExhausted;
             }
 
-            let pending = self.take_reads(machine, state);
-            if self.missing == 0 {
+            let first_pending_completion = self.linearize_matching_reads(machine, state);
+            if self.required_left == 0 {
                 return SearchOutcome::Linearizable(std::mem::take(&mut self.trail));
             }
 
             // If the frame gets no candidates, `advance` backtracks.
             self.frames.push(Frame {
                 state,
-                trail: self.trail.len(),
-                candidates: self.candidates.len(),
-                next: self.candidates.len(),
+                trail_length: self.trail.len(),
+                first_candidate: self.candidates.len(),
+                next_candidate: self.candidates.len(),
             });
             if !self.is_dead_end(machine, state) {
-                let is_new = self.memo.insert(state, pending, self.run_length(), &self.enabled);
+                let is_new = self
+                    .memo
+                    .insert(state, first_pending_completion, self.run_length(), &self.enabled);
                 if is_new {
                     self.add_candidates(machine, state);
                 }
@@ -285,7 +292,7 @@ impl<'a> Search<'a> {
 
     /// Returns the number of consecutive optional operations at the end of the trail, if that number is limited.
     fn run_length(&self) -> Option<u32> {
-        if self.max_optional_run == usize::MAX {
+        if self.max_optional_run == UNLIMITED_RUN {
             return None;
         }
 
@@ -296,7 +303,7 @@ impl<'a> Search<'a> {
     /// Linearizes every enabled read that matches `state`, and collects the other enabled operations in `enabled`.
     ///
     /// Returns the earliest pending completion. An operation is enabled if it was invoked before that completion.
-    fn take_reads<M: SearchMachine>(&mut self, machine: &mut M, state: u32) -> u32 {
+    fn linearize_matching_reads<M: SearchMachine>(&mut self, machine: &mut M, state: u32) -> u32 {
         self.enabled.clear();
 
         let mut event = self.next[2 * self.intervals.len()];
@@ -319,7 +326,7 @@ impl<'a> Search<'a> {
 
     /// Appends the enabled operations that are worth trying in `state` to the candidates, most promising first.
     fn add_candidates<M: SearchMachine>(&mut self, machine: &mut M, state: u32) {
-        let first = self.candidates.len();
+        let first_candidate = self.candidates.len();
         let is_costly = machine.is_costly();
         let is_run_full = self
             .run_length()
@@ -327,6 +334,7 @@ impl<'a> Search<'a> {
 
         for &operation in &self.enabled {
             let interval = self.intervals[operation as usize];
+            // Matching reads are already linearized, so another read can help only by narrowing the state.
             if machine.is_read(operation) && !machine.can_narrow(state) {
                 continue;
             }
@@ -335,10 +343,10 @@ impl<'a> Search<'a> {
                 continue;
             }
 
+            // Operations of one class are interchangeable, so only the one with the earliest deadline is tried.
             let best = &mut self.best[machine.class(operation) as usize];
-            if best.step == self.steps {
-                // Another operation of this class is enabled. Prefer the earliest deadline, then the earliest
-                // invocation.
+            let class_has_candidate = best.step == self.steps;
+            if class_has_candidate {
                 let rival = &mut self.candidates[best.position];
                 if interval.end < self.intervals[*rival as usize].end {
                     *rival = operation;
@@ -346,6 +354,7 @@ impl<'a> Search<'a> {
                 continue;
             }
 
+            // On a costly machine, legality is tested only when the candidate is tried.
             let may_be_legal = is_costly || machine.step(state, operation).is_some();
             if !may_be_legal || !machine.may_leave(state, operation) {
                 continue;
@@ -359,8 +368,14 @@ impl<'a> Search<'a> {
             self.candidates.push(operation);
         }
 
-        // The earliest deadline comes first. On a costly machine, so does the most recent optional operation.
-        self.candidates[first..].sort_by_key(|operation| {
+        self.sort_candidates(machine, first_candidate);
+    }
+
+    /// Sorts the candidates from `first_candidate` on by deadline. On a costly machine, the most recent optional
+    /// operation comes first among equals.
+    fn sort_candidates<M: SearchMachine>(&mut self, machine: &M, first_candidate: usize) {
+        let is_costly = machine.is_costly();
+        self.candidates[first_candidate..].sort_by_key(|operation| {
             let interval = &self.intervals[*operation as usize];
             let recency = if is_costly && interval.optional {
                 interval.start
@@ -376,17 +391,21 @@ impl<'a> Search<'a> {
         loop {
             let top = self.frames.last_mut()?;
             let frame = *top;
-            top.next += 1;
-            while self.trail.len() > frame.trail {
+            top.next_candidate += 1;
+
+            // Undo everything since this choice point.
+            while self.trail.len() > frame.trail_length {
                 self.backtrack(machine);
             }
 
-            let Some(&operation) = self.candidates.get(frame.next) else {
-                self.candidates.truncate(frame.candidates);
+            let Some(&operation) = self.candidates.get(frame.next_candidate) else {
+                // Every candidate of this frame has been tried.
+                self.candidates.truncate(frame.first_candidate);
                 self.frames.pop();
                 continue;
             };
             let Some(reached) = machine.step(frame.state, operation) else {
+                // An illegal candidate also counts against the budget.
                 self.steps += 1;
                 continue;
             };
@@ -400,7 +419,7 @@ impl<'a> Search<'a> {
         self.unlink(invocation(operation));
         if !self.intervals[operation as usize].optional {
             self.unlink(completion(operation));
-            self.missing -= 1;
+            self.required_left -= 1;
         }
         self.trail.push(operation);
         machine.on_linearize(operation);
@@ -413,7 +432,7 @@ impl<'a> Search<'a> {
             .expect("the trail should be longer than it was at the choice point");
         if !self.intervals[operation as usize].optional {
             self.relink(completion(operation));
-            self.missing += 1;
+            self.required_left += 1;
         }
         self.relink(invocation(operation));
         machine.on_backtrack(operation);
@@ -472,15 +491,10 @@ impl Memo {
 
     /// Records a search state, and returns `true` if it had not been visited.
     fn insert(&mut self, state: u32, completion: u32, run: Option<u32>, operations: &[u32]) -> bool {
-        // Append the entry in order to compare it, and remove it again if it is known. Its first word is its length.
-        let start = self.words.len();
-        self.words.extend([0, state, completion]);
-        if let Some(run) = run {
-            self.words.push(run);
-        }
-        self.words.extend_from_slice(operations);
-        self.words[start] = (self.words.len() - start) as u32;
+        // Append the entry in order to compare it, and remove it again if it is known.
+        let start = self.append_entry(state, completion, run, operations);
 
+        // Linear probing. A slot holds 0 if it is free, and otherwise the offset of an entry plus one.
         let mut slot = self.home_slot(start);
         while self.slots[slot] != 0 {
             let other = self.slots[slot] as usize - 1;
@@ -497,6 +511,18 @@ impl Memo {
             self.grow();
         }
         true
+    }
+
+    /// Appends an entry to `words`, and returns its offset. Its first word is its length.
+    fn append_entry(&mut self, state: u32, completion: u32, run: Option<u32>, operations: &[u32]) -> usize {
+        let start = self.words.len();
+        self.words.extend([0, state, completion]);
+        if let Some(run) = run {
+            self.words.push(run);
+        }
+        self.words.extend_from_slice(operations);
+        self.words[start] = (self.words.len() - start) as u32;
+        start
     }
 
     fn entry(&self, start: usize) -> &[u32] {

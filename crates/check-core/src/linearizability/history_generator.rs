@@ -116,12 +116,13 @@ impl Generator {
         let config = self.config;
         let chosen = self.random.random_range(0..self.idle.len());
         let client = self.idle.swap_remove(chosen);
-        let length = Duration::from_nanos(self.random.random_range(2..=2 * config.clients as u64 + 2));
-        self.busy.push(Reverse((now + length, client)));
+        let duration = Duration::from_nanos(self.random.random_range(2..=2 * config.clients as u64 + 2));
+        self.busy.push(Reverse((now + duration, client)));
 
         let key = self.random.random_range(0..config.keys);
-        let unknown = self.random.random_range(0..1_000_000) < config.unknown_ppm;
+        let is_indeterminate = self.random.random_range(0..1_000_000) < config.unknown_ppm;
         let call = random_call(config, &mut self.random, &mut self.next_value, self.store.values[key]);
+        // Appends operate on strings, so each written value needs a text.
         if config.mix == OperationMix::Appends
             && let RegisterCall::Put(value) | RegisterCall::Append(value) = call
         {
@@ -136,8 +137,12 @@ impl Generator {
             key: key as u32,
             call,
             start: now,
-            end: if unknown { ScenarioTime::NEVER } else { now + length },
-            completion: if unknown {
+            end: if is_indeterminate {
+                ScenarioTime::NEVER
+            } else {
+                now + duration
+            },
+            completion: if is_indeterminate {
                 CompletionType::Info
             } else {
                 CompletionType::Ok
@@ -145,9 +150,9 @@ impl Generator {
         });
 
         // Half of the indeterminate operations never take effect.
-        let takes_effect = !unknown || self.random.random_bool(0.5);
+        let takes_effect = !is_indeterminate || self.random.random_bool(0.5);
         if takes_effect {
-            let effect_time = now + Duration::from_nanos(self.random.random_range(0..=length.whole_nanos()));
+            let effect_time = now + Duration::from_nanos(self.random.random_range(0..=duration.whole_nanos()));
             self.store.in_flight.push(Reverse((effect_time, id)));
         }
     }
@@ -208,27 +213,30 @@ fn random_call(
     next_value: &mut u64,
     current: Option<u64>,
 ) -> RegisterCall {
-    let roll = random.random_range(0..100);
-    let mut value = || match config.values {
+    let percentile = random.random_range(0..100);
+    let mut draw_value = || match config.values {
         Some(values) => random.random_range(0..values),
         None => {
+            let unique = *next_value;
             *next_value += 1;
-            *next_value - 1
+            unique
         }
     };
 
-    match (config.mix, roll) {
+    match (config.mix, percentile) {
         (OperationMix::ReadWrite | OperationMix::Appends, 0..50) => RegisterCall::Get(None),
-        (OperationMix::ReadWrite, _) | (OperationMix::Appends, 50..55) => RegisterCall::Put(value()),
-        (OperationMix::Appends, _) => RegisterCall::Append(value()),
+        (OperationMix::ReadWrite, _) | (OperationMix::Appends, 50..55) => RegisterCall::Put(draw_value()),
+        (OperationMix::Appends, _) => RegisterCall::Append(draw_value()),
+
+        // The remaining mixes share the last 25% between cas operations and deletes.
         (_, 0..45) => RegisterCall::Get(None),
-        (_, 45..75) => RegisterCall::Put(value()),
+        (_, 45..75) => RegisterCall::Put(draw_value()),
         (OperationMix::Deletes | OperationMix::Creates, 85..) => RegisterCall::Delete,
         // In this mix, no cas expects absence.
-        (OperationMix::Deletes, _) if current.is_none() => RegisterCall::Put(value()),
+        (OperationMix::Deletes, _) if current.is_none() => RegisterCall::Put(draw_value()),
         _ => RegisterCall::Cas {
             expected: current,
-            new: value(),
+            new: draw_value(),
         },
     }
 }
@@ -253,6 +261,7 @@ fn apply_call(call: RegisterCall, current: Option<u64>, interned: &mut InternTab
             let appended = interned.intern_value(InternedValue::Text(text));
             (call, Some(appended))
         }
+        // The only other call that is generated is a delete.
         _ => (call, None),
     }
 }

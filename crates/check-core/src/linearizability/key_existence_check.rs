@@ -126,10 +126,10 @@ fn is_non_linearizable(subset: &[PackedOp]) -> Option<bool> {
 
 /// Orders the items, or returns `None` if that is impossible. Unneeded optional items are omitted.
 pub(super) fn place(items: &[PresenceItem]) -> Option<Vec<PresenceItem>> {
-    let mut opens: Vec<usize> = (0..items.len()).collect();
-    let mut closes: Vec<usize> = (0..items.len()).filter(|at| !items[*at].optional).collect();
-    opens.sort_by_key(|at| items[*at].earliest());
-    closes.sort_by_key(|at| items[*at].deadline());
+    let mut by_start: Vec<usize> = (0..items.len()).collect();
+    let mut by_deadline: Vec<usize> = (0..items.len()).filter(|index| !items[*index].optional).collect();
+    by_start.sort_by_key(|index| items[*index].earliest());
+    by_deadline.sort_by_key(|index| items[*index].deadline());
 
     let mut sweep = PresenceSweep {
         items,
@@ -141,13 +141,14 @@ pub(super) fn place(items: &[PresenceItem]) -> Option<Vec<PresenceItem>> {
         deletes: BinaryHeap::new(),
     };
 
-    let mut unopened = opens.into_iter().peekable();
-    for group in closes.chunk_by(|left, right| items[*left].deadline() == items[*right].deadline()) {
-        let now = items[group[0]].deadline();
-        while let Some(at) = unopened.next_if(|at| items[*at].earliest() <= now) {
-            sweep.open(at);
+    // At each deadline, open the items that have started, and place those that are due.
+    let mut unopened = by_start.into_iter().peekable();
+    for due in by_deadline.chunk_by(|left, right| items[*left].deadline() == items[*right].deadline()) {
+        let now = items[due[0]].deadline();
+        while let Some(index) = unopened.next_if(|index| items[*index].earliest() <= now) {
+            sweep.open(index);
         }
-        sweep.close(group)?;
+        sweep.close(due)?;
     }
     Some(sweep.placed)
 }
@@ -168,41 +169,41 @@ struct PresenceSweep<'a> {
 }
 
 impl PresenceSweep<'_> {
-    fn place(&mut self, at: usize) {
-        self.done[at] = true;
-        self.placed.push(self.items[at]);
+    fn place(&mut self, index: usize) {
+        self.done[index] = true;
+        self.placed.push(self.items[index]);
     }
 
     /// Sets whether the key is present, and places all items that were waiting for that state.
     fn set_present(&mut self, present: bool) {
         self.present = present;
-        for at in std::mem::take(&mut self.waiting) {
-            self.place(at);
+        for index in std::mem::take(&mut self.waiting) {
+            self.place(index);
         }
     }
 
-    fn open(&mut self, at: usize) {
-        let entry = Reverse((self.items[at].deadline(), at));
-        match self.items[at].kind {
+    fn open(&mut self, index: usize) {
+        let entry = Reverse((self.items[index].deadline(), index));
+        match self.items[index].kind {
             PresenceItemKind::Create => self.creates.push(entry),
             PresenceItemKind::Delete => self.deletes.push(entry),
-            PresenceItemKind::Fill if self.present => self.place(at),
-            PresenceItemKind::ReadAbsent if !self.present => self.place(at),
-            PresenceItemKind::Fill | PresenceItemKind::ReadAbsent => self.waiting.push(at),
+            PresenceItemKind::Fill if self.present => self.place(index),
+            PresenceItemKind::ReadAbsent if !self.present => self.place(index),
+            PresenceItemKind::Fill | PresenceItemKind::ReadAbsent => self.waiting.push(index),
         }
     }
 
     fn take_delete(&mut self) -> Option<()> {
-        let Reverse((_, at)) = self.deletes.pop()?;
-        self.place(at);
+        let Reverse((_, index)) = self.deletes.pop()?;
+        self.place(index);
         self.set_present(false);
         Some(())
     }
 
     /// Makes the key present without consuming a delete, using an open create or the waiting fills.
     fn fill(&mut self) {
-        if let Some(Reverse((_, at))) = self.creates.pop() {
-            self.place(at);
+        if let Some(Reverse((_, index))) = self.creates.pop() {
+            self.place(index);
         }
         self.set_present(true);
     }
@@ -211,11 +212,13 @@ impl PresenceSweep<'_> {
     /// and none is open.
     fn close(&mut self, group: &[usize]) -> Option<()> {
         let items = self.items;
-        let items_of_kind = |kind: PresenceItemKind| group.iter().copied().filter(move |at| items[*at].kind == kind);
+        let items_of_kind =
+            |kind: PresenceItemKind| group.iter().copied().filter(move |index| items[*index].kind == kind);
 
-        // The heaps yield this group's items first, in arbitrary order.
-        for at in items_of_kind(PresenceItemKind::Create) {
-            if self.done[at] {
+        // A create needs an absent key. `fill` and `take_delete` place the open item with the earliest deadline, which
+        // belongs to this group, but need not be `index`.
+        for index in items_of_kind(PresenceItemKind::Create) {
+            if self.done[index] {
                 continue;
             }
             if self.present {
@@ -224,12 +227,14 @@ impl PresenceSweep<'_> {
             self.fill();
         }
 
-        if items_of_kind(PresenceItemKind::ReadAbsent).any(|at| !self.done[at]) {
+        // One delete serves all waiting reads of absence.
+        if items_of_kind(PresenceItemKind::ReadAbsent).any(|index| !self.done[index]) {
             self.take_delete()?;
         }
 
-        for at in items_of_kind(PresenceItemKind::Delete) {
-            if self.done[at] {
+        // If the key is already absent, first make it present: the delete then lets a create take effect for free.
+        for index in items_of_kind(PresenceItemKind::Delete) {
+            if self.done[index] {
                 continue;
             }
             if !self.present {
@@ -238,7 +243,8 @@ impl PresenceSweep<'_> {
             self.take_delete()?;
         }
 
-        if items_of_kind(PresenceItemKind::Fill).any(|at| !self.done[at]) {
+        // Making the key present places all waiting fills.
+        if items_of_kind(PresenceItemKind::Fill).any(|index| !self.done[index]) {
             self.fill();
         }
         Some(())
@@ -247,7 +253,7 @@ impl PresenceSweep<'_> {
 
 /// Returns the items to place, with each interval clamped to lie outside the forward zones.
 fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<PresenceItem>, Conflict> {
-    let kind = |head: u32| {
+    let kind_of_chain = |head: u32| {
         let writer = layout.clusters[head as usize].writer;
         if operations[writer as usize].effect.observes_absent() {
             PresenceItemKind::Create
@@ -259,7 +265,7 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
     let mut items = Vec::new();
     for zone in &layout.forward {
         items.push(PresenceItem {
-            kind: kind(zone.head),
+            kind: kind_of_chain(zone.head),
             low: zone.low,
             high: zone.high,
             is_point: true,
@@ -271,7 +277,7 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
     for zone in &layout.backward {
         let (low, high) = layout.clamp(zone.low, zone.high);
         items.push(PresenceItem {
-            kind: kind(zone.head),
+            kind: kind_of_chain(zone.head),
             low,
             high,
             is_point: false,
@@ -280,7 +286,7 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
         });
     }
 
-    for (at, operation) in operations.iter().enumerate() {
+    for (index, operation) in operations.iter().enumerate() {
         let kind = if operation.effect.writes_absent() {
             PresenceItemKind::Delete
         } else if operation.is_read_of_absence() {
@@ -288,7 +294,7 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
         } else {
             continue;
         };
-        let (low, high) = layout.clamp_operation(operations, at as u32)?;
+        let (low, high) = layout.clamp_operation(operations, index as u32)?;
         let optional = operation.end == NEVER;
         items.push(PresenceItem {
             kind,
@@ -296,7 +302,7 @@ fn collect_items(operations: &[PackedOp], layout: &ZoneLayout) -> Result<Vec<Pre
             high,
             is_point: false,
             optional,
-            index: at as u32,
+            index: index as u32,
         });
     }
     Ok(items)

@@ -58,16 +58,17 @@ pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violatio
     // Values can be removed only if each operation depends on the writes of a single value. A read after appends
     // depends on several, and a response that only reveals which value the key did not hold depends on all of them.
     let has_negations = all.iter().any(|operation| operation.effect.is_negated());
-    let by_value = !has_negations && !all.iter().any(PackedOp::is_append);
-    if by_value {
+    let can_drop_values = !has_negations && !all.iter().any(PackedOp::is_append);
+    if can_drop_values {
         drop_values(&mut retained, &mut is_violation);
         if let Some(conflict) = zone_conflict(all, &retained) {
             return conflict;
         }
     }
 
+    // `since` is the read at which the remaining operations start, if earlier ones were removed.
     let since = shortest_suffix(&mut retained, until, &mut is_violation);
-    if by_value {
+    if can_drop_values {
         drop_values(&mut retained, &mut is_violation);
         // Removing values may have moved the violation to an earlier response, so shorten the prefix again.
         let shorter = shortest_prefix(&retained, &mut is_violation);
@@ -78,15 +79,16 @@ pub(super) fn minimize(interned: &InternTable, all: &[PackedOp], mut is_violatio
         }
     }
 
+    // Removing reads can leave more writes unobserved.
     drop_reads(&mut retained, since, &mut is_violation);
-    if by_value {
+    if can_drop_values {
         drop_values(&mut retained, &mut is_violation);
     } else if !has_negations {
         drop_unobserved_strings(interned, &mut retained, since, &mut is_violation);
     }
 
     let breaking_operation = breaking_response(&retained, until, is_minimal, &mut is_violation);
-    let mut operations: Vec<u32> = retained.into_iter().map(|(at, _)| at).collect();
+    let mut operations: Vec<u32> = retained.into_iter().map(|(index, _)| index).collect();
     if let Some(read) = since
         && !operations.contains(&read)
     {
@@ -113,7 +115,7 @@ fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOra
     let mut ends: Vec<EventTime> = all.iter().map(|(_, operation)| operation.end).collect();
     ends.sort_unstable();
 
-    // There is nothing to explain before the first response.
+    // Binary search for the first completion time at which the prefix is a known violation.
     let mut low = 0;
     let mut high = ends.len().saturating_sub(1);
     let mut is_minimal = true;
@@ -139,12 +141,12 @@ fn shortest_prefix(all: &[(u32, PackedOp)], is_violation: &mut impl ViolationOra
 
 fn truncated(all: &[(u32, PackedOp)], until: EventTime) -> IndexedOps {
     let mut prefix = Vec::new();
-    for &(at, operation) in all.iter().filter(|(_, operation)| operation.start < until) {
+    for &(index, operation) in all.iter().filter(|(_, operation)| operation.start < until) {
         // A read that is still in flight constrains nothing.
         if operation.end <= until {
-            prefix.push((at, operation));
+            prefix.push((index, operation));
         } else if operation.effect.writes() {
-            prefix.push((at, operation.to_optional()));
+            prefix.push((index, operation.to_optional()));
         }
     }
     prefix
@@ -166,7 +168,7 @@ fn shortest_suffix(
         .filter(|(_, operation)| reveals_state(operation))
         .copied()
         .collect();
-    reads.sort_by_key(|(at, operation)| (operation.end, *at));
+    reads.sort_by_key(|(index, operation)| (operation.end, *index));
 
     // Binary search is valid: if the suffix from a read has no linearization, neither does the suffix from an earlier
     // read.
@@ -181,21 +183,22 @@ fn shortest_suffix(
         }
     }
 
-    let (at, read) = *reads[..low].last()?;
-    *retained = suffix_from(retained, (at, read));
-    Some(at)
+    // The reads before `low` start a violating suffix, and the last of them starts the shortest.
+    let (index, read) = *reads[..low].last()?;
+    *retained = suffix_from(retained, (index, read));
+    Some(index)
 }
 
 /// Returns the suffix that starts at a read. The read becomes a write of the value that it returned.
 fn suffix_from(retained: &[(u32, PackedOp)], (read, since): (u32, PackedOp)) -> IndexedOps {
     let mut suffix = Vec::new();
-    for &(at, operation) in retained.iter().filter(|(_, operation)| operation.end > since.start) {
-        if at == read {
-            suffix.push((at, operation.to_write()));
+    for &(index, operation) in retained.iter().filter(|(_, operation)| operation.end > since.start) {
+        if index == read {
+            suffix.push((index, operation.to_write()));
         } else if operation.start > since.end {
-            suffix.push((at, operation));
+            suffix.push((index, operation));
         } else if operation.effect.writes() {
-            suffix.push((at, operation.to_optional()));
+            suffix.push((index, operation.to_optional()));
         }
     }
     suffix
@@ -206,15 +209,19 @@ fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracl
     let values: Vec<Value> = observed_values(retained).into_iter().collect();
     in_chunks(values, |dropped| {
         let rest = without_values(retained, dropped);
-        let is_violation = is_known_violation(&rest, is_violation);
-        if is_violation {
+        let still_violates = is_known_violation(&rest, is_violation);
+        if still_violates {
             *retained = rest;
         }
-        is_violation
+        still_violates
     });
 
-    // A write that no operation observed can still be part of the violation, by overwriting a value that is observed
-    // later. Usually only some of these writes are needed, so try removing them.
+    drop_unobserved_writes(retained, is_violation);
+}
+
+/// Removes as many unobserved writes as possible. Some may be part of the violation, because they overwrite a value
+/// that is observed later.
+fn drop_unobserved_writes(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracle) {
     let seen = observed_values(retained);
     let unseen = |operation: &PackedOp| {
         operation.observed_value().is_none() && operation.written_value().is_some_and(|value| !seen.contains(&value))
@@ -222,12 +229,14 @@ fn drop_values(retained: &mut IndexedOps, is_violation: &mut impl ViolationOracl
     let writes: Vec<u32> = retained
         .iter()
         .filter(|(_, operation)| unseen(operation))
-        .map(|(at, _)| *at)
+        .map(|(index, _)| *index)
         .collect();
     drop_each(retained, writes, is_violation);
 }
 
 /// Removes puts and appends whose strings are not part of any observed value, in chunks of decreasing size.
+///
+/// Keeps `since`, the read at which the witness starts, which has been turned into a write.
 fn drop_unobserved_strings(
     interned: &InternTable,
     retained: &mut IndexedOps,
@@ -239,26 +248,29 @@ fn drop_unobserved_strings(
         .filter_map(|(_, operation)| operation.observed_value().flatten());
     let observed: Vec<_> = observed.map(|value| interned.raw_text(value)).collect();
 
-    let is_unobserved = |(at, write): &&(u32, PackedOp)| {
-        let text = interned.raw_text(write.written);
-        let is_part_of = |value: &str| {
-            if write.is_append() {
-                value.contains(&*text)
-            } else {
-                value.starts_with(&*text)
-            }
-        };
-        write.writes_value() && Some(*at) != since && !observed.iter().any(|value| is_part_of(value))
-    };
+    let mut writes = Vec::new();
+    for (index, write) in retained.iter() {
+        if !write.writes_value() || Some(*index) == since {
+            continue;
+        }
 
-    let writes: Vec<u32> = retained.iter().filter(is_unobserved).map(|(at, _)| *at).collect();
+        let text = interned.raw_text(write.written);
+        let is_observed = if write.is_append() {
+            observed.iter().any(|value| value.contains(&*text))
+        } else {
+            observed.iter().any(|value| value.starts_with(&*text))
+        };
+        if !is_observed {
+            writes.push(*index);
+        }
+    }
     drop_each(retained, writes, is_violation);
 }
 
 /// Removes reads in chunks of decreasing size.
 fn drop_reads(retained: &mut IndexedOps, since: Option<u32>, is_violation: &mut impl ViolationOracle) {
-    let is_read = |(at, operation): &&(u32, PackedOp)| !operation.effect.writes() && Some(*at) != since;
-    let reads: Vec<u32> = retained.iter().filter(is_read).map(|(at, _)| *at).collect();
+    let is_read = |(index, operation): &&(u32, PackedOp)| !operation.effect.writes() && Some(*index) != since;
+    let reads: Vec<u32> = retained.iter().filter(is_read).map(|(index, _)| *index).collect();
     drop_each(retained, reads, is_violation);
 }
 
@@ -267,14 +279,14 @@ fn drop_each(retained: &mut IndexedOps, positions: Vec<u32>, is_violation: &mut 
         let dropped: BTreeSet<u32> = dropped.iter().copied().collect();
         let rest: IndexedOps = retained
             .iter()
-            .filter(|(at, _)| !dropped.contains(at))
+            .filter(|(index, _)| !dropped.contains(index))
             .copied()
             .collect();
-        let is_violation = is_known_violation(&rest, is_violation);
-        if is_violation {
+        let still_violates = is_known_violation(&rest, is_violation);
+        if still_violates {
             *retained = rest;
         }
-        is_violation
+        still_violates
     });
 }
 
@@ -305,16 +317,16 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
 
     // Removing a cas removes its write, and therefore every operation that observed that write.
     loop {
-        let more: Vec<Value> = retained
+        let newly_dropped: Vec<Value> = retained
             .iter()
             .filter(|(_, operation)| observes_any(operation, &dropped))
             .filter_map(|(_, operation)| operation.written_value())
             .filter(|value| !dropped.contains(value))
             .collect();
-        if more.is_empty() {
+        if newly_dropped.is_empty() {
             break;
         }
-        dropped.extend(more);
+        dropped.extend(newly_dropped);
     }
 
     let mut rest = retained.to_vec();
@@ -323,9 +335,9 @@ fn without_values(retained: &[(u32, PackedOp)], values: &[Value]) -> IndexedOps 
     // Removing an unobserved cas may leave the value that it expected unobserved.
     loop {
         let seen = observed_values(&rest);
-        let before = rest.len();
+        let count_before = rest.len();
         rest.retain(|(_, operation)| operation.written_value().is_none_or(|value| seen.contains(&value)));
-        if rest.len() == before {
+        if rest.len() == count_before {
             return rest;
         }
     }
@@ -342,20 +354,23 @@ fn zone_conflict(all: &[PackedOp], retained: &[(u32, PackedOp)]) -> Option<Confl
     };
 
     let observed: BTreeSet<Value> = subset.iter().filter_map(PackedOp::observed_value).collect();
-    let writes = |operations: &[PackedOp], value: Value| {
+    let count_writes = |operations: &[PackedOp], value: Value| {
         operations
             .iter()
             .filter(|operation| operation.written_value() == Some(value))
             .count()
     };
-    let is_complete = observed
+    let has_all_writes = observed
         .into_iter()
-        .all(|value| writes(all, value) == writes(&subset, value));
-    let index_in_all = |at: u32| {
-        let (index, _) = retained[at as usize];
+        .all(|value| count_writes(all, value) == count_writes(&subset, value));
+    let index_in_all = |index_in_subset: u32| {
+        let (index, _) = retained[index_in_subset as usize];
         index
     };
-    is_complete.then(|| conflict.map_operations(&index_in_all))
+    if !has_all_writes {
+        return None;
+    }
+    Some(conflict.map_operations(&index_in_all))
 }
 
 /// Returns the operation whose response ends the prefix, if the prefix is linearizable without that response.
@@ -368,18 +383,19 @@ fn breaking_response(
     is_minimal: bool,
     is_violation: &mut impl ViolationOracle,
 ) -> Option<u32> {
-    let mut ended = retained
+    let mut final_responses = retained
         .iter()
         .filter(|(_, operation)| operation.end == until && !operation.effect.is_optional());
-    let &(last, _) = ended.next()?;
-    let is_tied = ended.next().is_some();
+    let &(candidate, _) = final_responses.next()?;
+    let is_tied = final_responses.next().is_some();
     if is_minimal && !is_tied {
-        return Some(last);
+        return Some(candidate);
     }
 
+    // Without its response, a write becomes indeterminate, and a read disappears.
     let mut without_response = Vec::new();
-    for &(at, operation) in retained {
-        if at != last {
+    for &(index, operation) in retained {
+        if index != candidate {
             without_response.push(operation);
         } else if operation.effect.writes() {
             without_response.push(operation.to_optional());
@@ -387,5 +403,5 @@ fn breaking_response(
     }
 
     let is_linearizable = is_violation(&without_response) == Some(false);
-    is_linearizable.then_some(last)
+    is_linearizable.then_some(candidate)
 }

@@ -222,6 +222,7 @@ pub fn check_columns(columns: &ColumnarHistory, options: CheckOptions) -> Linear
         keys,
     };
 
+    // A violation overrides either verdict.
     let first = report
         .witnesses()
         .min_by_key(|witness| (witness.at, witness.key))
@@ -275,14 +276,15 @@ fn decide_key(
 fn check_key(columns: &ColumnarHistory, key: u32, operations: &[PackedOp], options: CheckOptions) -> KeyReport {
     let (algorithm, result) = decide_key(columns, operations, options);
 
-    let id = |at: u32| columns.ids[operations[at as usize].row as usize];
+    let id_of = |index: u32| columns.ids[operations[index as usize].row as usize];
     let key_verdict = match result.verdict {
         Ok(Some(order)) => {
             let order = options
                 .record_linearizations
-                .then(|| order.into_iter().map(id).collect());
+                .then(|| order.into_iter().map(id_of).collect());
             KeyVerdict::Linearizable { order }
         }
+        // The search was inconclusive.
         Ok(None) => find_violation_without_mismatches(columns, key, operations, options).unwrap_or(KeyVerdict::Unknown),
         Err(conflict) => KeyVerdict::Violation {
             witness: Box::new(build_witness::build_witness(columns, key, operations, conflict)),
@@ -332,6 +334,7 @@ enum ZoneOutcome {
     NotApplicable,
 }
 
+/// Applies the zone algorithm and places the deletes. The linearization is empty unless `record_linearization` is set.
 fn check_with_zones(operations: &[PackedOp], record_linearization: bool) -> ZoneOutcome {
     let layout = match zone_algorithm::decide(operations) {
         ZoneResult::NotApplicable => return ZoneOutcome::NotApplicable,
@@ -377,6 +380,7 @@ fn parallel_map<T: Send>(count: usize, jobs: usize, work: impl Fn(usize) -> T + 
     };
 
     let mut results: Vec<(usize, T)> = std::thread::scope(|scope| {
+        // The calling thread is one of the workers.
         let mut threads = Vec::new();
         for _ in 1..jobs.min(count) {
             threads.push(scope.spawn(worker));

@@ -251,28 +251,37 @@ mod tests {
 
     #[test]
     fn heap_size_is_counted_and_oldest_states_are_evicted() {
-        let state = |number: u32| vec![vec![number; 10_000]];
-        let mut states = StateCache::new(state(0), 1 << 20);
+        const CAPACITY_BYTES: usize = 1 << 20;
+        const STATE_BYTES: usize = 40_000;
+        const OPERATION: u32 = 7;
+        const OTHER_OPERATION: u32 = 8;
+        let state = |id: u32| vec![vec![id; STATE_BYTES / size_of::<u32>()]];
+        let mut cache = StateCache::new(state(0), CAPACITY_BYTES);
 
-        for number in 1..=100 {
-            assert_eq!(states.intern(state(number), number - 1, 7), number);
-            if number <= 10 {
-                let bytes = states.bytes();
-                assert!(bytes > number as usize * 40_000, "{bytes} at {number}");
+        // Each state is produced from the previous one. The first ten fit in the cache.
+        for id in 1..=100 {
+            assert_eq!(cache.intern(state(id), id - 1, OPERATION), id);
+            if id <= 10 {
+                let bytes = cache.bytes();
+                assert!(bytes > id as usize * STATE_BYTES, "{bytes} at {id}");
             }
         }
-        assert!(states.bytes() < 5 << 18, "{}", states.bytes());
+        assert!(cache.bytes() < CAPACITY_BYTES * 5 / 4, "{}", cache.bytes());
 
-        let (evicted, nearest) = states.lookup(3);
-        assert_eq!(evicted, [(3, 7), (2, 7), (1, 7)]);
+        // State 3 and its predecessors have been evicted.
+        let (evicted, nearest) = cache.lookup(3);
+        assert_eq!(evicted, [(3, OPERATION), (2, OPERATION), (1, OPERATION)]);
         assert_eq!(
             *nearest,
             state(0),
             "the state should be recomputed from the initial state"
         );
 
-        assert_eq!(states.intern(state(50), 3, 8), 50);
-        let (evicted, _) = states.lookup(100);
-        assert!(evicted.is_empty());
+        // A known state keeps its ID if it is reached in another way.
+        let predecessor = 3;
+        assert_eq!(cache.intern(state(50), predecessor, OTHER_OPERATION), 50);
+
+        let (evicted, _) = cache.lookup(100);
+        assert!(evicted.is_empty(), "the newest state should still be cached");
     }
 }

@@ -162,14 +162,15 @@ pub(super) struct OperationsByKey {
 impl OperationsByKey {
     /// Groups the operations of `columns` by key with a counting sort, which preserves row order within each group.
     pub(crate) fn new(columns: &ColumnarHistory) -> OperationsByKey {
-        let relevant = |row: usize| {
+        let is_relevant = |row: usize| {
             let effect = columns.effects[row];
-            !effect.is_failed() && (effect.writes() || !effect.is_optional())
+            let is_indeterminate_read = effect.is_optional() && !effect.writes();
+            !effect.is_failed() && !is_indeterminate_read
         };
 
         let slots = KeySlots::new(&columns.keys);
         let mut counts = vec![0usize; slots.len()];
-        for row in (0..columns.len()).filter(|row| relevant(*row)) {
+        for row in (0..columns.len()).filter(|row| is_relevant(*row)) {
             counts[slots.slot(columns.keys[row])] += 1;
         }
 
@@ -186,7 +187,7 @@ impl OperationsByKey {
         }
 
         let mut operations = vec![PackedOp::default(); total];
-        for row in (0..columns.len()).filter(|row| relevant(*row)) {
+        for row in (0..columns.len()).filter(|row| is_relevant(*row)) {
             let position = &mut positions[slots.slot(columns.keys[row])];
             operations[*position] = PackedOp::from_row(columns, row);
             *position += 1;

@@ -60,39 +60,30 @@ impl PrefixGraph {
     /// Builds a graph that is valid for `operations` and for every subset of them. Returns `None` if it would need more
     /// than `memory_bytes`.
     pub(super) fn new(interned: &InternTable, operations: &[PackedOp], memory_bytes: usize) -> Option<PrefixGraph> {
-        let observed: BTreeSet<u64> = operations
-            .iter()
-            .filter_map(PackedOp::observed_value)
-            .flatten()
-            .collect();
-        let (appends, others): (Vec<&PackedOp>, Vec<_>) = operations.iter().partition(|op| op.is_append());
-        let appended: BTreeSet<u64> = appends.iter().map(|append| append.written).collect();
-        let observed_texts = sorted_texts(interned, &observed);
-        let piece_texts = sorted_texts(interned, &appended);
+        let observed_values = observed_values(operations);
+        let observed_texts = sorted_texts(interned, &observed_values);
+        let piece_values = appended_values(operations);
+        let piece_texts = sorted_texts(interned, &piece_values);
 
-        let written = others
-            .iter()
-            .filter_map(|operation| operation.written_value().flatten());
-        let mut values = Vec::new();
-        for value in observed.iter().copied().chain(written) {
+        // The graph grows from the values that are observed, or written as a whole.
+        let mut prefix_of_value = Vec::new();
+        for value in observed_values.iter().copied().chain(overwriting_values(operations)) {
             if let Some(prefix) = Prefix::from_value(interned, &observed_texts, value) {
-                values.push((value, prefix));
+                prefix_of_value.push((value, prefix));
             }
         }
+        let roots = prefix_of_value.iter().map(|(_, prefix)| *prefix).collect();
+        let (node_of_prefix, edges) = explore(roots, &observed_texts, &piece_texts, memory_bytes / EDGE_BYTES)?;
 
-        let roots = values.iter().map(|(_, prefix)| *prefix).collect();
-        let (numbers, edges) = explore(roots, &observed_texts, &piece_texts, memory_bytes / EDGE_BYTES)?;
-
-        let piece_of = |value: u64| {
-            let text = interned.raw_text(value);
-            (value, piece_texts.partition_point(|piece| *piece < text))
-        };
         Some(PrefixGraph {
             edges,
-            node_count: numbers.len(),
+            node_count: node_of_prefix.len(),
             piece_count: piece_texts.len(),
-            nodes: values.iter().map(|(value, prefix)| (*value, numbers[prefix])).collect(),
-            pieces: appended.into_iter().map(piece_of).collect(),
+            nodes: prefix_of_value
+                .iter()
+                .map(|(value, prefix)| (*value, node_of_prefix[prefix]))
+                .collect(),
+            pieces: piece_indices(interned, piece_values, &piece_texts),
         })
     }
 
@@ -105,6 +96,36 @@ impl PrefixGraph {
     pub(super) fn piece(&self, append: &PackedOp) -> usize {
         self.pieces[&append.written]
     }
+}
+
+fn observed_values(operations: &[PackedOp]) -> BTreeSet<u64> {
+    operations
+        .iter()
+        .filter_map(PackedOp::observed_value)
+        .flatten()
+        .collect()
+}
+
+fn appended_values(operations: &[PackedOp]) -> BTreeSet<u64> {
+    let appends = operations.iter().filter(|operation| operation.is_append());
+    appends.map(|append| append.written).collect()
+}
+
+/// Returns the values that operations other than appends write.
+fn overwriting_values(operations: &[PackedOp]) -> impl Iterator<Item = u64> {
+    operations
+        .iter()
+        .filter(|operation| operation.writes_value() && !operation.is_append())
+        .map(|write| write.written)
+}
+
+/// Maps each of `values` to the index of its text in the sorted `piece_texts`.
+fn piece_indices(interned: &InternTable, values: BTreeSet<u64>, piece_texts: &[Cow<str>]) -> BTreeMap<u64, usize> {
+    let piece_of = |value: u64| {
+        let text = interned.raw_text(value);
+        (value, piece_texts.partition_point(|piece| *piece < text))
+    };
+    values.into_iter().map(piece_of).collect()
 }
 
 /// Finds the prefixes of `observed` values that appending `pieces` can produce from absence or from one of `roots`.
@@ -121,13 +142,14 @@ fn explore(
     pending.insert(Prefix::absent(observed));
 
     // An append never leads to a lesser prefix, so taking the least one first visits each once.
-    let mut numbers: BTreeMap<Prefix, usize> = BTreeMap::new();
+    let mut node_of_prefix: BTreeMap<Prefix, usize> = BTreeMap::new();
     let mut links = Vec::new();
     while let Some(prefix) = pending.pop_first() {
-        let from = numbers.len();
-        numbers.insert(prefix, from);
+        let from = node_of_prefix.len();
+        node_of_prefix.insert(prefix, from);
         for piece in prefix.next_pieces(observed, pieces, longest_piece) {
             let to = prefix.extend(observed, pieces[piece].as_bytes());
+            // The empty piece may lead back to `prefix` itself.
             if to > prefix {
                 pending.insert(to);
             }
@@ -138,16 +160,17 @@ fn explore(
         }
     }
 
+    // Only now does the target of every link have a node.
     let mut edges: Vec<Edge> = links
         .iter()
         .map(|&(from, piece, to)| Edge {
             from,
             piece,
-            to: numbers[&to],
+            to: node_of_prefix[&to],
         })
         .collect();
     edges.sort_by_key(|edge| edge.to);
-    Some((numbers, edges))
+    Some((node_of_prefix, edges))
 }
 
 fn sorted_texts<'a>(interned: &'a InternTable, values: &BTreeSet<u64>) -> Vec<Cow<'a, str>> {
@@ -222,16 +245,18 @@ fn prefixes_of(mut text: &[u8], mut pieces: &[Cow<str>]) -> Vec<usize> {
             return found;
         };
 
-        let shared = greatest
+        let shared_length = greatest
             .bytes()
             .zip(text)
             .take_while(|(left, right)| left == *right)
             .count();
-        if shared == greatest.len() {
-            found.push(lesser.len());
+        if shared_length == greatest.len() {
+            let index_of_greatest = lesser.len();
+            found.push(index_of_greatest);
         }
 
-        text = &text[..shared];
+        // Any other match is a lesser piece, and a prefix of the shared part.
+        text = &text[..shared_length];
         pieces = lesser;
     }
 }

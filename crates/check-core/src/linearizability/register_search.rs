@@ -7,6 +7,7 @@ use super::exhaustive_search::{Interval, SearchMachine, SearchOutcome, search};
 use super::minimize_violation;
 use super::partition_by_key::PackedOp;
 use super::prefix_graph::{ABSENT, Edge};
+use super::violation_witness::Conflict;
 use super::{KeySearchResult, SearchBudget};
 use crate::history::columnar::InternTable;
 use std::collections::BTreeMap;
@@ -118,6 +119,7 @@ struct Register {
 }
 
 impl Register {
+    /// Creates a register on which none of `operations` is linearized yet. `edges` gives the results of appends.
     fn new(operations: &[PackedOp], edges: &[Edge]) -> Register {
         let states = States::new(operations, edges);
         let transitions: Vec<Transition> = operations.iter().map(|op| states.transition(op)).collect();
@@ -143,6 +145,7 @@ impl Register {
             register.writers[to as usize] = 1;
         }
 
+        // Count the remaining readers and writers of each state.
         for operation in 0..operations.len() as u32 {
             register.update_counts(operation, |count| *count += 1);
         }
@@ -239,43 +242,57 @@ pub(super) fn decide(interned: &InternTable, operations: &[PackedOp], budget: Se
     })
 }
 
-/// Like [`decide`], but uses `check` for the verdict and to minimize a violation.
+/// Checks one key with `check`, and uses it again to minimize a violation. The resulting linearization or conflict
+/// refers to indices into `operations`.
 pub(super) fn decide_with(
     interned: &InternTable,
     operations: &[PackedOp],
     budget: SearchBudget,
     check: Check,
 ) -> KeySearchResult {
-    let retained = relevant_indices(operations);
-    let chosen: Vec<PackedOp> = retained.iter().map(|at| operations[*at as usize]).collect();
-    let to_original = |order: Vec<u32>| -> Vec<u32> { order.into_iter().map(|at| retained[at as usize]).collect() };
+    let original_indices = relevant_indices(operations);
+    let relevant: Vec<PackedOp> = original_indices
+        .iter()
+        .map(|index| operations[*index as usize])
+        .collect();
+    let to_original = |index: u32| original_indices[index as usize];
 
-    let (outcome, mut steps) = check(&chosen, budget);
+    let (outcome, mut steps) = check(&relevant, budget);
     let verdict = match outcome {
         SearchOutcome::BudgetExhausted => Ok(None),
-        SearchOutcome::Linearizable(order) => Ok(Some(to_original(order))),
+        SearchOutcome::Linearizable(order) => Ok(Some(order.into_iter().map(to_original).collect())),
         SearchOutcome::NotLinearizable => {
             // Limit the explanation to several times the cost of the verdict.
-            let mut remaining = SearchBudget {
+            let explanation_budget = SearchBudget {
                 steps: 10 * steps.max(20_000),
                 ..budget
             };
-            let granted = remaining.steps;
-            let conflict = minimize_violation::minimize(interned, &chosen, |subset| {
-                let (outcome, cost) = check(subset, remaining);
-                remaining.steps = remaining.steps.saturating_sub(cost);
-                match outcome {
-                    SearchOutcome::NotLinearizable => Some(true),
-                    SearchOutcome::Linearizable(_) => Some(false),
-                    SearchOutcome::BudgetExhausted => None,
-                }
-            });
-
-            steps += granted - remaining.steps;
-            Err(conflict.map_operations(&|at| retained[at as usize]))
+            let (conflict, explanation_steps) = minimize_within(interned, &relevant, explanation_budget, check);
+            steps += explanation_steps;
+            Err(conflict.map_operations(&to_original))
         }
     };
     KeySearchResult { verdict, steps }
+}
+
+/// Minimizes a violation, with one `budget` for all calls of `check`. Returns the conflict and the steps spent.
+fn minimize_within(
+    interned: &InternTable,
+    operations: &[PackedOp],
+    budget: SearchBudget,
+    check: Check,
+) -> (Conflict, u64) {
+    let mut remaining = budget;
+    let conflict = minimize_violation::minimize(interned, operations, |subset| {
+        let (outcome, cost) = check(subset, remaining);
+        remaining.steps = remaining.steps.saturating_sub(cost);
+        match outcome {
+            SearchOutcome::NotLinearizable => Some(true),
+            SearchOutcome::Linearizable(_) => Some(false),
+            SearchOutcome::BudgetExhausted => None,
+        }
+    });
+    (conflict, budget.steps - remaining.steps)
 }
 
 /// Searches for a linearization. If there are appends, the values must be the nodes of `edges`, and an append's value

@@ -248,23 +248,25 @@ pub fn search_linearizations<M: Model>(
         .collect()
 }
 
+/// Returns the interval in which `call` may take effect. Without a response, it is optional and never ends.
+fn interval_of<Op, Ret>(call: &Invocation<Op, Ret>) -> Interval {
+    let start = invocation_time(call.start.min(MAX_TIME));
+    let end = if call.ret.is_some() {
+        completion_time(call.end.max(call.start).min(MAX_TIME))
+    } else {
+        NEVER
+    };
+    Interval::new(start, end, call.ret.is_none())
+}
+
+/// Searches for a linearization of one key's `operations`, which are indices into `history`.
 fn check_key<M: Model>(
     model: &M,
     history: &[Invocation<M::Op, M::Ret>],
     operations: &[usize],
     budget: SearchBudget,
 ) -> SearchVerdict {
-    let interval = |at: &usize| {
-        let call = &history[*at];
-        let start = invocation_time(call.start.min(MAX_TIME));
-        let end = if call.ret.is_some() {
-            completion_time(call.end.max(call.start).min(MAX_TIME))
-        } else {
-            NEVER
-        };
-        Interval::new(start, end, call.ret.is_none())
-    };
-    let intervals: Vec<Interval> = operations.iter().map(interval).collect();
+    let intervals: Vec<Interval> = operations.iter().map(|index| interval_of(&history[*index])).collect();
 
     let states = StateCache::new(vec![model.initial()], budget.memory_bytes / 2);
     let mut machine = ModelMachine {
@@ -277,9 +279,12 @@ fn check_key<M: Model>(
     let (outcome, _) = search(&mut machine, &intervals, budget);
 
     match outcome {
-        SearchOutcome::Linearizable(order) => {
-            SearchVerdict::Linearizable(order.into_iter().map(|at| operations[at as usize]).collect())
-        }
+        SearchOutcome::Linearizable(order) => SearchVerdict::Linearizable(
+            order
+                .into_iter()
+                .map(|position| operations[position as usize])
+                .collect(),
+        ),
         SearchOutcome::NotLinearizable => SearchVerdict::Violation,
         SearchOutcome::BudgetExhausted => SearchVerdict::Unknown,
     }

@@ -72,6 +72,8 @@ fn check_within(columns: &ColumnarHistory, budget: SearchBudget) -> Linearizabil
     check_columns(columns, options)
 }
 
+/// Asserts that the checker agrees with brute force, that its certificate is valid, and that an abridged timeline shows
+/// the essential operations of each witness.
 fn assert_matches_brute_force(seed: u64, columns: &ColumnarHistory) -> LinearizabilityReport {
     let report = check_columns(columns, CheckOptions::default());
     let expected = brute_force(columns);
@@ -138,6 +140,8 @@ fn to_client_history(columns: &ColumnarHistory) -> History {
     }
 }
 
+/// Converts `row` to what a simulated client records. To cover both responses, a failed cas reports the value that it
+/// found only if its ID is even.
 fn to_client_operation(row: OperationRow) -> Operation {
     let key = Key(row.key);
     let (op, outcome) = match row.call {
@@ -184,8 +188,8 @@ fn violations_in_client_histories_are_verified() {
 fn violation_is_rejected_for_a_linearizable_history() {
     let history = |read| {
         let rows = [
-            row(0, 1, RegisterCall::Put(1), 0, 1),
-            row(1, 2, RegisterCall::Get(read), 2, 3),
+            row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..1),
+            row_ns(Id(1), Client(2), RegisterCall::Get(read), 2..3),
         ];
         to_client_history(&rows.into_iter().collect())
     };
@@ -217,12 +221,24 @@ const UNMATCHED_CAS: RegisterCall = RegisterCall::CasMismatch {
 /// The `end` of an indeterminate [`row`].
 const NO_RESPONSE: u64 = ScenarioTime::NEVER.as_nanos();
 
+/// The key of every [`row`].
+const KEY: Key = Key(7);
+
+struct Id(u32);
+
+struct Client(u32);
+
 /// Creates an operation from its times in nanoseconds.
 fn row(id: u32, client: u32, call: RegisterCall, start: u64, end: u64) -> OperationRow {
-    row_during(id, client, call, crate::test_interval(start..end))
+    row_ns(Id(id), Client(client), call, start..end)
 }
 
-fn row_during(id: u32, client: u32, call: RegisterCall, interval: Range<ScenarioTime>) -> OperationRow {
+/// Like [`row`], for histories that are written out by hand.
+fn row_ns(id: Id, client: Client, call: RegisterCall, nanos: Range<u64>) -> OperationRow {
+    row_during(id, client, call, crate::test_interval(nanos))
+}
+
+fn row_during(Id(id): Id, Client(client): Client, call: RegisterCall, interval: Range<ScenarioTime>) -> OperationRow {
     let Range { start, end } = interval;
     let completion = if end == ScenarioTime::NEVER {
         CompletionType::Info
@@ -232,7 +248,7 @@ fn row_during(id: u32, client: u32, call: RegisterCall, interval: Range<Scenario
     OperationRow {
         id,
         client,
-        key: 7,
+        key: KEY.0,
         call,
         start,
         end,
@@ -259,9 +275,9 @@ fn ms(millis: u64) -> ScenarioTime {
 #[test]
 fn stale_read_is_explained_as_stale() {
     let witness = witness_of(&[
-        row_during(0, 1, RegisterCall::Put(17), ms(3_000)..ms(3_100)),
-        row_during(1, 2, RegisterCall::Put(21), ms(3_900)..ms(3_980)),
-        row_during(2, 3, RegisterCall::Get(Some(17)), ms(4_210)..ms(4_250)),
+        row_during(Id(0), Client(1), RegisterCall::Put(17), ms(3_000)..ms(3_100)),
+        row_during(Id(1), Client(2), RegisterCall::Put(21), ms(3_900)..ms(3_980)),
+        row_during(Id(2), Client(3), RegisterCall::Get(Some(17)), ms(4_210)..ms(4_250)),
     ]);
 
     let expected = "client 3 read 17 at 4.210 s, but 21 had replaced it at 3.980 s, and both writes were acknowledged.";
@@ -273,9 +289,9 @@ fn stale_read_is_explained_as_stale() {
 #[test]
 fn fork_names_both_cas_operations_and_the_writer() {
     let witness = witness_of(&[
-        row(0, 1, RegisterCall::Put(1), 0, 5),
-        row(1, 2, cas(1, 2), 10, 20),
-        row(2, 3, cas(1, 3), 12, 22),
+        row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..5),
+        row_ns(Id(1), Client(2), cas(1, 2), 10..20),
+        row_ns(Id(2), Client(3), cas(1, 3), 12..22),
     ]);
 
     assert_eq!(
@@ -292,9 +308,14 @@ fn fork_names_both_cas_operations_and_the_writer() {
 #[test]
 fn read_of_value_replaced_by_cas_is_explained_as_stale() {
     let witness = witness_of(&[
-        row_during(0, 1, RegisterCall::Put(1), ms(1_000)..ms(1_005)),
-        row_during(1, 2, cas(1, 2), ms(1_010)..ms(1_020) + Duration::from_nanos(3)),
-        row_during(2, 3, RegisterCall::Get(Some(1)), ms(1_030)..ms(1_040)),
+        row_during(Id(0), Client(1), RegisterCall::Put(1), ms(1_000)..ms(1_005)),
+        row_during(
+            Id(1),
+            Client(2),
+            cas(1, 2),
+            ms(1_010)..ms(1_020) + Duration::from_nanos(3),
+        ),
+        row_during(Id(2), Client(3), RegisterCall::Get(Some(1)), ms(1_030)..ms(1_040)),
     ]);
 
     let expected = "client 3 read 1 at 1.030 s, but 2 had replaced 1 at 1.020 s in a cas acknowledged to client 2.";
@@ -304,8 +325,8 @@ fn read_of_value_replaced_by_cas_is_explained_as_stale() {
 #[test]
 fn lost_write_names_the_read_that_missed_it() {
     let witness = witness_of(&[
-        row(0, 1, RegisterCall::Put(1), 0, 5),
-        row(1, 2, RegisterCall::Get(None), 10, 20),
+        row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..5),
+        row_ns(Id(1), Client(2), RegisterCall::Get(None), 10..20),
     ]);
 
     assert_eq!(witness.operations, [0, 1]);
@@ -319,13 +340,14 @@ fn lost_write_names_the_read_that_missed_it() {
 fn read_of_failed_write_mentions_the_failure() {
     let failed = OperationRow {
         completion: CompletionType::Fail,
-        ..row(0, 1, RegisterCall::Put(9), 0, 5)
+        ..row_ns(Id(0), Client(1), RegisterCall::Put(9), 0..5)
     };
-    let witness = witness_of(&[failed, row(1, 2, RegisterCall::Get(Some(9)), 10, 20)]);
+    let witness = witness_of(&[failed, row_ns(Id(1), Client(2), RegisterCall::Get(Some(9)), 10..20)]);
     let expected = "client 2 read 9 (from 10 ns to 20 ns), but the only write of 9, by client 1 at 0 ns, had failed.";
     assert_eq!(witness.explanation, expected);
 }
 
+/// A client reads 9 from k7. One failed write has another value, and the other has another key.
 #[test]
 fn unrelated_failed_writes_are_not_mentioned() {
     let failed = |row: OperationRow| OperationRow {
@@ -334,12 +356,12 @@ fn unrelated_failed_writes_are_not_mentioned() {
     };
     let other_key = OperationRow {
         key: 8,
-        ..row(1, 1, RegisterCall::Put(9), 6, 8)
+        ..row_ns(Id(1), Client(1), RegisterCall::Put(9), 6..8)
     };
     let rows = [
-        failed(row(0, 1, RegisterCall::Put(1), 0, 5)),
+        failed(row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..5)),
         failed(other_key),
-        row(2, 2, RegisterCall::Get(Some(9)), 10, 20),
+        row_ns(Id(2), Client(2), RegisterCall::Get(Some(9)), 10..20),
     ];
 
     assert!(
@@ -354,12 +376,12 @@ fn unrelated_failed_writes_are_not_mentioned() {
 fn witness_may_use_a_value_whose_first_write_failed() {
     let failed = OperationRow {
         completion: CompletionType::Fail,
-        ..row(0, 1, RegisterCall::Put(1), 0, 5)
+        ..row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..5)
     };
     let rest = [
-        row(1, 1, RegisterCall::Put(1), 6, 8),
-        row(2, 1, RegisterCall::Put(2), 10, 12),
-        row(3, 2, RegisterCall::Get(Some(1)), 20, 25),
+        row_ns(Id(1), Client(1), RegisterCall::Put(1), 6..8),
+        row_ns(Id(2), Client(1), RegisterCall::Put(2), 10..12),
+        row_ns(Id(3), Client(2), RegisterCall::Get(Some(1)), 20..25),
     ];
     let rows = [&[failed][..], &rest].concat();
 
@@ -373,7 +395,7 @@ fn witness_may_use_a_value_whose_first_write_failed() {
         ..rest[0]
     };
     let columns: ColumnarHistory = rows.into_iter().chain([other_key]).collect();
-    for invalid_id in [0, 4] {
+    for invalid_id in [failed.id, other_key.id] {
         let padded = Witness {
             operations: vec![1, 2, 3, invalid_id],
             ..witness.clone()
@@ -389,24 +411,31 @@ fn witness_may_use_a_value_whose_first_write_failed() {
 /// No operation writes "ab", but appends produce it.
 #[test]
 fn appended_value_is_not_reported_as_never_written() {
+    // The IDs of the interned strings.
+    const A: u64 = 0;
+    const B: u64 = 1;
+    const AB: u64 = 2;
+
     let rows = [
-        row(0, 1, RegisterCall::Put(0), 0, 5),
-        row(1, 1, RegisterCall::Append(1), 6, 9),
-        row(2, 2, RegisterCall::Get(Some(2)), 10, 20),
+        row_ns(Id(0), Client(1), RegisterCall::Put(A), 0..5),
+        row_ns(Id(1), Client(1), RegisterCall::Append(B), 6..9),
+        row_ns(Id(2), Client(2), RegisterCall::Get(Some(AB)), 10..20),
     ];
     let mut columns: ColumnarHistory = rows.into_iter().collect();
     let text = |text: &str| crate::history::columnar::InternedValue::Text(text.into());
-    columns.interned.values = [(0, text("a")), (1, text("b")), (2, text("ab"))].into();
+    columns.interned.values = [(A, text("a")), (B, text("b")), (AB, text("ab"))].into();
 
     assert_eq!(
         check_columns(&columns, CheckOptions::default()).is_linearizable(),
         Some(true)
     );
 
-    let reason = WitnessReason::NeverWritten { operation: 2 };
+    // The verifier rejects the claim that the value was never written.
+    let read_id = 2;
+    let reason = WitnessReason::NeverWritten { operation: read_id };
     let witness = Witness {
-        key: Key(7),
-        operations: vec![2],
+        key: KEY,
+        operations: vec![read_id],
         reason,
         explanation: String::new(),
         at: ScenarioTime::from_nanos(20),
@@ -417,11 +446,11 @@ fn appended_value_is_not_reported_as_never_written() {
 #[test]
 fn read_of_absence_without_delete_reports_too_few_deletes() {
     let witness = witness_of(&[
-        row(0, 1, RegisterCall::Put(1), 0, 5),
-        row(1, 1, RegisterCall::Delete, 6, 9),
-        row(2, 2, RegisterCall::Get(None), 10, 20),
-        row(3, 1, RegisterCall::Put(2), 21, 25),
-        row(4, 2, RegisterCall::Get(None), 30, 40),
+        row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..5),
+        row_ns(Id(1), Client(1), RegisterCall::Delete, 6..9),
+        row_ns(Id(2), Client(2), RegisterCall::Get(None), 10..20),
+        row_ns(Id(3), Client(1), RegisterCall::Put(2), 21..25),
+        row_ns(Id(4), Client(2), RegisterCall::Get(None), 30..40),
     ]);
 
     assert!(matches!(&witness.reason, WitnessReason::TooFewDeletes { needs, .. } if needs.len() == 1));
@@ -434,13 +463,13 @@ fn read_of_absence_without_delete_reports_too_few_deletes() {
 #[test]
 fn too_few_deletes_witness_includes_only_necessary_lifetimes() {
     let witness = witness_of(&[
-        row(0, 0, RegisterCall::Put(1), 0, 5),
-        row(1, 1, RegisterCall::Get(None), 10, 100),
-        row(2, 2, RegisterCall::Put(2), 18, 20),
-        row(3, 3, RegisterCall::Get(Some(2)), 30, 32),
-        row(4, 4, RegisterCall::Delete, 25, 200),
-        row(5, 5, RegisterCall::Put(3), 110, 120),
-        row(6, 6, RegisterCall::Get(None), 130, 190),
+        row_ns(Id(0), Client(0), RegisterCall::Put(1), 0..5),
+        row_ns(Id(1), Client(1), RegisterCall::Get(None), 10..100),
+        row_ns(Id(2), Client(2), RegisterCall::Put(2), 18..20),
+        row_ns(Id(3), Client(3), RegisterCall::Get(Some(2)), 30..32),
+        row_ns(Id(4), Client(4), RegisterCall::Delete, 25..200),
+        row_ns(Id(5), Client(5), RegisterCall::Put(3), 110..120),
+        row_ns(Id(6), Client(6), RegisterCall::Get(None), 130..190),
     ]);
     assert_eq!(witness.operations, [0, 1, 4, 5, 6]);
 }
@@ -448,11 +477,11 @@ fn too_few_deletes_witness_includes_only_necessary_lifetimes() {
 #[test]
 fn indeterminate_write_takes_effect_only_if_needed() {
     let columns: ColumnarHistory = [
-        row(0, 1, RegisterCall::Put(1), 0, 5),
-        row(1, 2, RegisterCall::Put(2), 6, NO_RESPONSE),
-        row(2, 2, RegisterCall::Put(3), 7, NO_RESPONSE),
-        row(3, 3, RegisterCall::Get(Some(1)), 100, 110),
-        row(4, 3, RegisterCall::Get(Some(2)), 120, 130),
+        row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..5),
+        row_ns(Id(1), Client(2), RegisterCall::Put(2), 6..NO_RESPONSE),
+        row_ns(Id(2), Client(2), RegisterCall::Put(3), 7..NO_RESPONSE),
+        row_ns(Id(3), Client(3), RegisterCall::Get(Some(1)), 100..110),
+        row_ns(Id(4), Client(3), RegisterCall::Get(Some(2)), 120..130),
     ]
     .into_iter()
     .collect();
@@ -471,9 +500,9 @@ fn indeterminate_write_takes_effect_only_if_needed() {
 fn exhausted_budget_is_inconclusive() {
     // Repeated values require the search, and two steps are not enough.
     let rows = [
-        row(0, 1, RegisterCall::Put(1), 0, 9),
-        row(1, 2, RegisterCall::Put(1), 0, 9),
-        row(2, 3, RegisterCall::Get(Some(2)), 0, 9),
+        row_ns(Id(0), Client(1), RegisterCall::Put(1), 0..9),
+        row_ns(Id(1), Client(2), RegisterCall::Put(1), 0..9),
+        row_ns(Id(2), Client(3), RegisterCall::Get(Some(2)), 0..9),
     ];
     let columns: ColumnarHistory = rows.into_iter().collect();
     let budget = SearchBudget {
@@ -489,20 +518,20 @@ fn exhausted_budget_is_inconclusive() {
 
 #[test]
 fn simulator_histories_are_checked_directly() {
-    let operation = |id, op, outcome, start, end| {
+    let operation = |Id(id): Id, op, outcome, nanos| {
         Operation::new(
             id,
             op,
-            crate::test_interval(start..end),
+            crate::test_interval(nanos),
             OperationStatus::Ok { outcome, by: None },
         )
     };
     let key = Key(7);
     let operations = [
-        operation(10, Op::Put { key, value: 1 }, Response::Done, 0, 5),
-        operation(11, Op::Put { key, value: 2 }, Response::Done, 6, 8),
-        operation(12, Op::Get { key }, Response::Value(Some(1)), 9, 10),
-        operation(13, Op::Put { key, value: 1 }, Response::Done, 11, 12),
+        operation(Id(10), Op::Put { key, value: 1 }, Response::Done, 0..5),
+        operation(Id(11), Op::Put { key, value: 2 }, Response::Done, 6..8),
+        operation(Id(12), Op::Get { key }, Response::Value(Some(1)), 9..10),
+        operation(Id(13), Op::Put { key, value: 1 }, Response::Done, 11..12),
     ];
     let first = |count: usize| History {
         operations: operations[..count].to_vec(),
@@ -510,6 +539,7 @@ fn simulator_histories_are_checked_directly() {
 
     assert_eq!(check(&first(2), SearchBudget::default()).is_linearizable(), Some(true));
 
+    // The third operation reads a value that has been overwritten.
     let report = check(&first(3), SearchBudget::default());
     assert_eq!(report.is_linearizable(), Some(false));
     let LinearizabilityVerdict::Violation { witness } = &report.verdict else {
@@ -525,12 +555,22 @@ fn simulator_histories_are_checked_directly() {
     assert_eq!(check(&first(4), no_steps).is_linearizable(), None);
 }
 
+fn ascii_timeline(
+    columns: &ColumnarHistory,
+    witness: &Witness,
+    width: usize,
+    detail: explain::TimelineDetail,
+) -> String {
+    let unicode = false;
+    explain::witness_timeline(columns, witness, width, unicode, detail)
+}
+
 #[test]
 fn timeline_shows_operation_intervals() {
     let rows = [
-        row_during(0, 1, RegisterCall::Put(17), ms(3_000)..ms(3_100)),
-        row_during(1, 2, RegisterCall::Put(21), ms(3_900)..ms(3_980)),
-        row_during(2, 3, RegisterCall::Get(Some(17)), ms(4_210)..ms(4_250)),
+        row_during(Id(0), Client(1), RegisterCall::Put(17), ms(3_000)..ms(3_100)),
+        row_during(Id(1), Client(2), RegisterCall::Put(21), ms(3_900)..ms(3_980)),
+        row_during(Id(2), Client(3), RegisterCall::Get(Some(17)), ms(4_210)..ms(4_250)),
     ];
     let witness = witness_of(&rows);
     let columns: ColumnarHistory = rows.into_iter().collect();
@@ -540,7 +580,7 @@ client 1  put k7=17     |--|           3.000 s to 3.100 s
 client 2  put k7=21           |--|     3.900 s to 3.980 s
 client 3  get k7 -> 17              |--| 4.210 s to 4.250 s
 ";
-    let diagram = explain::witness_timeline(&columns, &witness, 60, false, explain::TimelineDetail::Core);
+    let diagram = ascii_timeline(&columns, &witness, 60, explain::TimelineDetail::Core);
     assert_eq!(diagram.replace(' ', ""), expected.replace(' ', ""), "{diagram}");
 
     let svg = explain::witness_svg(&columns, &witness, explain::TimelineDetail::Core);
@@ -600,28 +640,42 @@ fn long_witness_names_the_breaking_operation() {
     );
 }
 
+/// The witness is too long to show in full. Its last operation, `get k7 -> 0`, breaks linearizability.
 #[test]
 fn truncated_timeline_keeps_the_breaking_operation() {
     let (columns, witness) = long_witness();
-    let culprit = columns.len() as u32 - 1;
+    let last_id = columns.len() as u32 - 1;
     let omitted = witness.operations.len() - explain::TimelineDetail::MAX_OPERATIONS;
 
-    // If the breaking operation is unknown, the timeline shows the last response. If the breaking operation comes
-    // first, the timeline omits the last operations.
-    for (breaking, last) in [(Some(culprit), "get k7 -> 0"), (None, "get k7 -> 0"), (Some(0), "... ")] {
+    let first_id = 0;
+    let cases = [
+        (Some(last_id), "get k7 -> 0"),
+        // If the breaking operation is unknown, the timeline shows the last response.
+        (None, "get k7 -> 0"),
+        // If it comes first, the timeline omits the last operations.
+        (Some(first_id), "... "),
+    ];
+    for (breaking, last_line) in cases {
         let mut witness = witness.clone();
         if let WitnessReason::NoLinearization { breaking_operation, .. } = &mut witness.reason {
             *breaking_operation = breaking;
         }
 
-        let diagram = explain::witness_timeline(&columns, &witness, 200, false, explain::TimelineDetail::Core);
+        let diagram = ascii_timeline(&columns, &witness, 200, explain::TimelineDetail::Core);
         let bars = diagram.lines().filter(|line| line.starts_with("client")).count();
         assert_eq!(bars, explain::TimelineDetail::MAX_OPERATIONS, "{diagram}");
         assert_eq!(count_omitted(&diagram), omitted, "{diagram}");
-        assert!(diagram.lines().last().unwrap().contains(last), "{diagram}");
+        assert!(diagram.lines().last().unwrap().contains(last_line), "{diagram}");
     }
+}
 
-    let diagram = explain::witness_timeline(&columns, &witness, 200, false, explain::TimelineDetail::Core);
+/// The witness is too long to show in full. It has many writes of 0, and ends with a stale read of 0.
+#[test]
+fn truncated_timeline_shows_nearest_writes_and_counts_the_rest() {
+    let (columns, witness) = long_witness();
+    let omitted = witness.operations.len() - explain::TimelineDetail::MAX_OPERATIONS;
+
+    let diagram = ascii_timeline(&columns, &witness, 200, explain::TimelineDetail::Core);
     assert_eq!(
         diagram.matches("put k7=0").count(),
         3,
@@ -632,7 +686,7 @@ fn truncated_timeline_keeps_the_breaking_operation() {
     assert!(svg.contains("get k7 -&gt; 0"), "{svg}");
     assert_eq!(count_omitted(&svg), omitted, "{svg}");
 
-    let all = explain::witness_timeline(&columns, &witness, 200, false, explain::TimelineDetail::All);
+    let all = ascii_timeline(&columns, &witness, 200, explain::TimelineDetail::All);
     assert_eq!(all.lines().count(), witness.operations.len(), "{all}");
 }
 
@@ -640,13 +694,15 @@ fn truncated_timeline_keeps_the_breaking_operation() {
 #[test]
 fn witness_starts_at_the_last_read_that_fixes_the_state() {
     let mut calls: Vec<RegisterCall> = (0..40)
-        .flat_map(|at| [RegisterCall::Put(at % 3), RegisterCall::Get(Some(at % 3))])
+        .flat_map(|round| [RegisterCall::Put(round % 3), RegisterCall::Get(Some(round % 3))])
         .collect();
+    // The history ends with: get 2, put 0, get 0, put 1, and a stale get 2.
     calls.extend([RegisterCall::Put(1), RegisterCall::Get(Some(2))]);
     let rows = sequential(&calls);
 
     let witness = witness_of(&rows);
-    let last = rows.len() as u32;
+    let stale_read = rows.len() as u32 - 1;
+    let previous_read_of_2 = stale_read - 4;
     let WitnessReason::NoLinearization {
         since,
         breaking_operation,
@@ -655,15 +711,15 @@ fn witness_starts_at_the_last_read_that_fixes_the_state() {
     else {
         panic!("{witness:?}")
     };
-    assert_eq!(*since, Some(last - 5));
-    assert_eq!(*breaking_operation, Some(last - 1));
+    assert_eq!(*since, Some(previous_read_of_2));
+    assert_eq!(*breaking_operation, Some(stale_read));
     assert!(witness.operations.len() <= 3, "{witness:?}");
 
     // If the witness starts at the wrong read, the earlier operations matter and verification fails.
     let columns: ColumnarHistory = rows.into_iter().collect();
     let mut corrupted = witness.clone();
     if let WitnessReason::NoLinearization { since, .. } = &mut corrupted.reason {
-        *since = Some(last - 1);
+        *since = Some(stale_read);
     }
     verify::verify_witness(&columns, &corrupted).unwrap_err();
 }
@@ -675,7 +731,7 @@ fn explanation_ignores_repeated_values_outside_the_witness() {
         RegisterCall::Put(1),
         RegisterCall::Get(Some(8)),
     ]));
-    assert_eq!(witness.operations, [2]);
+    assert_eq!(witness.operations, [2], "the witness should hold only the read");
     assert_eq!(
         witness.explanation,
         "client 2 read 8 (from 20 ns to 25 ns), but no client ever wrote 8 to k7."
@@ -704,10 +760,10 @@ fn whole_history_witness_is_dated_at_the_last_response() {
         .map(|at| row(at, at, RegisterCall::Put(at.into()), 0, 100 + u64::from(at)))
         .collect();
     rows.extend([
-        row(40, 40, RegisterCall::Put(7), 0, NO_RESPONSE),
-        row(41, 41, RegisterCall::Get(Some(99)), 0, 10),
-        row(42, 42, RegisterCall::Get(Some(7)), 0, 200),
-        row(43, 43, RegisterCall::Get(None), 300, 310),
+        row_ns(Id(40), Client(40), RegisterCall::Put(7), 0..NO_RESPONSE),
+        row_ns(Id(41), Client(41), RegisterCall::Get(Some(99)), 0..10),
+        row_ns(Id(42), Client(42), RegisterCall::Get(Some(7)), 0..200),
+        row_ns(Id(43), Client(43), RegisterCall::Get(None), 300..310),
     ]);
     let columns: ColumnarHistory = rows.into_iter().collect();
 
@@ -724,10 +780,10 @@ fn whole_history_witness_is_dated_at_the_last_response() {
 /// error when it runs out of budget.
 #[test]
 fn verifier_distinguishes_exhausted_budget_from_invalid_witness() {
-    let mut rows = vec![row(0, 0, RegisterCall::Put(3), 0, 1)];
+    let mut rows = vec![row_ns(Id(0), Client(0), RegisterCall::Put(3), 0..1)];
     rows.extend((1..60).map(|at| row(at, at, RegisterCall::Put(u64::from(at % 2)), 10, 100)));
-    rows.push(row(60, 60, UNMATCHED_CAS, 2, 3));
-    rows.push(row(61, 61, RegisterCall::Get(Some(3)), 200, 210));
+    rows.push(row_ns(Id(60), Client(60), UNMATCHED_CAS, 2..3));
+    rows.push(row_ns(Id(61), Client(61), RegisterCall::Get(Some(3)), 200..210));
     let columns: ColumnarHistory = rows.into_iter().collect();
 
     let report = check_columns(&columns, CheckOptions::default());
@@ -861,11 +917,13 @@ mod generated {
             ..BASE
         };
         let mut has_long_witness = false;
-        let mut unnamed = Vec::new();
+        let mut seeds_without_breaking_operation = Vec::new();
 
         for seed in 0..40 {
             let columns = generate_history(GeneratorConfig { stale: true, ..config }, seed);
             let report = check_columns(&columns, CheckOptions::default());
+
+            // A stale read of a repeated value may be legal, and only a search names a breaking operation.
             let Some(witness) = report.witnesses().next() else {
                 continue;
             };
@@ -878,7 +936,7 @@ mod generated {
                 continue;
             };
             let Some(breaking_operation) = breaking_operation else {
-                unnamed.push(seed);
+                seeds_without_breaking_operation.push(seed);
                 continue;
             };
 
@@ -896,30 +954,27 @@ mod generated {
         }
 
         assert!(has_long_witness, "at least one witness should be long");
-        assert_eq!(unnamed, [11, 14, 21]);
+        assert_eq!(seeds_without_breaking_operation, [11, 14, 21]);
     }
 
     #[test]
     fn result_is_independent_of_thread_count() {
-        let columns = generate_history(
-            GeneratorConfig {
-                stale: true,
-                keys: 20,
-                ..BASE
-            },
-            3,
-        );
-        let with = |jobs| {
-            check_columns(
-                &columns,
-                CheckOptions {
-                    jobs,
-                    ..CheckOptions::default()
-                },
-            )
+        let config = GeneratorConfig {
+            stale: true,
+            keys: 20,
+            ..BASE
+        };
+        let seed = 3;
+        let columns = generate_history(config, seed);
+        let check_with_threads = |jobs| {
+            let options = CheckOptions {
+                jobs,
+                ..CheckOptions::default()
+            };
+            check_columns(&columns, options)
         };
 
-        assert_eq!(with(1), with(4));
+        assert_eq!(check_with_threads(1), check_with_threads(4));
     }
 
     #[test]
@@ -932,14 +987,15 @@ mod generated {
         let key = report.keys[0].key.0;
         verify::verify_linearization(&columns, key, order).unwrap();
 
+        // Two operations that are far apart in time change places.
         let mut swapped = order.clone();
         swapped.swap(10, 400);
         verify::verify_linearization(&columns, key, &swapped).unwrap_err();
 
-        let mut short = order.clone();
+        let mut missing_acknowledged = order.clone();
         let is_acknowledged = |id: &u32| columns.row(*id as usize).completion == CompletionType::Ok;
-        short.remove(order.iter().position(is_acknowledged).unwrap());
-        verify::verify_linearization(&columns, key, &short).unwrap_err();
+        missing_acknowledged.remove(order.iter().position(is_acknowledged).unwrap());
+        verify::verify_linearization(&columns, key, &missing_acknowledged).unwrap_err();
 
         let mut duplicated = order.clone();
         duplicated.push(order[0]);
@@ -948,10 +1004,12 @@ mod generated {
 
     #[test]
     fn corrupted_witnesses_are_rejected() {
-        let valid = generate_history(BASE, 1);
-        let columns = generate_history(GeneratorConfig { stale: true, ..BASE }, 1);
-        let stale = (0..columns.len())
-            .find(|at| columns.row(*at) != valid.row(*at))
+        // With the same seed, the two histories differ only in the stale read.
+        let seed = 1;
+        let valid = generate_history(BASE, seed);
+        let columns = generate_history(GeneratorConfig { stale: true, ..BASE }, seed);
+        let stale_index = (0..columns.len())
+            .find(|index| columns.row(*index) != valid.row(*index))
             .expect("one read should be stale");
 
         let report = check_columns(&columns, CheckOptions::default());
@@ -961,12 +1019,12 @@ mod generated {
         verify::verify_witness(&columns, &witness).unwrap();
 
         let mut incomplete = (*witness).clone();
-        incomplete.operations.retain(|id| *id != columns.ids[stale]);
+        incomplete.operations.retain(|id| *id != columns.ids[stale_index]);
         verify::verify_witness(&columns, &incomplete).unwrap_err();
 
         // The same operations, with the stale read restored to its correct value.
         let mut fixed: Vec<OperationRow> = columns.rows().collect();
-        fixed[stale].call = valid.row(stale).call;
+        fixed[stale_index].call = valid.row(stale_index).call;
         verify::verify_witness(&fixed.into_iter().collect(), &witness).unwrap_err();
     }
 }

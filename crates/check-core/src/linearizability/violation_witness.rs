@@ -149,7 +149,7 @@ impl ChainLifetime {
 impl WitnessReason {
     /// Applies `map` to every operation that the proof refers to.
     pub(super) fn map_operations(self, map: &impl Fn(u32) -> u32) -> WitnessReason {
-        let all = |operations: Vec<u32>| -> Vec<u32> { operations.into_iter().map(map).collect() };
+        let map_all = |operations: Vec<u32>| -> Vec<u32> { operations.into_iter().map(map).collect() };
 
         match self {
             WitnessReason::Impossible { operation } => WitnessReason::Impossible {
@@ -162,11 +162,11 @@ impl WitnessReason {
                 writer: writer.map(map),
                 cas: cas.map(map),
             },
-            WitnessReason::Circular { cas } => WitnessReason::Circular { cas: all(cas) },
+            WitnessReason::Circular { cas } => WitnessReason::Circular { cas: map_all(cas) },
             WitnessReason::OutOfOrder { later, earlier, writes } => WitnessReason::OutOfOrder {
                 later: map(later),
                 earlier: map(earlier),
-                writes: all(writes),
+                writes: map_all(writes),
             },
             WitnessReason::Overlap { first, second } => WitnessReason::Overlap {
                 first: first.map_operations(map),
@@ -188,7 +188,7 @@ impl WitnessReason {
                         after: need.after.map_operations(map),
                     })
                     .collect(),
-                deletes: all(deletes),
+                deletes: map_all(deletes),
                 lifetimes: lifetimes
                     .into_iter()
                     .map(|lifetime| lifetime.map_operations(map))
@@ -200,7 +200,7 @@ impl WitnessReason {
                 breaking_operation,
                 until,
             } => WitnessReason::NoLinearization {
-                operations: all(operations),
+                operations: map_all(operations),
                 since: since.map(map),
                 breaking_operation: breaking_operation.map(map),
                 until,

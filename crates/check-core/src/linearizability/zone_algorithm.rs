@@ -157,10 +157,13 @@ fn summarize(operations: &[PackedOp]) -> Result<KeySummary, Conflict> {
         is_expressible: true,
     };
 
-    for (at, operation) in operations.iter().enumerate() {
+    for (index, operation) in operations.iter().enumerate() {
         let effect = operation.effect;
+        // A special operation is an append, or a cas that failed although it found its expected value.
         if effect.is_special() && !effect.writes() {
-            return Err(Conflict::Impossible { operation: at as u32 });
+            return Err(Conflict::Impossible {
+                operation: index as u32,
+            });
         }
 
         summary.is_expressible &= !effect.is_negated() && !effect.is_special();
@@ -181,8 +184,8 @@ fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflic
         return Ok(None);
     }
 
-    // The first cluster is the initial absence.
-    let blank = Cluster {
+    // The first cluster is the initial absence. With deletes, absence is not a unique value, so the cluster is unused.
+    let initial = Cluster {
         writer: NO_INDEX,
         previous: NO_INDEX,
         next: NO_INDEX,
@@ -190,22 +193,25 @@ fn build_clusters(operations: &[PackedOp]) -> Result<Option<ZoneLayout>, Conflic
         reads: Extent::EMPTY,
     };
     let mut clusters = Vec::with_capacity(summary.writes + 1);
-    clusters.push(blank);
+    clusters.push(initial);
 
     let mut index = ValueIndex::new(summary.writes, summary.min, summary.max);
-    for (at, operation) in operations.iter().enumerate() {
+    for (writer, operation) in operations.iter().enumerate() {
         if !operation.writes_value() {
             continue;
         }
 
         let earlier_write = index.insert(operation.written, clusters.len() as u32);
         if earlier_write.is_some() {
+            // The algorithm requires unique values.
             return Ok(None);
         }
         clusters.push(Cluster {
-            writer: at as u32,
+            writer: writer as u32,
             took_effect: !operation.effect.is_optional(),
-            ..blank
+            previous: NO_INDEX,
+            next: NO_INDEX,
+            reads: Extent::EMPTY,
         });
     }
 
@@ -298,7 +304,8 @@ impl ZoneLayout {
             }
         }
 
-        let operation = |at: u32| (at != NO_INDEX).then_some(at);
+        // `NO_INDEX` stands for the initial absence, which is not an operation.
+        let operation = |index: u32| (index != NO_INDEX).then_some(index);
         ChainLifetime {
             writes: self.links(operations, chain.first_completed, chain.last_invoked),
             first_completed: operation(chain.first_completed),
@@ -342,55 +349,67 @@ impl ZoneLayout {
 
 /// Assigns each acknowledged observation to its cluster, and marks the writes that must have taken effect.
 fn assign_reads(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
-    let mut proven = Vec::new();
-    for (at, operation) in operations.iter().enumerate() {
+    let mut newly_proven = Vec::new();
+    for (index, operation) in operations.iter().enumerate() {
         if !operation.effect.observes() || operation.effect.is_optional() {
             continue;
         }
-        let Some(seen) = layout.observed(operation) else {
+        let Some(cluster_index) = layout.observed(operation) else {
+            // On a key with deletes, absence has no cluster.
             continue;
         };
-        if seen == NO_INDEX {
-            return Err(Conflict::NeverWritten { operation: at as u32 });
+        if cluster_index == NO_INDEX {
+            return Err(Conflict::NeverWritten {
+                operation: index as u32,
+            });
         }
 
-        let cluster = &mut layout.clusters[seen as usize];
+        let cluster = &mut layout.clusters[cluster_index as usize];
         if !cluster.took_effect {
             cluster.took_effect = true;
-            proven.push(seen);
+            newly_proven.push(cluster_index);
         }
+
+        // A cas is linked to the cluster later, and does not count as a read.
         if !operation.effect.writes() {
-            let read = Extent::from_operation(at as u32, operation.start, operation.end);
+            let read = Extent::from_operation(index as u32, operation.start, operation.end);
             cluster.reads.include(read);
         }
     }
 
-    mark_replaced_writes(operations, layout, proven)
+    mark_replaced_writes(operations, layout, newly_proven)
 }
 
-/// Marks the writes that took effect because the indeterminate writes of the clusters `proven` did. If a cas took
-/// effect, so did the write of the value that it expected.
+/// Propagates `took_effect` backwards from the clusters in `proven`: if a cas took effect, so did the write of the
+/// value that it replaced.
 fn mark_replaced_writes(
     operations: &[PackedOp],
     layout: &mut ZoneLayout,
     mut proven: Vec<u32>,
 ) -> Result<(), Conflict> {
-    while let Some(seen) = proven.pop() {
-        let writer = layout.clusters[seen as usize].writer;
+    while let Some(cluster_index) = proven.pop() {
+        let writer = layout.clusters[cluster_index as usize].writer;
         if writer == NO_INDEX {
+            // The initial absence replaced nothing.
             continue;
         }
 
         let operation = &operations[writer as usize];
-        if operation.effect.observes() {
-            match layout.observed(operation) {
-                Some(NO_INDEX) => return Err(Conflict::NeverWritten { operation: writer }),
-                Some(source) if !layout.clusters[source as usize].took_effect => {
-                    layout.clusters[source as usize].took_effect = true;
-                    proven.push(source);
-                }
-                _ => {}
-            }
+        if !operation.effect.observes() {
+            continue;
+        }
+        let Some(replaced) = layout.observed(operation) else {
+            // On a key with deletes, absence has no cluster.
+            continue;
+        };
+        if replaced == NO_INDEX {
+            return Err(Conflict::NeverWritten { operation: writer });
+        }
+
+        let cluster = &mut layout.clusters[replaced as usize];
+        if !cluster.took_effect {
+            cluster.took_effect = true;
+            proven.push(replaced);
         }
     }
     Ok(())
@@ -398,54 +417,57 @@ fn mark_replaced_writes(
 
 /// Links each cas that took effect to the value that it replaced. Values are unique, so each can be replaced only once.
 fn link_chains(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
-    for at in 1..layout.clusters.len() as u32 {
+    for current in INITIAL + 1..layout.clusters.len() as u32 {
         let Cluster {
             writer, took_effect, ..
-        } = layout.clusters[at as usize];
+        } = layout.clusters[current as usize];
         let operation = &operations[writer as usize];
         if !took_effect || !operation.effect.observes() {
             continue;
         }
 
-        let Some(source) = layout.observed(operation) else {
+        let Some(replaced) = layout.observed(operation) else {
+            // The cas expected absence, which has no cluster on a key with deletes.
             layout.has_creates = true;
             continue;
         };
-        if source == NO_INDEX {
+        if replaced == NO_INDEX {
             return Err(Conflict::NeverWritten { operation: writer });
         }
 
-        layout.clusters[at as usize].previous = source;
-        let previous_cas = std::mem::replace(&mut layout.clusters[source as usize].next, at);
-        if previous_cas != NO_INDEX {
-            let first = layout.clusters[previous_cas as usize].writer;
-            let source = layout.clusters[source as usize].writer;
-            let writer_of = (source != NO_INDEX).then_some(source);
+        layout.clusters[current as usize].previous = replaced;
+        let rival = std::mem::replace(&mut layout.clusters[replaced as usize].next, current);
+        if rival != NO_INDEX {
+            let rival_cas = layout.clusters[rival as usize].writer;
+            let replaced_write = layout.clusters[replaced as usize].writer;
             return Err(Conflict::Fork {
-                writer: writer_of,
-                cas: [first, writer],
+                // The initial absence has no write.
+                writer: (replaced_write != NO_INDEX).then_some(replaced_write),
+                cas: [rival_cas, writer],
             });
         }
     }
     Ok(())
 }
 
-/// Computes the zone of each chain.
+/// Computes the zone of each chain. It is forward if one operation of the chain completes before another is invoked.
 fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(), Conflict> {
-    let mut effective = 0;
-    let mut walked = 0;
+    let mut effective_clusters = 0;
+    let mut clusters_in_chains = 0;
     for head in 0..layout.clusters.len() as u32 {
         let cluster = &layout.clusters[head as usize];
         if !cluster.took_effect {
             continue;
         }
-        effective += 1;
-        if cluster.previous != NO_INDEX {
+        effective_clusters += 1;
+
+        let starts_chain = cluster.previous == NO_INDEX;
+        if !starts_chain {
             continue;
         }
 
         let (extent, length) = walk_chain(operations, layout, head)?;
-        walked += length;
+        clusters_in_chains += length;
 
         let zone = Zone {
             low: extent.earliest_end.min(extent.latest_start),
@@ -460,7 +482,7 @@ fn compute_zones(operations: &[PackedOp], layout: &mut ZoneLayout) -> Result<(),
     }
 
     // A cluster that no chain reaches is part of a cycle.
-    if walked < effective {
+    if clusters_in_chains < effective_clusters {
         return Err(cycle_conflict(layout));
     }
     Ok(())

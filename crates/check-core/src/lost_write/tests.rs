@@ -3,11 +3,13 @@
 use super::*;
 use crate::history::{Acknowledger, ColumnarHistory, OperationStatus};
 use crate::linearizability::tests::brute_force;
+use crate::test_steps::{N1, N2};
 use rand::Rng;
 use schism_trace::HostId;
 use schism_trace::kv::Response;
 use schism_trace::rng;
 use schism_trace::time::ScenarioTime;
+use std::ops::Range;
 
 const KEY: Key = Key(7);
 
@@ -48,65 +50,101 @@ fn unknown((op, _): (Op, OperationStatus)) -> (Op, OperationStatus) {
     (op, OperationStatus::Info)
 }
 
-/// Returns the ID of each lost write, paired with the ID of the operation that proves the loss. Each operation is given
-/// as `(start, end, (op, status))`, and IDs are assigned from 0.
-fn losses(operations: &[(u64, u64, (Op, OperationStatus))]) -> Vec<[u32; 2]> {
+/// An operation with its times in nanoseconds.
+#[derive(Clone, Copy)]
+struct Timed {
+    start: u64,
+    end: u64,
+    op: Op,
+    status: OperationStatus,
+}
+
+fn during(Range { start, end }: Range<u64>, (op, status): (Op, OperationStatus)) -> Timed {
+    Timed { start, end, op, status }
+}
+
+/// The indices of a lost write and of the operation that proves the loss.
+#[derive(Debug, PartialEq)]
+struct Loss {
+    write: u32,
+    proof: u32,
+}
+
+fn losses(operations: &[Timed]) -> Vec<Loss> {
     let mut history = History::default();
-    for (id, &(start, end, (op, status))) in (0..).zip(operations) {
+    for (id, &Timed { start, end, op, status }) in (0..).zip(operations) {
         history
             .operations
             .push(Operation::new(id, op, crate::test_interval(start..end), status));
     }
     history.sort();
 
-    let pair = |violation: Violation| [violation.certificate.operations[0], violation.certificate.operations[1]];
-    check(&history, OperationNames::PutGet).into_iter().map(pair).collect()
+    let loss = |violation: Violation| Loss {
+        write: violation.certificate.operations[0],
+        proof: violation.certificate.operations[1],
+    };
+    check(&history, OperationNames::PutGet).into_iter().map(loss).collect()
 }
 
 #[test]
 fn put_is_lost_if_an_older_value_is_read_later() {
     assert_eq!(
-        losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]),
-        [[1, 2]]
+        losses(&[during(0..1, put(1)), during(2..3, put(2)), during(4..5, get(Some(1)))]),
+        [Loss { write: 1, proof: 2 }]
     );
 
     // The put of 1 is indeterminate, so only the first read shows that 1 was written before 2.
     assert_eq!(
         losses(&[
-            (0, 1, unknown(put(1))),
-            (2, 3, get(Some(1))),
-            (4, 5, put(2)),
-            (6, 7, get(Some(1)))
+            during(0..1, unknown(put(1))),
+            during(2..3, get(Some(1))),
+            during(4..5, put(2)),
+            during(6..7, get(Some(1)))
         ]),
-        [[2, 3]]
+        [Loss { write: 2, proof: 3 }]
     );
 }
 
 #[test]
 fn concurrent_or_overwritten_put_is_not_lost() {
     assert_eq!(
-        losses(&[(0, 3, put(1)), (2, 3, put(2)), (4, 5, get(Some(1)))]),
-        [] as [[u32; 2]; 0]
+        losses(&[during(0..3, put(1)), during(2..3, put(2)), during(4..5, get(Some(1)))]),
+        [] as [Loss; 0]
     );
-    assert!(losses(&[(0, 1, put(1)), (2, 3, put(2)), (4, 5, put(3)), (6, 7, get(Some(3)))]).is_empty());
-    assert!(losses(&[(0, 1, unknown(put(1))), (2, 3, put(2)), (4, 5, get(Some(1)))]).is_empty());
+    assert!(
+        losses(&[
+            during(0..1, put(1)),
+            during(2..3, put(2)),
+            during(4..5, put(3)),
+            during(6..7, get(Some(3)))
+        ])
+        .is_empty()
+    );
+    assert!(
+        losses(&[
+            during(0..1, unknown(put(1))),
+            during(2..3, put(2)),
+            during(4..5, get(Some(1)))
+        ])
+        .is_empty()
+    );
 }
 
 #[test]
 fn stale_read_is_not_a_lost_write() {
     let stale = [
-        (0, 1, put(1)),
-        (2, 3, put(2)),
-        (4, 5, get(Some(1))),
-        (6, 7, get(Some(2))),
+        during(0..1, put(1)),
+        during(2..3, put(2)),
+        during(4..5, get(Some(1))),
+        during(6..7, get(Some(2))),
     ];
     assert!(losses(&stale).is_empty());
 
     let stale_then_descendant = [
-        (0, 1, put(1)),
-        (2, 3, put(2)),
-        (4, 5, get(Some(1))),
-        (6, 7, cas(Some(2), 3)),
+        during(0..1, put(1)),
+        during(2..3, put(2)),
+        during(4..5, get(Some(1))),
+        during(6..7, cas(Some(2), 3)),
     ];
     assert!(losses(&stale_then_descendant).is_empty());
 }
@@ -114,18 +152,18 @@ fn stale_read_is_not_a_lost_write() {
 #[test]
 fn unobserved_branch_of_a_cas_fork_is_lost() {
     let fork = [
-        (0, 1, put(1)),
-        (2, 9, cas(Some(1), 2)),
-        (2, 9, cas(Some(1), 3)),
-        (10, 11, get(Some(3))),
+        during(0..1, put(1)),
+        during(2..9, cas(Some(1), 2)),
+        during(2..9, cas(Some(1), 3)),
+        during(10..11, get(Some(3))),
     ];
-    assert_eq!(losses(&fork), [[1, 3]]);
+    assert_eq!(losses(&fork), [Loss { write: 1, proof: 3 }]);
 
     let chain = [
-        (0, 1, put(1)),
-        (2, 9, cas(Some(1), 2)),
-        (2, 9, cas(Some(2), 3)),
-        (10, 11, get(Some(3))),
+        during(0..1, put(1)),
+        during(2..9, cas(Some(1), 2)),
+        during(2..9, cas(Some(2), 3)),
+        during(10..11, get(Some(3))),
     ];
     assert!(losses(&chain).is_empty());
 }
@@ -133,90 +171,119 @@ fn unobserved_branch_of_a_cas_fork_is_lost() {
 #[test]
 fn delete_is_lost_if_the_value_reappears() {
     assert_eq!(
-        losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, get(Some(1)))]),
-        [[1, 2]]
+        losses(&[during(0..1, put(1)), during(2..3, delete()), during(4..5, get(Some(1)))]),
+        [Loss { write: 1, proof: 2 }]
     );
-    assert!(losses(&[(0, 1, put(1)), (2, 3, delete()), (4, 5, put(2)), (6, 7, get(Some(2)))]).is_empty());
     assert!(
-        losses(&[(0, 4, put(1)), (2, 3, delete()), (5, 6, get(Some(1)))]).is_empty(),
+        losses(&[
+            during(0..1, put(1)),
+            during(2..3, delete()),
+            during(4..5, put(2)),
+            during(6..7, get(Some(2)))
+        ])
+        .is_empty()
+    );
+    assert!(
+        losses(&[during(0..4, put(1)), during(2..3, delete()), during(5..6, get(Some(1)))]).is_empty(),
         "the put may follow the delete"
     );
 }
 
 #[test]
 fn observed_delete_is_not_lost_unless_another_delete_explains_the_read() {
+    // The last read observes the delete, so the read of 1 was merely stale.
     let stale = [
-        (0, 1, put(1)),
-        (2, 3, delete()),
-        (4, 5, get(Some(1))),
-        (6, 7, get(None)),
+        during(0..1, put(1)),
+        during(2..3, delete()),
+        during(4..5, get(Some(1))),
+        during(6..7, get(None)),
     ];
     assert!(losses(&stale).is_empty());
 
-    let by_another = |seen_at| {
+    // A second delete can explain the last read instead.
+    let losses_if_read_starts_at = |read_start| {
         losses(&[
-            (0, 1, put(1)),
-            (2, 3, delete()),
-            (4, 5, get(Some(1))),
-            (6, 7, delete()),
-            (seen_at, 9, get(None)),
+            during(0..1, put(1)),
+            during(2..3, delete()),
+            during(4..5, get(Some(1))),
+            during(6..7, delete()),
+            during(read_start..9, get(None)),
         ])
     };
-    assert_eq!(by_another(8), [[1, 2]]);
+    assert_eq!(losses_if_read_starts_at(8), [Loss { write: 1, proof: 2 }]);
     assert_eq!(
-        by_another(6),
-        [[1, 2]],
+        losses_if_read_starts_at(6),
+        [Loss { write: 1, proof: 2 }],
         "the read is invoked at the same time as the second delete"
     );
-    assert!(by_another(5).is_empty(), "the read is invoked before the second delete");
+    assert!(
+        losses_if_read_starts_at(5).is_empty(),
+        "the read is invoked before the second delete"
+    );
 }
 
 /// All writes are concurrent, so only their values reveal their order.
 #[test]
 fn lineage_detects_loss_among_concurrent_writes() {
     let fork = [
-        (0, 9, put(1)),
-        (0, 9, cas(Some(1), 2)),
-        (0, 9, cas(Some(1), 3)),
-        (10, 11, get(Some(3))),
+        during(0..9, put(1)),
+        during(0..9, cas(Some(1), 2)),
+        during(0..9, cas(Some(1), 3)),
+        during(10..11, get(Some(3))),
     ];
-    assert_eq!(losses(&fork), [[1, 3]]);
+    assert_eq!(losses(&fork), [Loss { write: 1, proof: 3 }]);
 
-    let backwards = [
-        (0, 9, cas(Some(3), 4)),
-        (0, 9, cas(Some(2), 3)),
-        (0, 9, cas(Some(1), 2)),
-        (0, 9, put(1)),
-        (10, 11, get(Some(4))),
+    let chain_in_reverse = [
+        during(0..9, cas(Some(3), 4)),
+        during(0..9, cas(Some(2), 3)),
+        during(0..9, cas(Some(1), 2)),
+        during(0..9, put(1)),
+        during(10..11, get(Some(4))),
     ];
-    assert!(losses(&backwards).is_empty());
+    assert!(losses(&chain_in_reverse).is_empty());
 
-    let later = [&backwards[..], &[(12, 13, put(5)), (14, 15, get(Some(4)))]].concat();
-    assert_eq!(losses(&later), [[5, 6]]);
+    let chain_then_lost_put = [
+        &chain_in_reverse[..],
+        &[during(12..13, put(5)), during(14..15, get(Some(4)))],
+    ]
+    .concat();
+    assert_eq!(losses(&chain_then_lost_put), [Loss { write: 5, proof: 6 }]);
 
-    let cycle = [(0, 1, cas(Some(2), 1)), (0, 1, cas(Some(1), 2)), (2, 3, get(None))];
+    let cycle = [
+        during(0..1, cas(Some(2), 1)),
+        during(0..1, cas(Some(1), 2)),
+        during(2..3, get(None)),
+    ];
     assert!(losses(&cycle).is_empty(), "nothing can be concluded from a cycle");
 }
 
 #[test]
 fn absence_proves_loss_only_if_no_delete_explains_it() {
-    assert_eq!(losses(&[(0, 1, put(1)), (2, 3, get(None))]), [[0, 1]]);
+    assert_eq!(
+        losses(&[during(0..1, put(1)), during(2..3, get(None))]),
+        [Loss { write: 0, proof: 1 }]
+    );
     assert!(
-        losses(&[(0, 1, put(1)), (0, 2, delete()), (3, 4, get(None))]).is_empty(),
+        losses(&[during(0..1, put(1)), during(0..2, delete()), during(3..4, get(None))]).is_empty(),
         "concurrent delete"
     );
     assert!(
-        losses(&[(2, 3, put(1)), (0, 1, unknown(delete())), (4, 5, get(None))]).is_empty(),
+        losses(&[
+            during(2..3, put(1)),
+            during(0..1, unknown(delete())),
+            during(4..5, get(None))
+        ])
+        .is_empty(),
         "a late delete"
     );
     assert_eq!(
-        losses(&[(0, 1, delete()), (2, 3, put(1)), (4, 5, get(None))]),
-        [[1, 2]],
+        losses(&[during(0..1, delete()), during(2..3, put(1)), during(4..5, get(None))]),
+        [Loss { write: 1, proof: 2 }],
         "a delete too early"
     );
     assert_eq!(
-        losses(&[(0, 1, put(1)), (4, 5, get(None)), (6, 7, delete())]),
-        [[0, 1]],
+        losses(&[during(0..1, put(1)), during(4..5, get(None)), during(6..7, delete())]),
+        [Loss { write: 0, proof: 1 }],
         "a delete too late"
     );
 }
@@ -224,19 +291,27 @@ fn absence_proves_loss_only_if_no_delete_explains_it() {
 #[test]
 fn cas_from_absence_proves_earlier_write_lost() {
     assert_eq!(
-        losses(&[(0, 1, put(1)), (2, 3, cas(None, 2)), (4, 5, get(Some(2)))]),
-        [[0, 1]]
+        losses(&[
+            during(0..1, put(1)),
+            during(2..3, cas(None, 2)),
+            during(4..5, get(Some(2)))
+        ]),
+        [Loss { write: 0, proof: 1 }]
     );
     assert_eq!(
-        losses(&[(0, 1, put(1)), (0, 3, cas(None, 2)), (4, 5, get(Some(2)))]),
-        [[0, 2]]
+        losses(&[
+            during(0..1, put(1)),
+            during(0..3, cas(None, 2)),
+            during(4..5, get(Some(2)))
+        ]),
+        [Loss { write: 0, proof: 2 }]
     );
     assert!(
         losses(&[
-            (0, 1, put(1)),
-            (0, 3, delete()),
-            (2, 3, cas(None, 2)),
-            (4, 5, get(Some(2)))
+            during(0..1, put(1)),
+            during(0..3, delete()),
+            during(2..3, cas(None, 2)),
+            during(4..5, get(Some(2)))
         ])
         .is_empty()
     );
@@ -244,12 +319,12 @@ fn cas_from_absence_proves_earlier_write_lost() {
 
 /// Returns whether lag explains that n2 reads 17 after n1 has acknowledged 21. `first_writer` has acknowledged 17, and
 /// the operations `later` follow, each at a node.
-fn lag_explains(first_writer: u16, later: &[(u16, (Op, OperationStatus))]) -> bool {
-    let start = [(first_writer, put(17)), (1, put(21)), (2, get(Some(17)))];
+fn lag_explains(first_writer: HostId, later: &[(HostId, (Op, OperationStatus))]) -> bool {
+    let start = [(first_writer, put(17)), (N1, put(21)), (N2, get(Some(17)))];
     let mut history = History::default();
     for (id, &(node, (op, mut status))) in (0..).zip(start.iter().chain(later)) {
         if let OperationStatus::Ok { by: Some(by), .. } = &mut status {
-            by.node = HostId(node);
+            by.node = node;
         }
         let start = 2 * u64::from(id);
         history
@@ -260,39 +335,42 @@ fn lag_explains(first_writer: u16, later: &[(u16, (Op, OperationStatus))]) -> bo
     may_be_stale_read(&check(&history, OperationNames::PutGet)[0], &history)
 }
 
+/// In each case, the first node given acknowledges a put of 17, n1 acknowledges a put of 21, and n2 then reads 17. The
+/// listed operations follow.
 #[test]
 fn lagging_replica_is_told_from_a_lost_write() {
-    let other_key = (Op::Put { key: Key(8), value: 1 }, ok(Response::Done));
-    assert!(lag_explains(1, &[(1, put(30))]));
+    let put_to_other_key = (Op::Put { key: Key(8), value: 1 }, ok(Response::Done));
+    assert!(lag_explains(N1, &[(N1, put(30))]));
     assert!(
-        lag_explains(1, &[(1, unknown(put(30))), (2, get(Some(30)))]),
+        lag_explains(N1, &[(N1, unknown(put(30))), (N2, get(Some(30)))]),
         "a delayed write replaces the value"
     );
     assert!(
-        lag_explains(2, &[(2, put(30))]),
+        lag_explains(N2, &[(N2, put(30))]),
         "n2 accepts writes again once it has caught up"
     );
-    assert!(lag_explains(1, &[]), "n2 lags until the end");
+    assert!(lag_explains(N1, &[]), "n2 lags until the end");
 
     assert!(
-        !lag_explains(1, &[(2, other_key)]),
+        !lag_explains(N1, &[(N2, put_to_other_key)]),
         "n2 has taken over, and the key keeps its old value"
     );
-    assert!(!lag_explains(1, &[(2, put(30))]), "n2 has taken over");
+    assert!(!lag_explains(N1, &[(N2, put(30))]), "n2 has taken over");
     assert!(
-        !lag_explains(2, &[(2, other_key), (2, get(Some(17))), (2, put(30))]),
+        !lag_explains(N2, &[(N2, put_to_other_key), (N2, get(Some(17))), (N2, put(30))]),
         "n2 has a later write"
     );
     assert!(
-        !lag_explains(1, &[(1, get(Some(17))), (1, put(30))]),
+        !lag_explains(N1, &[(N1, get(Some(17))), (N1, put(30))]),
         "n1 lacks the write too"
     );
     assert!(
-        !lag_explains(2, &[(2, cas(Some(17), 30))]),
+        !lag_explains(N2, &[(N2, cas(Some(17), 30))]),
         "a write builds on the old value"
     );
 }
 
+/// n1 acknowledges every operation, and the ID of an operation is also its client.
 #[test]
 fn certificate_names_clients_times_and_nodes() {
     let operation = |id, interval, (op, status)| Operation::new(id, op, interval, status);
@@ -319,27 +397,30 @@ fn certificate_names_clients_times_and_nodes() {
 /// Generates a small history with arbitrary responses, so that both verdicts are common.
 fn random_history(seed: u64) -> History {
     let mut random = rng::stream(seed, "lost-write");
-    let mut below = |bound: u64| random.next_u64() % bound;
-    let count = 3 + below(4);
+    let mut random_below = |bound: u64| random.next_u64() % bound;
+    let count = 3 + random_below(4);
 
     let mut operations = Vec::new();
     for id in 0..count {
-        let start = below(12);
-        let end = start + below(5);
-        let some_value = |value: u64| (value > 0).then_some(value);
-        let (op, status) = match below(9) {
+        let start = random_below(12);
+        let end = start + random_below(5);
+
+        // Operation `id` writes `id + 1`, so a draw of 0 is free to stand for absence.
+        let value_or_absent = |value: u64| (value > 0).then_some(value);
+        let (op, status) = match random_below(9) {
             0 | 1 => put(id + 1),
-            2 | 3 => cas(some_value(below(count + 1)), id + 1),
+            2 | 3 => cas(value_or_absent(random_below(count + 1)), id + 1),
             4 => delete(),
             5 => {
+                // A cas that fails, because no operation writes 99.
                 let (op, _) = cas(Some(99), 98);
-                let found = some_value(below(count + 1));
+                let found = value_or_absent(random_below(count + 1));
                 (op, ok(Response::Mismatch { found }))
             }
-            _ => get(some_value(below(count + 1))),
+            _ => get(value_or_absent(random_below(count + 1))),
         };
 
-        let is_unknown = below(8) == 0;
+        let is_unknown = random_below(8) == 0;
         let status = if is_unknown { OperationStatus::Info } else { status };
         operations.push(Operation::new(id as u32, op, crate::test_interval(start..end), status));
     }

@@ -130,10 +130,42 @@ impl<'a> ValueFamilies<'a> {
         }
     }
 
-    /// Links every cas to its parent and propagates lineage data. Returns `None` if there is a cycle.
+    /// Links every cas to the write of the value that it replaced, and propagates lineage data along these links.
+    /// Returns `None` if there is a cycle.
     fn link(&mut self) -> Option<()> {
+        let (roots, children) = self.assign_parents();
+
+        // Visit parents before their children, which inherit the root and the earliest completion.
+        let mut order = roots;
+        let mut next = 0;
+        while let Some(&index) = order.get(next) {
+            next += 1;
+            let ValueNode { root, lineage_end, .. } = self.nodes[index];
+            for &child in &children[index] {
+                self.nodes[child].root = root;
+                self.nodes[child].lineage_end = self.nodes[child].lineage_end.min(lineage_end);
+                order.push(child);
+            }
+        }
+
+        // No root leads to the nodes of a cycle.
+        if order.len() < self.nodes.len() {
+            return None;
+        }
+
+        // Observing a value also counts as observing its ancestors.
+        for &index in order.iter().rev() {
+            if let Some(parent) = self.nodes[index].parent {
+                self.nodes[parent].last_seen = self.nodes[parent].last_seen.max(self.nodes[index].last_seen);
+            }
+        }
+        Some(())
+    }
+
+    /// Sets the parent of each node. Returns the nodes without one, and the children of each node.
+    fn assign_parents(&mut self) -> (Vec<usize>, Vec<Vec<usize>>) {
         let mut children: Vec<Vec<usize>> = vec![Vec::new(); self.nodes.len()];
-        let mut order = Vec::with_capacity(self.nodes.len());
+        let mut roots = Vec::with_capacity(self.nodes.len());
         for index in 0..self.nodes.len() {
             let expected = match self.nodes[index].writer.op {
                 Op::Cas { expected, .. } => expected,
@@ -145,31 +177,10 @@ impl<'a> ValueFamilies<'a> {
                     children[parent].push(index);
                 }
                 // A cas whose expected value was never written is a root too, which only shortens its lineage.
-                None => order.push(index),
+                None => roots.push(index),
             }
         }
-
-        // Visit parents before their children. No root leads to the nodes of a cycle.
-        let mut next = 0;
-        while let Some(&index) = order.get(next) {
-            next += 1;
-            let ValueNode { root, lineage_end, .. } = self.nodes[index];
-            for &child in &children[index] {
-                self.nodes[child].root = root;
-                self.nodes[child].lineage_end = self.nodes[child].lineage_end.min(lineage_end);
-                order.push(child);
-            }
-        }
-        if order.len() < self.nodes.len() {
-            return None;
-        }
-
-        for &index in order.iter().rev() {
-            if let Some(parent) = self.nodes[index].parent {
-                self.nodes[parent].last_seen = self.nodes[parent].last_seen.max(self.nodes[index].last_seen);
-            }
-        }
-        Some(())
+        (roots, children)
     }
 
     fn index(&mut self) {
@@ -204,6 +215,7 @@ impl<'a> ValueFamilies<'a> {
 
     /// Returns the earliest operation that proves that the acknowledged `write` was lost.
     pub(crate) fn proof_of_loss(&self, write: &Operation) -> Option<&'a Operation> {
+        // A delete has no node of its own. It is seen through reads of absence.
         let own = self.node_of(write);
         let last_seen = match own {
             Some(own) => self.nodes[own].last_seen,
@@ -214,15 +226,21 @@ impl<'a> ValueFamilies<'a> {
             return None;
         }
 
+        // The proof either finds a value that cannot follow the write, ...
         let incompatible_nodes = (0..self.nodes.len()).filter(|index| self.proves(write, own, *index));
         let value_observers = incompatible_nodes.filter_map(|index| {
             let observers = &self.nodes[index].observers;
             let first_later = observers.partition_point(|observer| observer.start <= visible_until);
             observers.get(first_later).copied()
         });
-        let absence_observers = self.absences_after(visible_until).iter().copied();
-        let absence_observers =
-            absence_observers.filter(|observer| own.is_some() && !self.delete_fits(write.start, observer.end));
+
+        // ... or finds the key absent, although the write stored a value and no delete can have removed it.
+        let wrote_value = own.is_some();
+        let absence_observers = self
+            .absences_after(visible_until)
+            .iter()
+            .copied()
+            .filter(|observer| wrote_value && !self.delete_fits(write.start, observer.end));
 
         value_observers
             .chain(absence_observers)

@@ -108,6 +108,7 @@ impl CommitQuorum {
             .find(|at| self.missing_quorum(host, *at, cluster).is_none())
     }
 
+    /// Records that `host` reported the configuration entry at `at`, and merges that with earlier reports of the entry.
     fn record_configuration(&mut self, host: HostId, at: LogPosition, voters: Vec<HostSet>) {
         // A node that activates configurations on append reports them before it applies them.
         let host_set = HostSet::singleton(host);
@@ -134,6 +135,8 @@ impl CommitQuorum {
                 known.voters.push(set);
             }
         }
+
+        // A single report before the entry is applied shows that configurations take effect when appended.
         known.applied = match known.applied {
             Some(nodes) if is_applied => Some(nodes.union(host_set)),
             _ => None,
@@ -143,7 +146,7 @@ impl CommitQuorum {
 
     /// Removes `host` from the `appended` set of each configuration in the given index range. Durable copies of those
     /// configurations still count.
-    fn forget(&mut self, host: HostId, range: impl RangeBounds<u64>) {
+    fn forget_appended(&mut self, host: HostId, range: impl RangeBounds<u64>) {
         for known in self.configurations.range_mut(range).flat_map(|(_, known)| known) {
             known.appended = known.appended.difference(HostSet::singleton(host));
         }
@@ -174,7 +177,8 @@ impl CommitQuorum {
 
     /// Checks that a node that is the first to commit up to `upto` may do so.
     fn check_commit(&self, event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
-        if before.last_committed().is_some_and(|known| known.index >= upto.index) {
+        let is_already_committed = before.last_committed().is_some_and(|known| known.index >= upto.index);
+        if is_already_committed {
             return None;
         }
 
@@ -196,9 +200,10 @@ impl CommitQuorum {
         }
 
         // A former leader may record a commit of its own term only in a later term.
-        let earlier = self.committable.get(&event.host);
-        let is_late = earlier.is_some_and(|last| last.term == upto.term && last.index >= upto.index);
-        if is_late {
+        let committable_when_deposed = self.committable.get(&event.host);
+        let is_recorded_late =
+            committable_when_deposed.is_some_and(|last| last.term == upto.term && last.index >= upto.index);
+        if is_recorded_late {
             return None;
         }
         current_term_commit::check(event, upto, before)
@@ -227,13 +232,15 @@ impl Property for CommitQuorum {
             }
             EventKind::Restored { upto } => self.restore(event.host, upto),
             EventKind::FoundLog { last } => {
+                // The node may have synced a vote just before it crashed, without recording it.
                 self.unknown_votes.insert(event.host);
                 let first_lost = last.map_or(0, |last| last.index + 1);
-                self.forget(event.host, first_lost..);
+                self.forget_appended(event.host, first_lost..);
             }
+            // A response that the node sent before the wipe still counts.
             EventKind::Wipe => self.wiped.push((event.host, before.node(event.host).clone())),
-            EventKind::Truncate { from } => self.forget(event.host, from..),
-            EventKind::SnapshotInstalled { upto: Some(upto), .. } => self.forget(event.host, ..=upto.index),
+            EventKind::Truncate { from } => self.forget_appended(event.host, from..),
+            EventKind::SnapshotInstalled { upto: Some(upto), .. } => self.forget_appended(event.host, ..=upto.index),
             _ => {}
         }
         None
@@ -267,15 +274,50 @@ mod tests {
     use super::super::testing::*;
     use super::*;
 
+    type Step = (u16, EventKind);
+
+    /// Returns the position of an entry that n1 created in term 1.
+    fn entry(index: u64) -> LogPosition {
+        at(TERM_1, N1, index)
+    }
+
+    /// Creates the event for appending [`entry`], with its index as its payload.
+    fn append_entry(index: u64) -> EventKind {
+        append(entry(index), index)
+    }
+
+    fn commit(upto: LogPosition) -> EventKind {
+        EventKind::Commit { upto }
+    }
+
+    fn initial_voters(voters: &[u16]) -> EventKind {
+        members(0, voters, &[])
+    }
+
+    fn voters_at(position: LogPosition, voters: &[u16]) -> EventKind {
+        let voters = voters.iter().map(|node| n(*node)).collect();
+        EventKind::Members {
+            at: position,
+            voters,
+            joint: HostSet::EMPTY,
+            learners: HostSet::EMPTY,
+        }
+    }
+
+    /// Returns the checks that are violated if `phases` run one after another.
+    fn violated_in(phases: &[&[Step]]) -> Vec<CheckName> {
+        violated(&phases.concat())
+    }
+
     /// Returns whether n1 may commit index 2 when only the nodes in `holders` have stored the log. The log has a
     /// configuration at index 1 and a normal entry at index 2.
     fn committed_on(holders: &[u16], voters: &[u16], joint: &[u16]) -> bool {
         let mut steps = Vec::new();
         for holder in holders {
-            steps.extend([(*holder, append(at(1, 1, 1), 1)), (*holder, members(1, voters, joint))]);
-            steps.push((*holder, append(at(1, 1, 2), 2)));
+            steps.extend([(*holder, append_entry(1)), (*holder, members(1, voters, joint))]);
+            steps.push((*holder, append_entry(2)));
         }
-        steps.push((1, EventKind::Commit { upto: at(1, 1, 2) }));
+        steps.push((N1, EventKind::Commit { upto: entry(2) }));
         !violated(&steps).contains(&CheckName::CommitQuorum)
     }
 
@@ -283,19 +325,19 @@ mod tests {
     fn commit_may_be_recorded_in_a_later_term_if_the_quorum_preceded_it() {
         let violated_by = |[first, second]: [(u16, EventKind); 2]| {
             violated(&[
-                (1, members(0, &[1, 2, 3], &[])),
-                (3, vote(1, 1)),
-                (1, committed_vote(1, 1)),
-                (1, append(at(1, 1, 1), 1)),
+                (N1, initial_voters(&[N1, N2, N3])),
+                (N3, vote(TERM_1, N1)),
+                (N1, committed_vote(TERM_1, N1)),
+                (N1, append_entry(1)),
                 first,
                 second,
-                (3, vote(3, 1)),
-                (1, committed_vote(3, 1)),
-                (1, EventKind::Commit { upto: at(1, 1, 1) }),
+                (N3, vote(TERM_3, N1)),
+                (N1, committed_vote(TERM_3, N1)),
+                (N1, EventKind::Commit { upto: entry(1) }),
             ])
         };
-        let replicated = (2, append(at(1, 1, 1), 1));
-        let deposed = (1, vote(2, 3));
+        let replicated = (N2, append_entry(1));
+        let deposed = (N1, vote(TERM_2, N3));
 
         assert_eq!(violated_by([replicated, deposed]), []);
         assert_eq!(violated_by([deposed, replicated]), [CheckName::CommitQuorum]);
@@ -304,13 +346,13 @@ mod tests {
     #[test]
     fn configuration_that_was_in_flight_at_a_crash_counts_if_it_is_recovered() {
         let is_violated = |recovered| {
-            let next = at(2, 1, recovered + 1);
+            let next = at(TERM_2, N1, recovered + 1);
             let steps = [
-                (1, members(0, &[1, 2], &[])),
-                (1, members(1, &[1], &[])),
-                (1, found_log(at(1, 1, recovered))),
-                (1, append(next, 2)),
-                (1, EventKind::Commit { upto: next }),
+                (N1, initial_voters(&[N1, N2])),
+                (N1, voters_at(entry(1), &[N1])),
+                (N1, found_log(entry(recovered))),
+                (N1, append(next, 2)),
+                (N1, EventKind::Commit { upto: next }),
             ];
             violated(&steps).contains(&CheckName::CommitQuorum)
         };
@@ -321,138 +363,140 @@ mod tests {
 
     #[test]
     fn acknowledgement_counts_after_its_sender_has_lost_its_disk() {
-        let entry = append(at(1, 1, 1), 1);
-        let commit = EventKind::Commit { upto: at(1, 1, 1) };
-        let initial = members(0, &[1, 2, 3], &[]);
+        let appended = append_entry(1);
+        let commit = EventKind::Commit { upto: entry(1) };
+        let initial = initial_voters(&[N1, N2, N3]);
 
         assert_eq!(
-            violated(&[(1, initial), (1, entry), (2, entry), (2, EventKind::Wipe), (1, commit)]),
+            violated(&[
+                (N1, initial),
+                (N1, appended),
+                (N2, appended),
+                (N2, EventKind::Wipe),
+                (N1, commit)
+            ]),
             []
         );
         assert_eq!(
-            violated(&[(1, initial), (1, entry), (2, EventKind::Wipe), (1, commit)]),
+            violated(&[(N1, initial), (N1, appended), (N2, EventKind::Wipe), (N1, commit)]),
             [CheckName::CommitQuorum]
         );
     }
 
     #[test]
     fn majority_is_necessary_and_sufficient() {
-        assert!(committed_on(&[1, 2, 3], &[1, 2, 3, 4, 5], &[]));
-        assert!(!committed_on(&[1, 2], &[1, 2, 3, 4, 5], &[]));
-        assert!(!committed_on(&[1, 2], &[1, 2, 3, 4], &[]), "half is not a majority");
-        assert!(!committed_on(&[1, 4, 5], &[1, 2, 3], &[]), "non-voters do not count");
+        assert!(committed_on(&[N1, N2, N3], &[N1, N2, N3, N4, N5], &[]));
+        assert!(!committed_on(&[N1, N2], &[N1, N2, N3, N4, N5], &[]));
+        assert!(
+            !committed_on(&[N1, N2], &[N1, N2, N3, N4], &[]),
+            "half is not a majority"
+        );
+        assert!(
+            !committed_on(&[N1, N4, N5], &[N1, N2, N3], &[]),
+            "non-voters do not count"
+        );
     }
 
     #[test]
     fn joint_configurations_need_two_majorities() {
-        assert!(committed_on(&[1, 2, 4], &[1, 2, 3], &[1, 4, 5]));
-        assert!(!committed_on(&[1, 2], &[1, 2, 3], &[1, 4, 5]));
-        assert!(!committed_on(&[1, 4, 5], &[1, 2, 3], &[1, 4, 5]));
+        assert!(committed_on(&[N1, N2, N4], &[N1, N2, N3], &[N1, N4, N5]));
+        assert!(!committed_on(&[N1, N2], &[N1, N2, N3], &[N1, N4, N5]));
+        assert!(!committed_on(&[N1, N4, N5], &[N1, N2, N3], &[N1, N4, N5]));
     }
 
-    /// Models raft-rs: n1 commits index 2 while its log has a joint configuration at index 1. The test covers the cases
-    /// in which n1 has and has not applied that configuration.
+    /// Models raft-rs. Entry 1 is a joint configuration whose quorum needs n2, but only n1, n3 and n4 store entry 2.
+    /// n1 may therefore commit entry 2 only while it has not applied entry 1.
     #[test]
     fn apply_time_configuration_binds_only_nodes_that_applied_it() {
-        let initial = |holder| (holder, members(0, &[1, 2, 3, 4], &[]));
-        let initial_appends = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, append(at(1, 1, 2), 2))];
-        let applied = |node| {
-            [
-                (node, apply(at(1, 1, 1), 1)),
-                (node, members(1, &[1, 2], &[1, 2, 3, 4])),
-            ]
-        };
-        let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
+        let mut log = vec![(N1, initial_voters(&[N1, N2, N3, N4]))];
+        for holder in [N1, N3, N4] {
+            log.extend([(holder, append_entry(1)), (holder, append_entry(2))]);
+        }
+        let joint = members(1, &[N1, N2], &[N1, N2, N3, N4]);
+        let applies_joint = |node| [(node, apply(entry(1), 1)), (node, joint)];
+        let final_commit = [(N1, commit(entry(2)))];
 
-        let log = [
-            &[initial(1)][..],
-            &initial_appends(1),
-            &initial_appends(3),
-            &initial_appends(4),
-        ]
-        .concat();
+        log.extend(applies_joint(N2));
         assert_eq!(
-            violated(&[&log[..], &applied(2), &[commit(2)]].concat()),
+            violated_in(&[&log, &final_commit]),
             [],
             "n2 has applied the configuration, but n1 has not"
         );
 
-        let after = [&log[..], &applied(2), &[commit(1)], &applied(1)].concat();
-        assert_eq!(
-            violated(&[&after[..], &[commit(2)]].concat()),
-            [CheckName::CommitQuorum]
-        );
+        log.push((N1, commit(entry(1))));
+        log.extend(applies_joint(N1));
+        assert_eq!(violated_in(&[&log, &final_commit]), [CheckName::CommitQuorum]);
 
         let commit_after_restart = |applied| {
             let restart = [
-                (1, EventKind::Crash),
-                (1, EventKind::Start),
-                (1, EventKind::Restored { upto: applied }),
-                (1, found_log(at(1, 1, 2))),
-                commit(2),
+                (N1, EventKind::Crash),
+                (N1, EventKind::Start),
+                (N1, EventKind::Restored { upto: applied }),
+                (N1, found_log(entry(2))),
             ];
-            violated(&[&after[..], &restart].concat())
+            violated_in(&[&log, &restart, &final_commit])
         };
         assert_eq!(commit_after_restart(None), [], "n1 must apply the configuration again");
         assert_eq!(
-            commit_after_restart(Some(at(1, 1, 1))),
+            commit_after_restart(Some(entry(1))),
             [CheckName::CommitQuorum],
             "the restored state includes the configuration"
         );
     }
 
-    #[test]
-    fn conflicting_configurations_resolve_to_local_or_committed_entry() {
-        let configured = |leader, voters: &[u16]| {
-            let voters = voters.iter().map(|node| n(*node)).collect();
-            EventKind::Members {
-                at: leader,
-                voters,
-                joint: HostSet::EMPTY,
-                learners: HostSet::EMPTY,
-            }
-        };
-        let lost = at(1, 1, 2);
-        let surviving = at(2, 3, 2);
-        let both = [
-            (1, append(lost, 1)),
-            (1, configured(lost, &[4, 5])),
-            (3, append(surviving, 2)),
-            (3, configured(surviving, &[2, 3])),
-        ];
-        let commit = |index| (3, EventKind::Commit { upto: at(2, 3, index) });
+    /// Returns steps in which two leaders append different configurations at index 2.
+    fn conflicting_configurations() -> [Step; 4] {
+        let lost = entry(2);
+        let surviving = at(TERM_2, N3, 2);
+        [
+            (N1, append(lost, 1)),
+            (N1, voters_at(lost, &[N4, N5])),
+            (N3, append(surviving, 2)),
+            (N3, voters_at(surviving, &[N2, N3])),
+        ]
+    }
 
+    #[test]
+    fn conflicting_configurations_resolve_to_local_entry() {
+        let surviving = at(TERM_2, N3, 2);
         assert_eq!(
-            violated(&[&both[..], &[commit(2)]].concat()),
+            violated_in(&[&conflicting_configurations(), &[(N3, commit(surviving))]]),
             [CheckName::CommitQuorum],
             "n3 uses its local configuration, and n2 lacks the entry"
         );
+    }
+
+    /// At index 2, n1 has appended the voters n4 and n5, and n3 the voters n2 and n3. The entry of n3 survives.
+    #[test]
+    fn conflicting_configurations_resolve_to_committed_entry_after_snapshot() {
+        let append_at = |position: LogPosition| append(position, position.index);
+        let surviving = at(TERM_2, N3, 2);
+        let last = at(TERM_2, N3, 3);
+        let n3_commits = [
+            (N2, append_at(surviving)),
+            (N3, append_at(last)),
+            (N2, append_at(last)),
+            (N3, commit(last)),
+        ];
 
         // A node installs a snapshot that covers the configuration, then commits an entry of the next term.
-        let last = at(2, 3, 3);
-        let taken = [
-            (2, append(surviving, 2)),
-            (3, append(last, 3)),
-            (2, append(last, 3)),
-            commit(3),
-        ];
-        let next = at(3, 2, 4);
+        let next = at(TERM_3, N2, 4);
         let commit_after_snapshot = |node| {
             let after = [
                 (node, snapshot_installed(last)),
-                (2, append(next, 4)),
-                (3, append(next, 4)),
-                (node, EventKind::Commit { upto: next }),
+                (N2, append_at(next)),
+                (N3, append_at(next)),
+                (node, commit(next)),
             ];
-            violated(&[&both[..], &taken, &after].concat())
+            violated_in(&[&conflicting_configurations(), &n3_commits, &after])
         };
         assert_eq!(
-            commit_after_snapshot(2),
+            commit_after_snapshot(N2),
             [],
             "n2 uses the committed configuration, which excludes n4 and n5"
         );
         assert_eq!(
-            commit_after_snapshot(1),
+            commit_after_snapshot(N1),
             [],
             "the snapshot replaced the configuration that n1 had appended"
         );
@@ -462,91 +506,86 @@ mod tests {
     #[test]
     fn appended_configuration_is_active_before_it_is_durable() {
         let initial = [
-            (1, members(0, &[1, 2, 3], &[])),
-            (2, append(at(1, 1, 1), 1)),
-            (3, append(at(1, 1, 1), 1)),
+            (N1, initial_voters(&[N1, N2, N3])),
+            (N2, append_entry(1)),
+            (N3, append_entry(1)),
         ];
-        let changed = (1, members(2, &[1, 2, 3, 4, 5], &[]));
-        let commit = [(1, EventKind::Commit { upto: at(1, 1, 1) })];
-        let is_sound = |between: &[_]| violated(&[&initial[..], between, &commit].concat()).is_empty();
+        let five_voters = (N1, voters_at(entry(2), &[N1, N2, N3, N4, N5]));
+        let final_commit = [(N1, commit(entry(1)))];
+        let is_sound = |between: &[Step]| violated_in(&[&initial, between, &final_commit]).is_empty();
 
         assert!(is_sound(&[]));
-        assert!(!is_sound(&[changed]), "two of five is not a majority");
+        assert!(!is_sound(&[five_voters]), "two of five is not a majority");
         assert!(
-            is_sound(&[changed, (1, EventKind::Truncate { from: 2 })]),
+            is_sound(&[five_voters, (N1, EventKind::Truncate { from: 2 })]),
             "the configuration was truncated"
         );
 
         let restart = [
-            (1, EventKind::Crash),
-            (1, EventKind::Start),
-            (1, EventKind::FoundLog { last: None }),
+            (N1, EventKind::Crash),
+            (N1, EventKind::Start),
+            (N1, EventKind::FoundLog { last: None }),
         ];
         assert!(
-            is_sound(&[&[changed][..], &restart].concat()),
+            is_sound(&[&[five_voters][..], &restart].concat()),
             "the configuration was never durable"
         );
     }
 
+    /// n1 commits entry 2, which needs a copy on n2. n2 never records an append of it, but may find it after a restart.
     #[test]
     fn recovered_entries_count_until_overwritten() {
-        let start = |last: u64| {
-            [
-                (2, EventKind::Crash),
-                (2, EventKind::Start),
-                (2, found_log(at(1, 1, last))),
-            ]
-        };
-        let initial_appends = |holder| [(holder, append(at(1, 1, 1), 1)), (holder, members(1, &[1, 2, 3], &[]))];
-        let commit = [
-            (1, append(at(1, 1, 2), 2)),
-            (1, EventKind::Commit { upto: at(1, 1, 2) }),
+        let configuration = voters_at(entry(1), &[N1, N2, N3]);
+        let setup = [
+            (N1, append_entry(1)),
+            (N1, configuration),
+            (N2, append_entry(1)),
+            (N2, configuration),
         ];
+        let n2_recovers = |last| [(N2, EventKind::Crash), (N2, EventKind::Start), (N2, found_log(last))];
+        let n1_commits = [(N1, append_entry(2)), (N1, commit(entry(2)))];
 
-        let steps = |last| [&initial_appends(1)[..], &initial_appends(2), &start(last), &commit].concat();
-        assert_eq!(violated(&steps(2)), []);
-        assert_eq!(violated(&steps(1)), [CheckName::CommitQuorum]);
+        assert_eq!(violated_in(&[&setup, &n2_recovers(entry(2)), &n1_commits]), []);
+        assert_eq!(
+            violated_in(&[&setup, &n2_recovers(entry(1)), &n1_commits]),
+            [CheckName::CommitQuorum]
+        );
 
-        let truncated = [
-            &initial_appends(1)[..],
-            &initial_appends(2),
-            &start(2),
-            &[(2, EventKind::Truncate { from: 2 })],
-            &commit,
-        ]
-        .concat();
-        assert_eq!(violated(&truncated), [CheckName::CommitQuorum]);
+        let n2_truncates = [(N2, EventKind::Truncate { from: 2 })];
+        assert_eq!(
+            violated_in(&[&setup, &n2_recovers(entry(2)), &n2_truncates, &n1_commits]),
+            [CheckName::CommitQuorum]
+        );
     }
 
     #[test]
     fn node_uses_newest_configuration_in_its_log_or_snapshot() {
-        let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
-        let initial = [(1, members(0, &[1, 2, 3], &[])), (1, append(at(1, 1, 1), 1))];
-        assert_eq!(
-            violated(&[&initial[..], &[commit(1)]].concat()),
-            [CheckName::CommitQuorum]
-        );
+        // Only one of the three initial voters holds entry 1.
+        let initial = [(N1, initial_voters(&[N1, N2, N3])), (N1, append_entry(1))];
+        let n1_commits = [(N1, commit(entry(1)))];
+        assert_eq!(violated_in(&[&initial, &n1_commits]), [CheckName::CommitQuorum]);
 
-        let elsewhere = [
-            (2, append(at(1, 1, 1), 1)),
-            (2, append(at(1, 1, 2), 2)),
-            (2, members(2, &[4, 5], &[])),
+        // n2 holds it too, followed by a configuration that n1 lacks.
+        let on_n2 = [
+            (N2, append_entry(1)),
+            (N2, append_entry(2)),
+            (N2, voters_at(entry(2), &[N4, N5])),
         ];
         assert_eq!(
-            violated(&[&initial[..], &elsewhere, &[commit(1)]].concat()),
+            violated_in(&[&initial, &on_n2, &n1_commits]),
             [],
             "n1 does not know about n4 and n5"
         );
 
-        let snapshot = (1, snapshot_installed(at(1, 1, 3)));
-        let after = [
-            snapshot,
-            (1, append(at(1, 1, 4), 4)),
-            (2, append(at(1, 1, 4), 4)),
-            commit(4),
+        // A snapshot gives n1 that configuration, in which n1 and n2 are not voters.
+        let commit_after_snapshot = [
+            (N1, snapshot_installed(entry(3))),
+            (N1, append_entry(4)),
+            (N2, append_entry(4)),
+            (N1, commit(entry(4))),
         ];
         assert_eq!(
-            violated(&[&initial[..], &elsewhere, &after].concat()),
+            violated_in(&[&initial, &on_n2, &commit_after_snapshot]),
             [CheckName::CommitQuorum]
         );
     }

@@ -105,9 +105,12 @@ impl Property for CommittedImmutable {
             EventKind::Truncate { from } => self.observe_truncation(event, from, before),
             EventKind::Append { at, payload, .. } => {
                 let held = before.node(event.host).log.get(&at.index)?;
-                if held.leader == LeaderId::from(at) && held.payload == payload {
+                let is_same_entry = held.leader == LeaderId::from(at) && held.payload == payload;
+                if is_same_entry {
                     return None;
                 }
+
+                // Overwriting an entry also removes all later ones.
                 let (_, violation) = check_removal(event, before, at.index, LogAction::Overwrite)?;
                 Some(violation)
             }
@@ -156,33 +159,42 @@ fn check_same_entry(
     Some(violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding))
 }
 
-/// Checks the removal of all entries starting at `from`. If any is committed, returns the last such index and a
-/// violation.
-fn check_removal(event: &Event, before: &ClusterState, from: u64, action: LogAction) -> Option<(u64, Violation)> {
-    let node = before.node(event.host);
-    let mut removed = node.log.range(from..).filter_map(|(index, held)| {
-        let known = before.committed.get(index)?;
+/// Returns the committed entries from index `from` onwards that `host` holds and must keep, with their indices.
+fn protected_entries(
+    cluster: &ClusterState,
+    host: HostId,
+    from: u64,
+) -> impl DoubleEndedIterator<Item = (u64, &CommittedEntry)> {
+    let node = cluster.node(host);
+    node.log.range(from..).filter_map(move |(index, held)| {
+        let known = cluster.committed.get(index)?;
         // A node whose vote is lower than the committing leader cannot have been part of the quorum.
         let is_behind = match (node.vote, known.committed_under) {
             (Some(vote), Some(committed_under)) => vote.leader < committed_under,
             _ => false,
         };
         (known.leader == held.leader && !is_behind).then_some((*index, known))
-    });
-    let (index, known) = removed.next()?;
-    let last = removed.next_back().map_or(index, |(last, _)| last);
+    })
+}
+
+/// Checks the removal of all entries starting at `from`. If any is committed, returns the last such index and a
+/// violation.
+fn check_removal(event: &Event, before: &ClusterState, from: u64, action: LogAction) -> Option<(u64, Violation)> {
+    let mut removed = protected_entries(before, event.host, from);
+    let (first_index, known) = removed.next()?;
+    let last_index = removed.next_back().map_or(first_index, |(index, _)| index);
 
     let finding = CommittedEntryChange::Removed {
         time: Seconds(event.time),
         node: event.host,
         action,
-        index,
+        index: first_index,
         known: *known,
     };
     let nodes = [event.host, known.reported_by];
     let terms = [known.leader.term];
     let violation = violation(CheckName::CommittedImmutable, event, &nodes, &terms, finding);
-    Some((last, violation))
+    Some((last_index, violation))
 }
 
 /// An action that contradicts an entry which is known to be committed.
@@ -252,23 +264,41 @@ mod tests {
 
     fn two_entries_first_committed() -> Vec<(u16, EventKind)> {
         vec![
-            (1, append(at(1, 1, 1), 1)),
-            (1, append(at(1, 1, 2), 2)),
-            (2, append(at(1, 1, 1), 1)),
-            (1, EventKind::Commit { upto: at(1, 1, 1) }),
+            (N1, append(at(TERM_1, N1, 1), 1)),
+            (N1, append(at(TERM_1, N1, 2), 2)),
+            (N2, append(at(TERM_1, N1, 1), 1)),
+            (
+                N1,
+                EventKind::Commit {
+                    upto: at(TERM_1, N1, 1),
+                },
+            ),
         ]
     }
 
     #[test]
     fn uncommitted_or_conflicting_suffix_may_be_truncated() {
         let mut steps = two_entries_first_committed();
-        steps.push((1, EventKind::Truncate { from: 2 }));
-        steps.extend([(3, append(at(0, 3, 1), 9)), (3, EventKind::Truncate { from: 1 })]);
+        steps.push((N1, EventKind::Truncate { from: 2 }));
         steps.extend([
-            (2, EventKind::Commit { upto: at(1, 1, 1) }),
-            (2, snapshot_built(at(1, 1, 1))),
+            (N3, append(at(TERM_0, N3, 1), 9)),
+            (N3, EventKind::Truncate { from: 1 }),
         ]);
-        steps.push((2, EventKind::Purge { upto: at(1, 1, 1) }));
+        steps.extend([
+            (
+                N2,
+                EventKind::Commit {
+                    upto: at(TERM_1, N1, 1),
+                },
+            ),
+            (N2, snapshot_built(at(TERM_1, N1, 1))),
+        ]);
+        steps.push((
+            N2,
+            EventKind::Purge {
+                upto: at(TERM_1, N1, 1),
+            },
+        ));
 
         assert_eq!(violated(&steps), []);
     }
@@ -276,18 +306,21 @@ mod tests {
     #[test]
     fn truncating_or_overwriting_committed_entry_is_detected() {
         for last in [
-            vec![(1, EventKind::Truncate { from: 1 })],
-            vec![(2, EventKind::Truncate { from: 1 }), (2, append(at(2, 2, 1), 5))], // only n1 knows of the commit
-            vec![(2, EventKind::Truncate { from: 1 }), (2, EventKind::Crash)],
-            vec![(1, append(at(2, 2, 1), 5))],
-            vec![(1, append(at(2, 2, 1), 1))], // the same payload
+            vec![(N1, EventKind::Truncate { from: 1 })],
+            vec![
+                (N2, EventKind::Truncate { from: 1 }),
+                (N2, append(at(TERM_2, N2, 1), 5)),
+            ], // only n1 knows of the commit
+            vec![(N2, EventKind::Truncate { from: 1 }), (N2, EventKind::Crash)],
+            vec![(N1, append(at(TERM_2, N2, 1), 5))],
+            vec![(N1, append(at(TERM_2, N2, 1), 1))], // the same payload
         ] {
             let steps = [two_entries_first_committed(), last].concat();
             assert_eq!(violated(&steps), [CheckName::CommittedImmutable], "{steps:?}");
         }
 
         assert!(
-            is_violated(&[two_entries_first_committed(), vec![(1, append(at(1, 1, 1), 5))]].concat()),
+            is_violated(&[two_entries_first_committed(), vec![(N1, append(at(TERM_1, N1, 1), 5))]].concat()),
             "different payload"
         );
     }
@@ -297,15 +330,20 @@ mod tests {
     #[test]
     fn earlier_leader_may_overwrite_entry_outside_commit_quorum() {
         let truncates = |term, candidate| {
-            let entry = append(at(1, 1, 1), 1);
+            let entry = append(at(TERM_1, N1, 1), 1);
             is_violated(&[
-                (2, entry),
-                (3, entry),
-                (2, committed_vote(3, 2)),
-                (2, EventKind::Commit { upto: at(1, 1, 1) }),
-                (3, committed_vote(term, candidate)),
-                (3, EventKind::Truncate { from: 1 }),
-                (3, EventKind::Crash),
+                (N2, entry),
+                (N3, entry),
+                (N2, committed_vote(TERM_3, N2)),
+                (
+                    N2,
+                    EventKind::Commit {
+                        upto: at(TERM_1, N1, 1),
+                    },
+                ),
+                (N3, committed_vote(term, candidate)),
+                (N3, EventKind::Truncate { from: 1 }),
+                (N3, EventKind::Crash),
             ])
         };
 
@@ -316,11 +354,11 @@ mod tests {
 
     #[test]
     fn snapshot_may_replace_entries_not_locally_known_as_committed() {
-        let snapshot = |index| snapshot_installed(at(1, 1, index));
+        let snapshot = |index| snapshot_installed(at(TERM_1, N1, index));
         let steps = |node, index| {
             let replaced = vec![
                 (node, EventKind::Truncate { from: 1 }),
-                (3, EventKind::Start),
+                (N3, EventKind::Start),
                 (node, snapshot(index)),
             ];
             [two_entries_first_committed(), replaced].concat()
@@ -333,28 +371,29 @@ mod tests {
 
     #[test]
     fn snapshot_over_a_conflicting_suffix_may_be_late_or_interrupted() {
-        let is_violated_by = |second_committed, next| {
+        let first = at(TERM_1, N1, 1);
+        let matching = at(TERM_1, N1, 2);
+        let conflicting = at(TERM_2, N3, 2);
+
+        let is_violated_by = |second_committed, after_truncation| {
             let steps = vec![
-                (2, append(at(1, 1, 1), 1)),
-                (2, append(at(1, 1, 2), 2)),
-                (3, apply(at(1, 1, 1), 1)),
-                (3, apply(second_committed, 2)),
-                (2, EventKind::Truncate { from: 1 }),
-                (2, committed_vote(3, 3)),
-                (2, next),
-                (2, append(at(3, 3, 3), 3)),
+                // n2 holds two entries, and only n3 knows which entries are committed.
+                (N2, append(first, 1)),
+                (N2, append(matching, 2)),
+                (N3, apply(first, 1)),
+                (N3, apply(second_committed, 2)),
+                // n2 clears its log, including the committed first entry, and follows n3.
+                (N2, EventKind::Truncate { from: 1 }),
+                (N2, committed_vote(TERM_3, N3)),
+                (N2, after_truncation),
+                (N2, append(at(TERM_3, N3, 3), 3)),
             ];
             is_violated(&steps)
         };
-        let conflicting = at(2, 3, 2);
-        let matching = at(1, 1, 2);
 
         assert!(!is_violated_by(conflicting, snapshot_installed(conflicting)));
         assert!(!is_violated_by(conflicting, EventKind::Crash));
-        assert!(
-            is_violated_by(conflicting, append(at(1, 1, 1), 1)),
-            "there was no snapshot"
-        );
+        assert!(is_violated_by(conflicting, append(first, 1)), "there was no snapshot");
         assert!(
             is_violated_by(matching, EventKind::Crash),
             "the node may have been part of the quorum"
@@ -364,15 +403,19 @@ mod tests {
     #[test]
     fn committing_or_snapshotting_different_entry_is_detected() {
         for step in [
-            EventKind::Commit { upto: at(2, 3, 1) },
-            apply(at(2, 3, 1), 1),
-            apply(at(1, 1, 1), 5),
-            EventKind::Purge { upto: at(2, 3, 1) },
-            snapshot_built(at(2, 3, 1)),
-            snapshot_installed(at(2, 3, 1)),
+            EventKind::Commit {
+                upto: at(TERM_2, N3, 1),
+            },
+            apply(at(TERM_2, N3, 1), 1),
+            apply(at(TERM_1, N1, 1), 5),
+            EventKind::Purge {
+                upto: at(TERM_2, N3, 1),
+            },
+            snapshot_built(at(TERM_2, N3, 1)),
+            snapshot_installed(at(TERM_2, N3, 1)),
         ] {
             let mut steps = two_entries_first_committed();
-            steps.push((3, step));
+            steps.push((N3, step));
             assert!(is_violated(&steps), "{step:?}");
         }
     }
@@ -381,9 +424,14 @@ mod tests {
     fn mismatch_below_commit_index_is_detected() {
         let mut steps = two_entries_first_committed();
         steps.extend([
-            (3, append(at(0, 3, 1), 9)),
-            (3, append(at(2, 2, 2), 3)),
-            (3, EventKind::Commit { upto: at(2, 2, 2) }),
+            (N3, append(at(TERM_0, N3, 1), 9)),
+            (N3, append(at(TERM_2, N2, 2), 3)),
+            (
+                N3,
+                EventKind::Commit {
+                    upto: at(TERM_2, N2, 2),
+                },
+            ),
         ]);
         assert!(is_violated(&steps));
     }

@@ -10,11 +10,12 @@ pub(super) const CURRENT_TERM_RULE: &str = "a leader commits entries of earlier 
                                             its own term, never by counting their replicas (Raft paper, section 5.4.2 \
                                             and figure 8)";
 
-/// Checks the rule for `event`, at which a node is the first to commit up to `upto`.
+/// Checks that a leader that is the first to commit up to `upto` does not end its commit at an earlier term's entry.
 pub(super) fn check(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
     let leader = before.node(event.host).elected_leader()?;
     // Paxos records its entries without a term.
-    let is_of_earlier_term = (1..leader.term).contains(&upto.term);
+    let has_term = upto.term != 0;
+    let is_of_earlier_term = has_term && upto.term < leader.term;
     if leader.node != event.host || !is_of_earlier_term {
         return None;
     }
@@ -56,19 +57,23 @@ mod tests {
     fn leader_commits_old_entries_only_with_its_own() {
         let violated_by = |commits: &[(u16, EventKind)]| {
             let log = [
-                (1, append(at(1, 2, 1), 10)),
-                (1, committed_vote(3, 1)),
-                (1, append(at(3, 1, 2), 20)),
+                (N1, append(at(TERM_1, N2, 1), 10)),
+                (N1, committed_vote(TERM_3, N1)),
+                (N1, append(at(TERM_3, N1, 2), 20)),
             ];
             violated(&[&log, commits].concat())
         };
-        let old = EventKind::Commit { upto: at(1, 2, 1) };
-        let own = EventKind::Commit { upto: at(3, 1, 2) };
+        let old = EventKind::Commit {
+            upto: at(TERM_1, N2, 1),
+        };
+        let own = EventKind::Commit {
+            upto: at(TERM_3, N1, 2),
+        };
 
-        assert_eq!(violated_by(&[(1, old)]), [CheckName::CommitQuorum]);
-        assert_eq!(violated_by(&[(1, own)]), []);
+        assert_eq!(violated_by(&[(N1, old)]), [CheckName::CommitQuorum]);
+        assert_eq!(violated_by(&[(N1, own)]), []);
         assert_eq!(
-            violated_by(&[(2, old), (1, old)]),
+            violated_by(&[(N2, old), (N1, old)]),
             [],
             "the entry was already committed"
         );

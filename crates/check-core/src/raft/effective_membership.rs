@@ -25,6 +25,7 @@ struct LogTree {
 }
 
 impl LogTree {
+    /// Collects every stored entry and configuration, and the entry from which each leader continued the log.
     fn from_trace(trace: &Trace) -> LogTree {
         let mut tree = LogTree::default();
         let mut cluster = ClusterState::default();
@@ -33,11 +34,15 @@ impl LogTree {
             match event.kind {
                 EventKind::Append { at, .. } => {
                     tree.entries.insert(at);
-                    if let Some(index) = at.index.checked_sub(1)
-                        && let Some(previous) = cluster.node(event.host).leader_at(index)
-                        && previous < at.into()
+
+                    let leader = LeaderId::from(at);
+                    if let Some(previous_index) = at.index.checked_sub(1)
+                        && let Some(previous_leader) = cluster.node(event.host).leader_at(previous_index)
+                        && previous_leader < leader
                     {
-                        tree.predecessors.entry(at.into()).or_insert(previous.position(index));
+                        // This is the first entry of `leader`.
+                        let predecessor = previous_leader.position(previous_index);
+                        tree.predecessors.entry(leader).or_insert(predecessor);
                     }
                 }
                 EventKind::Members { at, voters, joint, .. } => {
@@ -118,27 +123,27 @@ mod tests {
     fn may_use(last: LogPosition, index: u64, voters: &[u16]) -> bool {
         let voters = voters.iter().copied().map(n).collect();
         let steps = [
-            (1, members(1, &[1, 2, 3], &[])),
-            (1, append(at(1, 1, 1), 1)),
-            (2, append(at(1, 1, 1), 1)),
-            (1, members(2, &[1, 2], &[])),
-            (1, append(at(1, 1, 2), 2)),
-            (3, EventKind::EffectiveMembers { last, index, voters }),
-            (2, append(at(2, 2, 2), 3)),
+            (N1, members(1, &[N1, N2, N3], &[])),
+            (N1, append(at(TERM_1, N1, 1), 1)),
+            (N2, append(at(TERM_1, N1, 1), 1)),
+            (N1, members(2, &[N1, N2], &[])),
+            (N1, append(at(TERM_1, N1, 2), 2)),
+            (N3, EventKind::EffectiveMembers { last, index, voters }),
+            (N2, append(at(TERM_2, N2, 2), 3)),
         ];
         !violated(&steps).contains(&CheckName::Membership)
     }
 
     #[test]
     fn uncommitted_configuration_takes_effect() {
-        assert!(may_use(at(1, 1, 2), 2, &[1, 2]));
-        assert!(!may_use(at(1, 1, 2), 1, &[1, 2, 3]));
-        assert!(!may_use(at(1, 1, 2), 2, &[1, 2, 3]));
+        assert!(may_use(at(TERM_1, N1, 2), 2, &[N1, N2]));
+        assert!(!may_use(at(TERM_1, N1, 2), 1, &[N1, N2, N3]));
+        assert!(!may_use(at(TERM_1, N1, 2), 2, &[N1, N2, N3]));
     }
 
     #[test]
     fn deleted_configuration_no_longer_applies() {
-        assert!(may_use(at(2, 2, 2), 1, &[1, 2, 3]));
-        assert!(!may_use(at(2, 2, 2), 2, &[1, 2]));
+        assert!(may_use(at(TERM_2, N2, 2), 1, &[N1, N2, N3]));
+        assert!(!may_use(at(TERM_2, N2, 2), 2, &[N1, N2]));
     }
 }

@@ -77,16 +77,17 @@ impl ElectionSafety {
     /// Checks that a node that wins with `vote` has campaigned only once with that leader ID.
     fn check_single_campaign(&self, event: &Event, vote: SavedVote) -> Option<Violation> {
         let LeaderId { term, node: candidate } = vote.leader;
-        if !vote.committed || candidate != event.host {
+        let is_own_victory = vote.committed && candidate == event.host;
+        if !is_own_victory {
             return None;
         }
-        let again = self.campaigned_again.get(&vote.leader)?;
+        let second_campaign_start = self.campaigned_again.get(&vote.leader)?;
 
         let finding = ElectionViolation::ReusedLeaderId {
             candidate,
             term,
             time: Seconds(event.time),
-            campaign_time: Seconds(*again),
+            campaign_time: Seconds(*second_campaign_start),
         };
         Some(violation(
             CheckName::ElectionSafety,
@@ -214,7 +215,11 @@ mod tests {
                 scope: schism_trace::KeyScope::All,
                 term,
             };
-            violated(&[(1, append(at(1, 1, 1), 1)), (1, committed_vote(2, 2)), (1, role)])
+            violated(&[
+                (N1, append(at(TERM_1, N1, 1), 1)),
+                (N1, committed_vote(TERM_2, N2)),
+                (N1, role),
+            ])
         };
 
         assert_eq!(violated_in(2), [CheckName::ElectionSafety]);
@@ -224,13 +229,13 @@ mod tests {
     #[test]
     fn two_leaders_of_one_term_in_increasing_order_are_legal() {
         let steps = [
-            (1, vote(1, 1)),
-            (2, vote(1, 1)),
-            (1, committed_vote(1, 1)),
-            (3, vote(1, 3)),
-            (2, vote(1, 3)),
-            (3, committed_vote(1, 3)),
-            (1, committed_vote(1, 3)),
+            (N1, vote(TERM_1, N1)),
+            (N2, vote(TERM_1, N1)),
+            (N1, committed_vote(TERM_1, N1)),
+            (N3, vote(TERM_1, N3)),
+            (N2, vote(TERM_1, N3)),
+            (N3, committed_vote(TERM_1, N3)),
+            (N1, committed_vote(TERM_1, N3)),
         ];
         assert!(!violates_election_safety(&steps));
     }
@@ -238,12 +243,12 @@ mod tests {
     #[test]
     fn a_delayed_candidate_may_win_after_a_higher_one() {
         let steps = [
-            (1, vote(1, 1)),
-            (2, vote(1, 1)),
-            (3, vote(2, 3)),
-            (2, vote(2, 3)),
-            (3, committed_vote(2, 3)),
-            (1, committed_vote(1, 1)), // the votes were delayed in flight
+            (N1, vote(TERM_1, N1)),
+            (N2, vote(TERM_1, N1)),
+            (N3, vote(TERM_2, N3)),
+            (N2, vote(TERM_2, N3)),
+            (N3, committed_vote(TERM_2, N3)),
+            (N1, committed_vote(TERM_1, N1)), // the votes were delayed in flight
         ];
         assert!(!violates_election_safety(&steps));
     }
@@ -251,13 +256,13 @@ mod tests {
     #[test]
     fn a_restarted_leader_resumes_and_a_failed_candidate_tries_a_higher_term() {
         let steps = [
-            (1, vote(1, 1)),
-            (1, vote(2, 1)),
-            (2, vote(2, 1)),
-            (1, committed_vote(2, 1)),
-            (1, EventKind::Crash),
-            (1, EventKind::Start),
-            (1, committed_vote(2, 1)),
+            (N1, vote(TERM_1, N1)),
+            (N1, vote(TERM_2, N1)),
+            (N2, vote(TERM_2, N1)),
+            (N1, committed_vote(TERM_2, N1)),
+            (N1, EventKind::Crash),
+            (N1, EventKind::Start),
+            (N1, committed_vote(TERM_2, N1)),
         ];
         assert!(!violates_election_safety(&steps));
     }
@@ -265,14 +270,14 @@ mod tests {
     #[test]
     fn voter_that_forgets_its_vote_is_detected() {
         let steps = [
-            (1, vote(1, 1)),
-            (3, vote(1, 3)),
-            (2, vote(1, 3)),
-            (3, committed_vote(1, 3)),
-            (2, EventKind::Crash),
-            (2, EventKind::Start),
-            (2, vote(1, 1)), // lower than its vote before the restart
-            (1, committed_vote(1, 1)),
+            (N1, vote(TERM_1, N1)),
+            (N3, vote(TERM_1, N3)),
+            (N2, vote(TERM_1, N3)),
+            (N3, committed_vote(TERM_1, N3)),
+            (N2, EventKind::Crash),
+            (N2, EventKind::Start),
+            (N2, vote(TERM_1, N1)), // lower than its vote before the restart
+            (N1, committed_vote(TERM_1, N1)),
         ];
 
         assert!(violates_election_safety(&steps));
@@ -287,16 +292,16 @@ mod tests {
     #[test]
     fn follower_that_forgets_its_leader_is_detected() {
         let steps = [
-            (3, vote(1, 3)),
-            (2, vote(1, 3)),
-            (5, vote(1, 3)),
-            (3, committed_vote(1, 3)),
-            (1, committed_vote(1, 3)),
-            (1, EventKind::Crash),
-            (1, EventKind::Start),
-            (1, vote(1, 1)),
-            (4, vote(1, 1)),
-            (1, committed_vote(1, 1)),
+            (N3, vote(TERM_1, N3)),
+            (N2, vote(TERM_1, N3)),
+            (N5, vote(TERM_1, N3)),
+            (N3, committed_vote(TERM_1, N3)),
+            (N1, committed_vote(TERM_1, N3)),
+            (N1, EventKind::Crash),
+            (N1, EventKind::Start),
+            (N1, vote(TERM_1, N1)),
+            (N4, vote(TERM_1, N1)),
+            (N1, committed_vote(TERM_1, N1)),
         ];
         assert!(violates_election_safety(&steps));
 
@@ -306,9 +311,13 @@ mod tests {
 
     #[test]
     fn winning_twice_with_one_leader_id_is_detected() {
-        let once = [(1, vote(1, 1)), (2, vote(1, 1)), (1, committed_vote(1, 1))];
+        let once = [
+            (N1, vote(TERM_1, N1)),
+            (N2, vote(TERM_1, N1)),
+            (N1, committed_vote(TERM_1, N1)),
+        ];
         let mut twice = once.to_vec();
-        twice.extend([(1, EventKind::Crash), (1, EventKind::Start)]);
+        twice.extend([(N1, EventKind::Crash), (N1, EventKind::Start)]);
         twice.extend(once);
 
         assert!(!violates_election_safety(&once));

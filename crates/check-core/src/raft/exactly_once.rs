@@ -78,7 +78,7 @@ mod tests {
 
     fn effect(node: u16, index: u64, sequence: u64) -> [(u16, EventKind); 2] {
         let request_id = RequestId { session: 1, sequence };
-        let at = at(1, 1, index);
+        let at = at(TERM_1, N1, index);
         let applied = EventKind::ApplyEntry {
             at,
             payload: index,
@@ -100,14 +100,14 @@ mod tests {
     fn command_takes_effect_through_one_entry_on_all_nodes() {
         assert!(!is_violated(&[&effect(1, 1, 1), &effect(2, 1, 1), &effect(1, 2, 2)]));
 
-        let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
+        let restart = [(N1, EventKind::Crash), (N1, EventKind::Start)];
         assert!(
             !is_violated(&[&effect(1, 1, 1), &restart, &effect(1, 1, 1)]),
             "the effect was not persisted"
         );
         assert!(is_violated(&[&effect(1, 1, 1), &effect(1, 2, 1)]), "twice on one node");
 
-        let retry = [(2, apply(at(1, 1, 1), 1))];
+        let retry = [(N2, apply(at(TERM_1, N1, 1), 1))];
         assert!(
             is_violated(&[&effect(1, 1, 1), &retry, &effect(2, 2, 1)]),
             "through a different entry on another node"

@@ -22,6 +22,7 @@ pub(crate) struct LeaderCompleteness {
 
 impl Property for LeaderCompleteness {
     fn observe(&mut self, event: &Event, before: &ClusterState) -> Option<Violation> {
+        // A node wins an election when it first saves a committed vote for itself.
         let EventKind::Vote {
             term,
             candidate,
@@ -96,38 +97,47 @@ mod tests {
     /// Returns events in which n1 leads term 1 and commits index 1 on itself and n2.
     fn committed_in_term_1() -> Vec<(u16, EventKind)> {
         vec![
-            (1, vote(1, 1)),
-            (2, vote(1, 1)),
-            (1, committed_vote(1, 1)),
-            (1, append(at(1, 1, 1), 7)),
-            (2, committed_vote(1, 1)),
-            (2, append(at(1, 1, 1), 7)),
-            (1, EventKind::Commit { upto: at(1, 1, 1) }),
+            (N1, vote(TERM_1, N1)),
+            (N2, vote(TERM_1, N1)),
+            (N1, committed_vote(TERM_1, N1)),
+            (N1, append(at(TERM_1, N1, 1), 7)),
+            (N2, committed_vote(TERM_1, N1)),
+            (N2, append(at(TERM_1, N1, 1), 7)),
+            (
+                N1,
+                EventKind::Commit {
+                    upto: at(TERM_1, N1, 1),
+                },
+            ),
         ]
     }
 
     #[test]
     fn leader_missing_committed_entry_is_detected() {
         let mut steps = committed_in_term_1();
-        steps.extend([(3, vote(2, 3)), (4, vote(2, 3)), (3, committed_vote(2, 3))]);
+        steps.extend([
+            (N3, vote(TERM_2, N3)),
+            (N4, vote(TERM_2, N3)),
+            (N3, committed_vote(TERM_2, N3)),
+        ]);
         assert_eq!(violated(&steps), [CheckName::LeaderCompleteness]);
     }
 
     #[test]
     fn leader_with_conflicting_entry_is_detected() {
-        let mut steps = vec![(3, append(at(0, 3, 1), 9))];
+        let mut steps = vec![(N3, append(at(TERM_0, N3, 1), 9))];
         steps.extend(committed_in_term_1());
-        steps.extend([(3, vote(2, 3)), (3, committed_vote(2, 3))]);
+        steps.extend([(N3, vote(TERM_2, N3)), (N3, committed_vote(TERM_2, N3))]);
         assert_eq!(violated(&steps), [CheckName::LeaderCompleteness]);
     }
 
     #[test]
     fn leader_with_entry_in_log_or_snapshot_passes() {
         let mut steps = committed_in_term_1();
-        steps.extend([(2, vote(2, 2)), (2, committed_vote(2, 2))]);
-        steps.push((3, snapshot_installed(at(1, 1, 1))));
-        steps.extend([(3, vote(3, 3)), (3, committed_vote(3, 3))]);
-        steps.push((4, committed_vote(3, 3))); // a follower need not hold the entry
+        steps.extend([(N2, vote(TERM_2, N2)), (N2, committed_vote(TERM_2, N2))]);
+        steps.push((N3, snapshot_installed(at(TERM_1, N1, 1))));
+        steps.extend([(N3, vote(TERM_3, N3)), (N3, committed_vote(TERM_3, N3))]);
+        steps.push((N4, committed_vote(TERM_3, N3))); // a follower need not hold the entry
 
         assert_eq!(violated(&steps), []);
     }
@@ -135,27 +145,41 @@ mod tests {
     #[test]
     fn entries_committed_under_same_leader_are_exempt() {
         let learned = [
-            (2, committed_vote(1, 1)),
-            (2, append(at(1, 1, 1), 7)),
-            (2, EventKind::Commit { upto: at(1, 1, 1) }),
+            (N2, committed_vote(TERM_1, N1)),
+            (N2, append(at(TERM_1, N1, 1), 7)),
+            (
+                N2,
+                EventKind::Commit {
+                    upto: at(TERM_1, N1, 1),
+                },
+            ),
         ];
-        assert_eq!(violated(&[&learned[..], &[(1, committed_vote(1, 1))]].concat()), []);
+        assert_eq!(
+            violated(&[&learned[..], &[(N1, committed_vote(TERM_1, N1))]].concat()),
+            []
+        );
     }
 
     #[test]
     fn delayed_lower_candidate_need_not_hold_later_commits() {
-        let mut steps = vec![(3, vote(0, 3)), (4, vote(0, 3))];
+        let mut steps = vec![(N3, vote(TERM_0, N3)), (N4, vote(TERM_0, N3))];
         steps.extend(committed_in_term_1());
-        steps.push((3, committed_vote(0, 3)));
+        steps.push((N3, committed_vote(TERM_0, N3)));
         assert_eq!(violated(&steps), []);
     }
 
     #[test]
     fn commit_is_attributed_to_lowest_reported_leader() {
-        let commit = EventKind::Commit { upto: at(1, 1, 1) };
-        let late = [(1, append(at(1, 1, 1), 7)), (1, vote(2, 2)), (1, commit)];
-        let early = [(3, append(at(1, 1, 1), 7)), (3, committed_vote(1, 1)), (3, commit)];
-        let won = [(2, committed_vote(2, 2))];
+        let commit = EventKind::Commit {
+            upto: at(TERM_1, N1, 1),
+        };
+        let late = [(N1, append(at(TERM_1, N1, 1), 7)), (N1, vote(TERM_2, N2)), (N1, commit)];
+        let early = [
+            (N3, append(at(TERM_1, N1, 1), 7)),
+            (N3, committed_vote(TERM_1, N1)),
+            (N3, commit),
+        ];
+        let won = [(N2, committed_vote(TERM_2, N2))];
 
         assert_eq!(violated(&[&late[..], &won].concat()), []);
         assert_eq!(

@@ -90,9 +90,10 @@ fn check_log_end(
     let (&index, last_durable) = node.log.last_key_value()?;
     let leader = last_durable.leader;
     let is_intact = recovered.is_some_and(|recovered| {
-        let by = LeaderId::from(recovered);
-        let is_same = recovered.index == index && by == leader;
-        let is_longer = recovered.index > index && by >= leader;
+        let recovered_leader = LeaderId::from(recovered);
+        let is_same = recovered.index == index && recovered_leader == leader;
+        // A longer log that ends in an older leader's entry cannot contain the durable entry.
+        let is_longer = recovered.index > index && recovered_leader >= leader;
         is_same || is_longer
     });
     if is_intact {
@@ -181,54 +182,57 @@ mod tests {
 
     fn is_lost(found: Option<LogPosition>) -> bool {
         let log = [
-            (1, append(at(1, 1, 1), 1)),
-            (1, append(at(2, 2, 2), 2)),
-            (1, EventKind::Crash),
-            (1, EventKind::Start),
+            (N1, append(at(TERM_1, N1, 1), 1)),
+            (N1, append(at(TERM_2, N2, 2), 2)),
+            (N1, EventKind::Crash),
+            (N1, EventKind::Start),
         ];
-        violated(&[&log[..], &[(1, EventKind::FoundLog { last: found })]].concat()) == [CheckName::LogDurability]
+        violated(&[&log[..], &[(N1, EventKind::FoundLog { last: found })]].concat()) == [CheckName::LogDurability]
     }
 
     #[test]
     fn recovered_log_may_be_longer_but_not_shorter_or_different() {
-        assert!(!is_lost(Some(at(2, 2, 2))));
-        assert!(!is_lost(Some(at(2, 2, 5))), "the append was in flight at the crash");
-        assert!(is_lost(Some(at(1, 1, 1))));
+        assert!(!is_lost(Some(at(TERM_2, N2, 2))));
+        assert!(
+            !is_lost(Some(at(TERM_2, N2, 5))),
+            "the append was in flight at the crash"
+        );
+        assert!(is_lost(Some(at(TERM_1, N1, 1))));
         assert!(is_lost(None));
-        assert!(is_lost(Some(at(1, 1, 2))), "different entry");
-        assert!(is_lost(Some(at(3, 3, 2))), "different entry");
-        assert!(is_lost(Some(at(1, 1, 5))), "a suffix that had been overwritten");
+        assert!(is_lost(Some(at(TERM_1, N1, 2))), "different entry");
+        assert!(is_lost(Some(at(TERM_3, N3, 2))), "different entry");
+        assert!(is_lost(Some(at(TERM_1, N1, 5))), "a suffix that had been overwritten");
     }
 
     #[test]
-    fn truncation_may_be_lost_and_purged_entries_need_not_be_recovered() {
-        let truncated = |last: EventKind| {
-            let log = [
-                (1, append(at(1, 1, 1), 1)),
-                (1, append(at(1, 1, 2), 2)),
-                (1, EventKind::Truncate { from: 2 }),
-            ];
-            [&log[..], &[(1, EventKind::Start), (1, last)]].concat()
+    fn truncation_may_be_lost() {
+        let kept = at(TERM_1, N1, 1);
+        let truncated = at(TERM_1, N1, 2);
+        let violated_if_log_ends_at = |last| {
+            violated(&[
+                (N1, append(kept, 1)),
+                (N1, append(truncated, 2)),
+                (N1, EventKind::Truncate { from: truncated.index }),
+                (N1, EventKind::Start),
+                (N1, EventKind::FoundLog { last }),
+            ])
         };
 
-        for index in [1, 2] {
-            assert_eq!(violated(&truncated(found_log(at(1, 1, index)))), []);
-        }
-        assert_eq!(
-            violated(&truncated(EventKind::FoundLog { last: None })),
-            [CheckName::LogDurability]
-        );
+        assert_eq!(violated_if_log_ends_at(Some(kept)), []);
+        assert_eq!(violated_if_log_ends_at(Some(truncated)), []);
+        assert_eq!(violated_if_log_ends_at(None), [CheckName::LogDurability]);
+    }
 
-        let built = (1, snapshot_built(at(1, 1, 1)));
+    #[test]
+    fn purged_entries_need_not_be_recovered() {
+        let entry = at(TERM_1, N1, 1);
         let steps = [
-            (1, append(at(1, 1, 1), 1)),
-            built,
-            (1, EventKind::Purge { upto: at(1, 1, 1) }),
+            (N1, append(entry, 1)),
+            (N1, snapshot_built(entry)),
+            (N1, EventKind::Purge { upto: entry }),
+            (N1, EventKind::FoundLog { last: None }),
         ];
-        assert_eq!(
-            violated(&[&steps[..], &[(1, EventKind::FoundLog { last: None })]].concat()),
-            []
-        );
+        assert_eq!(violated(&steps), []);
     }
 
     /// Returns the step at which n1's log would survive a power loss up to `index`.
@@ -236,17 +240,17 @@ mod tests {
         let event = EventKind::SurvivingLog {
             term: 0,
             candidate: n(0),
-            last: Some(at(1, 1, index)),
+            last: Some(at(TERM_1, N1, index)),
         };
-        (1, event)
+        (N1, event)
     }
 
     #[test]
     fn entry_that_would_not_survive_power_loss_is_a_violation() {
         let violated_with = |last| {
             violated(&[
-                (1, append(at(1, 1, 1), 1)),
-                (1, append(at(1, 1, 2), 2)),
+                (N1, append(at(TERM_1, N1, 1), 1)),
+                (N1, append(at(TERM_1, N1, 2), 2)),
                 surviving_log(last),
             ])
         };
@@ -257,12 +261,12 @@ mod tests {
 
     #[test]
     fn recovered_log_must_be_durable() {
-        let found = (1, found_log(at(1, 1, 2)));
+        let found = (N1, found_log(at(TERM_1, N1, 2)));
 
         assert_eq!(violated(&[found, surviving_log(2)]), []);
         assert_eq!(violated(&[found, surviving_log(1)]), [CheckName::LogDurability]);
         assert_eq!(
-            violated(&[found, (1, EventKind::Truncate { from: 2 }), surviving_log(1)]),
+            violated(&[found, (N1, EventKind::Truncate { from: 2 }), surviving_log(1)]),
             []
         );
     }
@@ -274,14 +278,14 @@ mod tests {
             applied,
             state: 0,
         };
-        assert_eq!(violated(&[(1, state(3, 3))]), []);
-        assert_eq!(violated(&[(1, state(3, 2))]), [CheckName::LogDurability]);
+        assert_eq!(violated(&[(N1, state(3, 3))]), []);
+        assert_eq!(violated(&[(N1, state(3, 2))]), [CheckName::LogDurability]);
 
-        let installed = (1, snapshot_installed(at(1, 1, 5)));
-        assert_eq!(violated(&[installed, (1, state(0, 5))]), []);
-        assert_eq!(violated(&[installed, (1, state(0, 4))]), [CheckName::LogDurability]);
+        let installed = (N1, snapshot_installed(at(TERM_1, N1, 5)));
+        assert_eq!(violated(&[installed, (N1, state(0, 5))]), []);
+        assert_eq!(violated(&[installed, (N1, state(0, 4))]), [CheckName::LogDurability]);
         assert_eq!(
-            violated(&[installed, (2, state(0, 4))]),
+            violated(&[installed, (N2, state(0, 4))]),
             [],
             "the state belongs to another node"
         );
@@ -289,16 +293,20 @@ mod tests {
 
     #[test]
     fn overwrite_discards_suffix_but_identical_append_does_not() {
-        let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
-        let found = |last| (1, EventKind::FoundLog { last: Some(last) });
+        let log = [(N1, append(at(TERM_1, N1, 1), 1)), (N1, append(at(TERM_1, N1, 2), 2))];
+        let found = |last| (N1, EventKind::FoundLog { last: Some(last) });
 
-        let over = [&log[..], &[(1, append(at(2, 2, 1), 3)), found(at(2, 2, 1))]].concat();
+        let over = [
+            &log[..],
+            &[(N1, append(at(TERM_2, N2, 1), 3)), found(at(TERM_2, N2, 1))],
+        ]
+        .concat();
         assert_eq!(violated(&over), []);
 
-        let again = [&log[..], &[log[0], found(at(1, 1, 1))]].concat();
+        let again = [&log[..], &[log[0], found(at(TERM_1, N1, 1))]].concat();
         assert_eq!(violated(&again), [CheckName::LogDurability]);
 
-        let twice = [&log[..], &[found(at(1, 1, 2)), found(at(1, 1, 1))]].concat();
+        let twice = [&log[..], &[found(at(TERM_1, N1, 2)), found(at(TERM_1, N1, 1))]].concat();
         assert_eq!(
             violated(&twice),
             [CheckName::LogDurability],

@@ -49,7 +49,7 @@ impl LogMatching {
         before: &ClusterState,
     ) -> Option<Violation> {
         let leader = LeaderId::from(at);
-        let previous = at
+        let previous_leader = at
             .index
             .checked_sub(1)
             .and_then(|index| before.node(event.host).leader_at(index));
@@ -59,7 +59,7 @@ impl LogMatching {
             seen.push(SeenEntry {
                 leader,
                 payload,
-                previous,
+                previous: previous_leader,
                 by: event.host,
             });
             return None;
@@ -78,9 +78,9 @@ impl LogMatching {
         }
 
         // The first node whose preceding entry is known sets the expectation for the others.
-        let ours = previous?;
-        let theirs = *first.previous.get_or_insert(ours);
-        if theirs == ours {
+        let previous_leader = previous_leader?;
+        let expected_leader = *first.previous.get_or_insert(previous_leader);
+        if previous_leader == expected_leader {
             return None;
         }
 
@@ -89,10 +89,10 @@ impl LogMatching {
             node: event.host,
             index: at.index,
             leader,
-            theirs,
-            ours,
+            theirs: expected_leader,
+            ours: previous_leader,
         };
-        let terms = [theirs.term, ours.term];
+        let terms = [expected_leader.term, previous_leader.term];
         Some(violation(CheckName::LogMatching, event, &nodes, &terms, finding))
     }
 }
@@ -100,9 +100,10 @@ impl LogMatching {
 /// Checks that the entries which remain after a snapshot follow its last entry (Raft paper, section 7).
 fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
     let log = &before.node(event.host).log;
-    let own = log.get(&upto.index)?.leader;
+    let stored_leader = log.get(&upto.index)?.leader;
+    let matches_snapshot = stored_leader == LeaderId::from(upto);
     let has_later_entries = log.contains_key(&(upto.index + 1));
-    if own == LeaderId::from(upto) || !has_later_entries {
+    if matches_snapshot || !has_later_entries {
         return None;
     }
 
@@ -111,13 +112,13 @@ fn check_remaining_entries(event: &Event, upto: LogPosition, before: &ClusterSta
         node,
         index: upto.index,
         time: Seconds(event.time),
-        own,
+        own: stored_leader,
     };
     Some(violation(
         CheckName::LogMatching,
         event,
         &[node],
-        &[own.term, upto.term],
+        &[stored_leader.term, upto.term],
         finding,
     ))
 }
@@ -168,24 +169,24 @@ mod tests {
 
     #[test]
     fn entries_may_remain_only_after_a_snapshot_that_they_follow() {
-        let log = [(1, append(at(1, 1, 1), 1)), (1, append(at(1, 1, 2), 2))];
-        let is_allowed = |upto| violated(&[log[0], log[1], (1, EventKind::Purge { upto })]).is_empty();
+        let log = [(N1, append(at(TERM_1, N1, 1), 1)), (N1, append(at(TERM_1, N1, 2), 2))];
+        let is_allowed = |upto| violated(&[log[0], log[1], (N1, EventKind::Purge { upto })]).is_empty();
 
-        assert!(is_allowed(at(1, 1, 1)));
-        assert!(!is_allowed(at(2, 2, 1)));
-        assert!(is_allowed(at(2, 2, 2)));
+        assert!(is_allowed(at(TERM_1, N1, 1)));
+        assert!(!is_allowed(at(TERM_2, N2, 1)));
+        assert!(is_allowed(at(TERM_2, N2, 2)));
     }
 
     #[test]
     fn different_leaders_may_differ_at_one_index() {
         let steps = [
-            (1, append(at(1, 1, 1), 1)),
-            (2, append(at(2, 2, 1), 2)),
-            (1, EventKind::Truncate { from: 1 }),
-            (1, append(at(2, 2, 1), 2)),
-            (3, snapshot_installed(at(2, 2, 1))),
-            (1, append(at(2, 2, 2), 3)),
-            (3, append(at(2, 2, 2), 3)),
+            (N1, append(at(TERM_1, N1, 1), 1)),
+            (N2, append(at(TERM_2, N2, 1), 2)),
+            (N1, EventKind::Truncate { from: 1 }),
+            (N1, append(at(TERM_2, N2, 1), 2)),
+            (N3, snapshot_installed(at(TERM_2, N2, 1))),
+            (N1, append(at(TERM_2, N2, 2), 3)),
+            (N3, append(at(TERM_2, N2, 2), 3)),
         ];
         assert_eq!(violated(&steps), []);
     }
@@ -193,7 +194,7 @@ mod tests {
     #[test]
     fn two_payloads_from_one_leader_at_one_index_are_detected() {
         assert_eq!(
-            violated(&[(1, append(at(1, 1, 1), 1)), (2, append(at(1, 1, 1), 2))]),
+            violated(&[(N1, append(at(TERM_1, N1, 1), 1)), (N2, append(at(TERM_1, N1, 1), 2))]),
             [CheckName::LogMatching]
         );
     }
@@ -201,10 +202,10 @@ mod tests {
     #[test]
     fn same_entry_with_different_prefix_is_detected() {
         let steps = [
-            (1, append(at(1, 1, 1), 1)),
-            (2, append(at(2, 2, 1), 2)),
-            (1, append(at(3, 3, 2), 5)),
-            (2, append(at(3, 3, 2), 5)),
+            (N1, append(at(TERM_1, N1, 1), 1)),
+            (N2, append(at(TERM_2, N2, 1), 2)),
+            (N1, append(at(TERM_3, N3, 2), 5)),
+            (N2, append(at(TERM_3, N3, 2), 5)),
         ];
         assert_eq!(violated(&steps), [CheckName::LogMatching]);
     }
@@ -212,10 +213,10 @@ mod tests {
     #[test]
     fn snapshot_with_different_prefix_is_detected() {
         let steps = [
-            (1, append(at(1, 1, 1), 1)),
-            (1, append(at(3, 3, 2), 5)),
-            (2, snapshot_installed(at(2, 2, 1))),
-            (2, append(at(3, 3, 2), 5)),
+            (N1, append(at(TERM_1, N1, 1), 1)),
+            (N1, append(at(TERM_3, N3, 2), 5)),
+            (N2, snapshot_installed(at(TERM_2, N2, 1))),
+            (N2, append(at(TERM_3, N3, 2), 5)),
         ];
         assert_eq!(violated(&steps), [CheckName::LogMatching]);
     }
@@ -224,13 +225,17 @@ mod tests {
     /// other nodes are therefore compared.
     #[test]
     fn preceding_entry_is_taken_from_first_node_that_knows_it() {
-        let unknown = (3, append(at(3, 3, 2), 5));
-        let first_node = [unknown, (1, append(at(1, 1, 1), 1)), (1, append(at(3, 3, 2), 5))];
+        let unknown = (N3, append(at(TERM_3, N3, 2), 5));
+        let first_node = [
+            unknown,
+            (N1, append(at(TERM_1, N1, 1), 1)),
+            (N1, append(at(TERM_3, N3, 2), 5)),
+        ];
         assert_eq!(violated(&first_node), []);
 
         let conflicting = [
             &first_node[..],
-            &[(2, append(at(2, 2, 1), 2)), (2, append(at(3, 3, 2), 5))],
+            &[(N2, append(at(TERM_2, N2, 1), 2)), (N2, append(at(TERM_3, N3, 2), 5))],
         ]
         .concat();
         assert_eq!(violated(&conflicting), [CheckName::LogMatching]);

@@ -131,6 +131,17 @@ mod testing {
     use schism_trace::time::ScenarioTime;
     use schism_trace::{HostSet, LogPosition};
 
+    pub(crate) const NOBODY: u16 = 0;
+    pub(crate) const N1: u16 = 1;
+    pub(crate) const N2: u16 = 2;
+    pub(crate) const N3: u16 = 3;
+    pub(crate) const N4: u16 = 4;
+    pub(crate) const N5: u16 = 5;
+    pub(crate) const TERM_0: u64 = 0;
+    pub(crate) const TERM_1: u64 = 1;
+    pub(crate) const TERM_2: u64 = 2;
+    pub(crate) const TERM_3: u64 = 3;
+
     /// Returns the ID of node `n`.
     pub(crate) fn n(n: u16) -> HostId {
         HostId(n)
@@ -235,86 +246,88 @@ mod tests {
     fn trace_without_raft_events_has_no_violations() {
         assert!(check(&Trace::default()).is_empty());
 
-        let restart = [(1, EventKind::Start), (1, EventKind::Crash), (1, EventKind::Start)];
+        let restart = [(N1, EventKind::Start), (N1, EventKind::Crash), (N1, EventKind::Start)];
         assert_eq!(violated(&restart), []);
     }
 
     /// Covers two elections, replication, replacement of a conflicting suffix, a snapshot, a crash and a re-apply.
     #[test]
     fn correct_run_with_elections_and_crash_passes() {
-        let mut steps = Vec::new();
-        let all = [1, 2, 3u16];
+        let first = at(TERM_1, N1, 1);
+        let abandoned = at(TERM_1, N1, 2);
+        let second = at(TERM_2, N2, 2);
+        let third = at(TERM_2, N2, 3);
+        let first_payload = 10;
+        let abandoned_payload = 20;
+        let second_payload = 21;
+        let third_payload = 30;
 
-        // n1 is elected in term 1 and commits index 1 on n1 and n2. n3 does not receive it.
-        steps.extend([(1, vote(1, 1)), (2, vote(1, 1)), (1, committed_vote(1, 1))]);
-        for node in [1, 2] {
-            steps.push((node, append(at(1, 1, 1), 10)));
-        }
-        steps.extend([
-            (1, EventKind::Commit { upto: at(1, 1, 1) }),
-            (1, apply(at(1, 1, 1), 10)),
-        ]);
-
-        // n1 appends index 2 locally and is partitioned. n2 takes over in term 2.
-        steps.push((1, append(at(1, 1, 2), 20)));
-        steps.extend([(2, vote(2, 2)), (3, vote(2, 2)), (2, committed_vote(2, 2))]);
-        steps.extend([
-            (3, append(at(1, 1, 1), 10)),
-            (2, append(at(2, 2, 2), 21)),
-            (3, append(at(2, 2, 2), 21)),
-        ]);
-        steps.extend([(3, committed_vote(2, 2)), (2, EventKind::Commit { upto: at(2, 2, 2) })]);
-
-        // n1 rejoins, and its conflicting suffix is replaced.
-        steps.extend([
-            (1, committed_vote(2, 2)),
-            (1, EventKind::Truncate { from: 2 }),
-            (1, append(at(2, 2, 2), 21)),
-        ]);
-        for node in all {
-            if node != 1 {
-                steps.push((node, apply(at(1, 1, 1), 10)));
-            }
-            steps.extend([
-                (node, EventKind::Commit { upto: at(2, 2, 2) }),
-                (node, apply(at(2, 2, 2), 21)),
-            ]);
-        }
-
-        // n2 takes a snapshot, purges its log, crashes, and resumes as the same leader.
-        steps.push((2, snapshot_built(at(1, 1, 1))));
-        steps.push((2, EventKind::Purge { upto: at(1, 1, 1) }));
-        steps.extend([
-            (2, EventKind::Crash),
-            (2, EventKind::Start),
-            (2, apply(at(2, 2, 2), 21)),
-        ]);
-        for node in all {
-            steps.push((node, append(at(2, 2, 3), 30)));
-        }
-        steps.extend([
-            (2, EventKind::Commit { upto: at(2, 2, 3) }),
-            (2, apply(at(2, 2, 3), 30)),
-        ]);
+        let steps = [
+            // n1 is elected and commits the first entry on n1 and n2. n3 does not receive it.
+            (N1, vote(TERM_1, N1)),
+            (N2, vote(TERM_1, N1)),
+            (N1, committed_vote(TERM_1, N1)),
+            (N1, append(first, first_payload)),
+            (N2, append(first, first_payload)),
+            (N1, EventKind::Commit { upto: first }),
+            (N1, apply(first, first_payload)),
+            // n1 appends an entry locally and is partitioned.
+            (N1, append(abandoned, abandoned_payload)),
+            // n2 takes over, and commits another entry at that index on n2 and n3.
+            (N2, vote(TERM_2, N2)),
+            (N3, vote(TERM_2, N2)),
+            (N2, committed_vote(TERM_2, N2)),
+            (N3, append(first, first_payload)),
+            (N2, append(second, second_payload)),
+            (N3, append(second, second_payload)),
+            (N3, committed_vote(TERM_2, N2)),
+            (N2, EventKind::Commit { upto: second }),
+            // n1 rejoins, and its conflicting suffix is replaced.
+            (N1, committed_vote(TERM_2, N2)),
+            (N1, EventKind::Truncate { from: abandoned.index }),
+            (N1, append(second, second_payload)),
+            // Every node applies the log up to the second entry.
+            (N1, EventKind::Commit { upto: second }),
+            (N1, apply(second, second_payload)),
+            (N2, apply(first, first_payload)),
+            (N2, EventKind::Commit { upto: second }),
+            (N2, apply(second, second_payload)),
+            (N3, apply(first, first_payload)),
+            (N3, EventKind::Commit { upto: second }),
+            (N3, apply(second, second_payload)),
+            // n2 takes a snapshot, purges its log, crashes, and reapplies the entry after the snapshot.
+            (N2, snapshot_built(first)),
+            (N2, EventKind::Purge { upto: first }),
+            (N2, EventKind::Crash),
+            (N2, EventKind::Start),
+            (N2, apply(second, second_payload)),
+            // n2 resumes as the same leader.
+            (N1, append(third, third_payload)),
+            (N2, append(third, third_payload)),
+            (N3, append(third, third_payload)),
+            (N2, EventKind::Commit { upto: third }),
+            (N2, apply(third, third_payload)),
+        ];
 
         assert_eq!(violated(&steps), []);
     }
 
     #[test]
     fn latent_violations_are_marked() {
-        let check_with = |last: EventKind| check(&trace(&[(1, vote(2, 2)), (1, append(at(1, 1, 1), 1)), (1, last)]));
-        let survives = EventKind::SurvivingLog {
+        let saved_vote = (N1, vote(TERM_2, N2));
+        let saved_entry = (N1, append(at(TERM_1, N1, 1), 1));
+
+        // A loss is latent if it would happen only in a power loss.
+        let would_lose_both = EventKind::SurvivingLog {
             term: 1,
             candidate: n(1),
             last: None,
         };
+        let lost_entry = EventKind::FoundLog { last: None };
+        let lost_vote = vote(TERM_1, N1);
 
-        for (last, is_latent) in [
-            (survives, true),
-            (EventKind::FoundLog { last: None }, false),
-            (vote(1, 1), false),
-        ] {
-            let violations = check_with(last);
+        for (loss, is_latent) in [(would_lose_both, true), (lost_entry, false), (lost_vote, false)] {
+            let violations = check(&trace(&[saved_vote, saved_entry, (N1, loss)]));
             assert!(!violations.is_empty());
             assert!(
                 violations
@@ -327,14 +340,22 @@ mod tests {
 
     #[test]
     fn log_without_appends_is_checked_only_for_applied_entries() {
-        let applied = [(1, apply(at(0, 0, 1), 10)), (2, apply(at(0, 0, 1), 10))];
+        let applied = [
+            (N1, apply(at(TERM_0, NOBODY, 1), 10)),
+            (N2, apply(at(TERM_0, NOBODY, 1), 10)),
+        ];
         assert_eq!(violated(&applied), []);
 
-        let other = apply(at(0, 0, 1), 11);
-        let promise = vote(2, 1);
-        let lower = vote(1, 2);
+        let other = apply(at(TERM_0, NOBODY, 1), 11);
+        let promise = vote(TERM_2, N1);
+        let lower = vote(TERM_1, N2);
         assert_eq!(
-            violated(&[(1, apply(at(0, 0, 1), 10)), (2, other), (1, promise), (1, lower)]),
+            violated(&[
+                (N1, apply(at(TERM_0, NOBODY, 1), 10)),
+                (N2, other),
+                (N1, promise),
+                (N1, lower)
+            ]),
             [
                 CheckName::StateMachineSafety,
                 CheckName::CommittedImmutable,

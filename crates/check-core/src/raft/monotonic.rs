@@ -34,16 +34,17 @@ impl Property for Monotonic {
                 check_surviving_vote(event, before.node(event.host).vote?, surviving)
             }
             EventKind::Commit { upto } => {
-                let last = before.node(event.host).commit?;
-                (upto.index < last).then(|| regression(event, IndexKind::Commit, last, upto.index))
+                let previous = before.node(event.host).commit?;
+                (upto.index < previous).then(|| regression(event, IndexKind::Commit, previous, upto.index))
             }
             EventKind::ApplyEntry { at, .. } => {
-                let last = self.applied.insert(event.host, at.index)?;
-                (at.index <= last).then(|| regression(event, IndexKind::Applied, last, at.index))
+                let previous = self.applied.insert(event.host, at.index)?;
+                // Unlike a commit or a snapshot, applying an entry must not even repeat the index.
+                (at.index <= previous).then(|| regression(event, IndexKind::Applied, previous, at.index))
             }
             EventKind::SnapshotInstalled { upto: Some(upto), .. } => {
-                let last = self.applied.insert(event.host, upto.index)?;
-                (upto.index < last).then(|| regression(event, IndexKind::Applied, last, upto.index))
+                let previous = self.applied.insert(event.host, upto.index)?;
+                (upto.index < previous).then(|| regression(event, IndexKind::Applied, previous, upto.index))
             }
             EventKind::Start => {
                 self.applied.remove(&event.host);
@@ -152,46 +153,60 @@ mod tests {
         violated(steps).contains(&CheckName::Monotonic)
     }
 
+    const CRASH: (u16, EventKind) = (N1, EventKind::Crash);
+    const START: (u16, EventKind) = (N1, EventKind::Start);
+
     #[test]
-    fn indices_may_reset_only_after_restart() {
-        let commit = |index| (1, EventKind::Commit { upto: at(1, 1, index) });
-        let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
-        let steps = |middle: &[(u16, EventKind)], last| [&[commit(2)][..], middle, &[last]].concat();
-        assert!(!regresses(&steps(&restart, commit(1))));
-        assert!(regresses(&steps(&[], commit(1))));
+    fn commit_index_may_reset_only_after_restart() {
+        let commit = |index| {
+            (
+                N1,
+                EventKind::Commit {
+                    upto: at(TERM_1, N1, index),
+                },
+            )
+        };
+
+        assert!(!regresses(&[commit(2), CRASH, START, commit(1)]));
+        assert!(regresses(&[commit(2), commit(1)]));
         assert!(
-            !regresses(&steps(&[], commit(2))),
+            !regresses(&[commit(2), commit(2)]),
             "repeating the commit index is not a regression"
         );
+    }
 
-        let apply = |index| (1, apply(at(1, 1, index), index));
-        let steps = |middle: &[(u16, EventKind)], last| [&[apply(1), apply(2)][..], middle, &[last]].concat();
-        assert!(!regresses(&steps(&restart, apply(1))));
-        assert!(regresses(&steps(&[], apply(1))));
+    #[test]
+    fn applied_index_may_reset_only_after_restart() {
+        let apply = |index| (N1, apply(at(TERM_1, N1, index), index));
+        assert!(!regresses(&[apply(1), apply(2), CRASH, START, apply(1)]));
+        assert!(regresses(&[apply(1), apply(2), apply(1)]));
         assert!(
-            regresses(&steps(&[], apply(2))),
+            regresses(&[apply(1), apply(2), apply(2)]),
             "an entry was applied twice in one incarnation"
         );
 
-        let snapshot = |index| (1, snapshot_installed(at(1, 1, index)));
-        assert!(!regresses(&steps(&[], snapshot(5))));
+        let snapshot = |index| (N1, snapshot_installed(at(TERM_1, N1, index)));
+        assert!(!regresses(&[apply(1), apply(2), snapshot(5)]));
         assert!(
-            !regresses(&steps(&[], snapshot(2))),
+            !regresses(&[apply(1), apply(2), snapshot(2)]),
             "the snapshot ends at the applied index"
         );
-        assert!(regresses(&steps(&[], snapshot(1))));
+        assert!(regresses(&[apply(1), apply(2), snapshot(1)]));
     }
 
     #[test]
     fn vote_must_not_regress_across_restart() {
-        let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
-        let steps = |last| [&[(1, committed_vote(2, 2))][..], &restart, &[(1, last)]].concat();
+        let restart = [(N1, EventKind::Crash), (N1, EventKind::Start)];
+        let steps = |last| [&[(N1, committed_vote(TERM_2, N2))][..], &restart, &[(N1, last)]].concat();
 
-        assert!(!regresses(&steps(vote(2, 3))), "a higher leader ID in the same term");
-        assert!(!regresses(&steps(committed_vote(2, 2))));
-        assert!(regresses(&steps(vote(2, 2))));
-        assert!(regresses(&steps(committed_vote(2, 1))));
-        assert!(regresses(&steps(committed_vote(1, 3))));
+        assert!(
+            !regresses(&steps(vote(TERM_2, N3))),
+            "a higher leader ID in the same term"
+        );
+        assert!(!regresses(&steps(committed_vote(TERM_2, N2))));
+        assert!(regresses(&steps(vote(TERM_2, N2))));
+        assert!(regresses(&steps(committed_vote(TERM_2, N1))));
+        assert!(regresses(&steps(committed_vote(TERM_1, N3))));
     }
 
     #[test]
@@ -202,18 +217,23 @@ mod tests {
             last: None,
         };
 
-        let loses_vote = |surviving_log| regresses(&[(1, vote(2, 2)), (1, surviving_log)]);
-        assert!(!loses_vote(surviving(2, 2)));
-        assert!(!loses_vote(surviving(2, 3)), "the write of a newer vote is in flight");
-        assert!(!loses_vote(surviving(3, 1)));
-        assert!(loses_vote(surviving(2, 1)));
-        assert!(loses_vote(surviving(1, 3)));
-
-        let loses_committed_vote = |surviving_log| regresses(&[(1, committed_vote(2, 2)), (1, surviving_log)]);
+        // Votes are ordered by term, and then by candidate.
+        let loses_vote = |surviving_log| regresses(&[(N1, vote(TERM_2, N2)), (N1, surviving_log)]);
+        assert!(!loses_vote(surviving(TERM_2, N2)));
         assert!(
-            !loses_committed_vote(surviving(2, 0)),
+            !loses_vote(surviving(TERM_2, N3)),
+            "the write of a newer vote is in flight"
+        );
+        assert!(!loses_vote(surviving(TERM_3, N1)));
+        assert!(loses_vote(surviving(TERM_2, N1)));
+        assert!(loses_vote(surviving(TERM_1, N3)));
+
+        // Of a committed vote, only the term must survive.
+        let loses_committed_vote = |surviving_log| regresses(&[(N1, committed_vote(TERM_2, N2)), (N1, surviving_log)]);
+        assert!(
+            !loses_committed_vote(surviving(TERM_2, NOBODY)),
             "the electing quorum has persisted the vote"
         );
-        assert!(loses_committed_vote(surviving(1, 3)));
+        assert!(loses_committed_vote(surviving(TERM_1, N3)));
     }
 }

@@ -39,6 +39,7 @@ pub fn summarize_nodes(events: &[Event], nodes: HostSet) -> BTreeMap<HostId, Nod
     let mut summaries: BTreeMap<_, _> = nodes.iter().map(|node| (node, NodeSummary::default())).collect();
     let mut cluster = ClusterState::default();
 
+    // The state of a process comes from its events since the last crash.
     for event in events {
         let Some(summary) = summaries.get_mut(&event.host) else {
             continue;
@@ -58,6 +59,7 @@ pub fn summarize_nodes(events: &[Event], nodes: HostSet) -> BTreeMap<HostId, Nod
         }
     }
 
+    // The vote, the snapshot and the log survive crashes.
     for (node, summary) in &mut summaries {
         let replica = cluster.node(*node);
         summary.vote = replica.vote.map(|vote| (vote.leader.term, vote.leader.node));

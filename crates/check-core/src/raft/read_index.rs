@@ -121,6 +121,7 @@ impl Property for ReadIndex {
                 self.leaders.remove(&node);
                 self.applied.remove(&node);
             }
+            // A request that took effect through a log entry is a write. Any other is a read.
             EventKind::Acknowledge { request_id, term, .. } => match self.effects.get(&request_id) {
                 Some(&index) => self.record_write(event, index),
                 None => return self.check_read(event, request_id, term),
@@ -197,7 +198,7 @@ mod tests {
     /// Returns the events in which the command of `session` takes effect at `index`.
     fn effect(node: u16, session: u64, index: u64) -> [(u16, EventKind); 2] {
         let request_id = request_id_for(session);
-        let at = at(1, 1, index);
+        let at = at(TERM_1, N1, index);
         let applied = EventKind::ApplyEntry {
             at,
             payload: index,
@@ -215,43 +216,53 @@ mod tests {
         violated(&steps.concat()).contains(&CheckName::ReadIndex)
     }
 
+    // The sessions of the requests. Each uses a key of its own.
+    const WRITE: u64 = 1;
+    const READ: u64 = 2;
+
+    /// Returns the events in which `node` applies [`WRITE`], as the first entry of the log.
+    fn apply_write(node: u16) -> [(u16, EventKind); 2] {
+        effect(node, WRITE, 1)
+    }
+
+    /// Returns the events in which [`WRITE`] is invoked, and n1 alone applies and acknowledges it.
+    fn write_on_n1() -> Vec<(u16, EventKind)> {
+        [&[invoke(WRITE)][..], &apply_write(N1), &[acknowledge(N1, WRITE)]].concat()
+    }
+
+    fn read_on(node: u16) -> [(u16, EventKind); 2] {
+        [invoke(READ), acknowledge(node, READ)]
+    }
+
     #[test]
     fn read_reflects_earlier_acknowledged_writes_to_any_key() {
-        let write = [
-            &[lead(1), lead(2), invoke(1)][..],
-            &effect(1, 1, 1),
-            &[acknowledge(1, 1)],
-        ]
-        .concat();
+        let leaders = [lead(N1), lead(N2)];
+        let write = write_on_n1();
 
+        assert!(is_stale(&[&leaders, &write, &read_on(N2)]), "n2 has applied nothing");
+        assert!(!is_stale(&[&leaders, &write, &read_on(N1)]));
+
+        let [request, response] = read_on(N2);
         assert!(
-            is_stale(&[&write, &[invoke(2), acknowledge(2, 2)]]),
-            "n2 has applied nothing"
-        );
-        assert!(!is_stale(&[&write, &[invoke(2), acknowledge(1, 2)]]));
-        assert!(
-            !is_stale(&[&write, &[invoke(2)], &effect(2, 1, 1), &[acknowledge(2, 2)]]),
+            !is_stale(&[&leaders, &write, &[request], &apply_write(N2), &[response]]),
             "n2 waited until it had applied the write"
         );
-
-        let overlapping = [
-            &[lead(1), lead(2), invoke(2), invoke(1)][..],
-            &effect(1, 1, 1),
-            &[acknowledge(1, 1)],
-        ]
-        .concat();
         assert!(
-            !is_stale(&[&overlapping, &[acknowledge(2, 2)]]),
+            !is_stale(&[&leaders, &[request], &write, &[response]]),
             "the read started before the write was acknowledged"
         );
 
-        assert!(
-            !is_stale(&[&write[1..], &[invoke(2), acknowledge(3, 2)]]),
-            "n3 was never leader"
-        );
+        assert!(!is_stale(&[&[lead(N2)], &write, &read_on(N3)]), "n3 was never leader");
+    }
 
-        let twice = [&write[..], &[lead(3), acknowledge(3, 1), invoke(2), acknowledge(2, 2)]].concat();
-        let found = check(&trace(&twice))
+    #[test]
+    fn violation_names_the_first_node_to_acknowledge_the_write() {
+        let mut steps = vec![lead(N1), lead(N2)];
+        steps.extend(write_on_n1());
+        steps.extend([lead(N3), acknowledge(N3, WRITE)]);
+        steps.extend(read_on(N2));
+
+        let found = check(&trace(&steps))
             .into_iter()
             .find(|found| found.check == CheckName::ReadIndex)
             .unwrap();
@@ -260,83 +271,74 @@ mod tests {
 
     #[test]
     fn restart_resets_applied_index_and_snapshot_restores_it() {
-        let write = [
-            &[lead(1), invoke(1)][..],
-            &effect(1, 1, 1),
-            &[acknowledge(1, 1), (1, EventKind::Crash), (1, EventKind::Start)],
-        ]
-        .concat();
-        let restored = |upto| (1, EventKind::Restored { upto });
+        let mut restarted = vec![lead(N1)];
+        restarted.extend(write_on_n1());
+        restarted.extend([(N1, EventKind::Crash), (N1, EventKind::Start)]);
+        let write_entry = at(TERM_1, N1, 1);
+        let restored = |upto| (N1, EventKind::Restored { upto });
+        let read = read_on(N1);
 
-        assert!(is_stale(&[
-            &write,
-            &[restored(None), lead(1), invoke(2), acknowledge(1, 2)]
-        ]));
+        assert!(is_stale(&[&restarted, &[restored(None), lead(N1)], &read]));
         assert!(!is_stale(&[
-            &write,
-            &[restored(Some(at(1, 1, 1))), lead(1), invoke(2), acknowledge(1, 2)]
+            &restarted,
+            &[restored(Some(write_entry)), lead(N1)],
+            &read
         ]));
 
-        let installed = (1, snapshot_installed(at(1, 1, 1)));
-        assert!(!is_stale(&[
-            &write,
-            &[restored(None), lead(1), installed, invoke(2), acknowledge(1, 2)]
-        ]));
+        let installed = (N1, snapshot_installed(write_entry));
+        assert!(!is_stale(&[&restarted, &[restored(None), lead(N1), installed], &read]));
+    }
+
+    /// Returns whether `read` is stale if it is invoked at the instant of the last event of `writes`.
+    fn is_stale_if_concurrent(writes: &[(u16, EventKind)], read: &[(u16, EventKind)]) -> bool {
+        let mut trace = trace(&[writes, read].concat());
+        let invocation = writes.len();
+        trace.events[invocation].time = trace.events[invocation - 1].time;
+        check(&trace)
+            .iter()
+            .any(|violation| violation.check == CheckName::ReadIndex)
     }
 
     #[test]
     fn only_writes_acknowledged_strictly_earlier_are_required() {
-        let first = [
-            &[lead(1), lead(2), invoke(1), invoke(2)][..],
-            &effect(1, 1, 1),
-            &[acknowledge(1, 1)],
-        ]
-        .concat();
-        let both = [&first[..], &effect(1, 2, 2), &effect(2, 1, 1), &[acknowledge(1, 2)]].concat();
-        let read = [invoke(3), acknowledge(2, 3)];
-        assert!(is_stale(&[&both, &read]), "n2 has not applied the second write");
+        const SECOND_WRITE: u64 = 2;
+        const FINAL_READ: u64 = 3;
+        let read_on_n2 = [invoke(FINAL_READ), acknowledge(N2, FINAL_READ)];
 
-        // Invokes the read at the instant of the last acknowledgement.
-        let is_stale_if_concurrent = |writes: &[(u16, EventKind)]| {
-            let mut trace = trace(&[writes, &read].concat());
-            trace.events[writes.len()].time = trace.events[writes.len() - 1].time;
-            check(&trace)
-                .iter()
-                .any(|violation| violation.check == CheckName::ReadIndex)
-        };
-        assert!(!is_stale_if_concurrent(&both), "n2 has applied the first write");
-        assert!(!is_stale_if_concurrent(&first));
+        // A read that starts at the instant of an acknowledgement need not see that write.
+        let mut steps = vec![lead(N1), lead(N2), invoke(WRITE), invoke(SECOND_WRITE)];
+        steps.extend(apply_write(N1));
+        steps.push(acknowledge(N1, WRITE));
+        assert!(!is_stale_if_concurrent(&steps, &read_on_n2));
 
-        let second_alone = [&first[..], &effect(1, 2, 2), &[acknowledge(1, 2)]].concat();
-        assert!(
-            is_stale_if_concurrent(&second_alone),
-            "n2 has not applied the first write either"
-        );
+        // If it starts at the instant of a second acknowledgement, it must see the first write.
+        let second_index = 2;
+        steps.extend(effect(N1, SECOND_WRITE, second_index));
+        let second_ack = [acknowledge(N1, SECOND_WRITE)];
+        let n2_lacks_both = [&steps[..], &second_ack].concat();
+        let n2_lacks_second = [&steps[..], &apply_write(N2), &second_ack].concat();
+        assert!(is_stale_if_concurrent(&n2_lacks_both, &read_on_n2));
+        assert!(!is_stale_if_concurrent(&n2_lacks_second, &read_on_n2));
+
+        // If it starts later, it must see both.
+        assert!(is_stale(&[&n2_lacks_second, &read_on_n2]));
     }
 
     #[test]
     fn local_reads_follow_the_same_rule() {
-        let write = [
-            &[lead(1), lead(2), invoke(1)][..],
-            &effect(1, 1, 1),
-            &[acknowledge(1, 1)],
-        ]
-        .concat();
-        let local_read = (
-            2,
-            EventKind::LocalRead {
-                request_id: request_id_for(2),
-                key: Key(9),
-            },
-        );
-        assert!(is_stale(&[&write, &[local_read, acknowledge(2, 2)]]));
+        let leaders = [lead(N1), lead(N2)];
+        let write = write_on_n1();
+        let local_read = EventKind::LocalRead {
+            request_id: request_id_for(READ),
+            key: Key(9),
+        };
+        let read = [(N2, local_read), acknowledge(N2, READ)];
+        assert!(is_stale(&[&leaders, &write, &read]));
 
-        let restarted = [
-            (2, EventKind::Crash),
-            (2, EventKind::Start),
-            local_read,
-            acknowledge(2, 2),
-        ];
-        assert!(!is_stale(&[&write, &restarted]), "this process was never leader");
+        let restart = [(N2, EventKind::Crash), (N2, EventKind::Start)];
+        assert!(
+            !is_stale(&[&leaders, &write, &restart, &read]),
+            "this process was never leader"
+        );
     }
 }

@@ -7,7 +7,7 @@ use super::violation;
 use crate::leader_tenures::{LeaderTenure, tenures};
 use crate::{Certificate, CheckName, Finding, Seconds, Violation};
 use schism_trace::time::ScenarioTime;
-use schism_trace::{Event, EventKind, HostId, HostSet, Trace};
+use schism_trace::{Event, EventKind, HostId, HostSet, LogPosition, Trace};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -55,11 +55,13 @@ pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationRe
     let mut settled_changes = 0;
     let mut violation = None;
 
+    // The initial configuration is not a change.
     for (position, configuration) in configurations.iter().enumerate().skip(1) {
         let replaced_at = configurations
             .get(position + 1)
             .map_or(ScenarioTime::NEVER, |next| next.event.time);
-        let settled = configuration.event.time + params.settle..replaced_at.min(params.healthy_until);
+        let settled_from = configuration.event.time + params.settle;
+        let settled = settled_from..replaced_at.min(params.healthy_until);
         if settled.is_empty() {
             continue;
         }
@@ -77,9 +79,10 @@ pub fn check(trace: &Trace, params: &ReconfigurationParams) -> ReconfigurationRe
     }
 }
 
+/// Returns the successive configurations. One counts only if its log position is higher than all before it.
 fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
     let mut configurations = Vec::new();
-    let mut latest = None;
+    let mut latest: Option<LogPosition> = None;
 
     for event in &trace.events {
         if let EventKind::Members {
@@ -88,7 +91,7 @@ fn list_configurations(trace: &Trace) -> Vec<Configuration<'_>> {
             joint,
             learners,
         } = event.kind
-            && latest < Some(at)
+            && latest.is_none_or(|latest| latest < at)
         {
             latest = Some(at);
             let voters = voters.union(joint);
@@ -154,25 +157,25 @@ fn check_replication(
 
 /// Checks that a node becomes a voter only once it has the entries that were committed before it joined.
 fn check_promotions(trace: &Trace, configurations: &[Configuration]) -> Option<Violation> {
-    let mut missed_indices = BTreeMap::new();
+    let mut commit_index_at_join = BTreeMap::new();
 
     for (old, new) in configurations.iter().zip(configurations.iter().skip(1)) {
         let now = new.event.time;
         for node in new.members.difference(old.members).iter() {
-            missed_indices.insert(node, commit_index(trace, now));
+            commit_index_at_join.insert(node, commit_index(trace, now));
         }
 
         for node in new.voters.difference(old.voters).iter() {
-            let Some(missed) = missed_indices.remove(&node) else {
+            let Some(required) = commit_index_at_join.remove(&node) else {
                 continue;
             };
             let stored = last_stored_index(trace, node, now);
-            if stored < missed {
+            if stored < required {
                 let finding = ReconfigurationViolation::EarlyPromotion {
                     node,
                     time: Seconds(now),
                     stored,
-                    missed,
+                    missed: required,
                 };
                 return Some(violation(
                     CheckName::Reconfiguration,
@@ -275,7 +278,7 @@ enum Disruption {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_trace::{KeyScope, LogPosition, Role};
+    use schism_trace::{KeyScope, Role};
 
     type Step = (u64, u16, EventKind);
 

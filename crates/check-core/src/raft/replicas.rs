@@ -159,6 +159,20 @@ impl ReplicaState {
         self.recovered_index = self.recovered_index.map(|found| found.min(at.index));
     }
 
+    /// Discards the entries from index `from` onwards, including recovered ones that the trace does not show.
+    fn truncate(&mut self, from: u64) {
+        self.log.split_off(&from);
+        let last_kept = from.saturating_sub(1);
+        self.recovered_index = self.recovered_index.map(|recovered| recovered.min(last_kept));
+    }
+
+    /// Records that the node recovered a log that ends at `last`, and has lost any later entries.
+    fn recover_log(&mut self, last: Option<LogPosition>) {
+        let end = last.map_or(0, |last| last.index);
+        self.log.split_off(&(end + 1));
+        self.recovered_index = Some(end);
+    }
+
     fn cover(&mut self, upto: LogPosition) {
         if !self.covers(upto.index) {
             self.covered = Some(upto);
@@ -283,15 +297,8 @@ impl ClusterState {
                 committed,
             } => node.vote = Some(SavedVote::new(term, candidate, committed)),
             EventKind::Append { at, payload, .. } => node.append(at, payload),
-            EventKind::Truncate { from } => {
-                node.log.split_off(&from);
-                node.recovered_index = node.recovered_index.map(|found| found.min(from.saturating_sub(1)));
-            }
-            EventKind::FoundLog { last } => {
-                let end = last.map_or(0, |last| last.index);
-                node.log.split_off(&(end + 1));
-                node.recovered_index = Some(end);
-            }
+            EventKind::Truncate { from } => node.truncate(from),
+            EventKind::FoundLog { last } => node.recover_log(last),
             EventKind::Purge { upto } => node.cover(upto),
             EventKind::Start => node.commit = None,
             // The node is not to blame for what it has lost, but the consequences for the cluster are still checked.
@@ -342,14 +349,24 @@ mod tests {
     #[test]
     fn entries_already_reported_are_not_newly_committed() {
         let mut cluster = ClusterState::default();
-        let entries = (1..=3).map(|index| (1, append(at(1, 1, index), index)));
-        let steps: Vec<_> = entries.chain([(1, EventKind::Commit { upto: at(1, 1, 1) })]).collect();
+        let entries = (1..=3).map(|index| (N1, append(at(TERM_1, N1, index), index)));
+        let steps: Vec<_> = entries
+            .chain([(
+                N1,
+                EventKind::Commit {
+                    upto: at(TERM_1, N1, 1),
+                },
+            )])
+            .collect();
         for event in &trace(&steps).events {
             cluster.apply(event);
         }
 
-        let newly_committed: Vec<_> = cluster.newly_committed(n(1), at(1, 1, 3)).collect();
-        assert_eq!(newly_committed, [(at(1, 1, 2), Some(2)), (at(1, 1, 3), Some(3))]);
+        let newly_committed: Vec<_> = cluster.newly_committed(n(1), at(TERM_1, N1, 3)).collect();
+        assert_eq!(
+            newly_committed,
+            [(at(TERM_1, N1, 2), Some(2)), (at(TERM_1, N1, 3), Some(3))]
+        );
     }
 
     #[test]

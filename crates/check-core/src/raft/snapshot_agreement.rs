@@ -44,6 +44,8 @@ struct ObservedState {
 }
 
 impl ObservedState {
+    /// Returns the state that `event` reports. Snapshots and disks hold committed entries, so the index alone
+    /// identifies their last entry. A disk with the applied index 0 has none.
     fn from_event(event: &Event) -> Option<ObservedState> {
         match event.kind {
             EventKind::SnapshotBuilt {
@@ -144,12 +146,17 @@ mod tests {
     use super::super::{check, testing::*};
     use super::*;
 
+    const INDEX: u64 = 5;
+    const NOTHING_APPLIED: u64 = 0;
+    const STATE_A: u64 = 7;
+    const STATE_B: u64 = 8;
+
     fn built(node: u16, index: u64, payload: Option<u64>) -> (u16, EventKind) {
-        let upto = Some(at(1, 1, index));
+        let upto = Some(at(TERM_1, N1, index));
         (node, EventKind::SnapshotBuilt { upto, payload })
     }
 
-    fn surviving(node: u16, applied: u64, state: u64) -> (u16, EventKind) {
+    fn on_disk(node: u16, applied: u64, state: u64) -> (u16, EventKind) {
         let purged = 0;
         (node, EventKind::SurvivingState { purged, applied, state })
     }
@@ -157,24 +164,35 @@ mod tests {
     #[test]
     fn snapshots_at_equal_positions_must_be_equal() {
         assert_eq!(
-            violated(&[built(1, 5, Some(7)), built(2, 5, Some(7)), built(2, 6, Some(8))]),
+            violated(&[
+                built(N1, INDEX, Some(STATE_A)),
+                built(N2, INDEX, Some(STATE_A)),
+                built(N2, INDEX + 1, Some(STATE_B))
+            ]),
             []
         );
         assert_eq!(
-            violated(&[built(1, 5, Some(7)), built(2, 5, Some(8))]),
+            violated(&[built(N1, INDEX, Some(STATE_A)), built(N2, INDEX, Some(STATE_B))]),
             [CheckName::SnapshotAgreement]
         );
         assert_eq!(
-            violated(&[built(1, 5, Some(7)), built(2, 5, None)]),
+            violated(&[built(N1, INDEX, Some(STATE_A)), built(N2, INDEX, None)]),
             [],
             "not offered for comparison"
         );
 
-        let restart = [(1, EventKind::Crash), (1, EventKind::Start)];
-        let again = |payload| [&[built(1, 5, Some(7))][..], &restart, &[built(1, 5, Some(payload))]].concat();
-        assert_eq!(violated(&again(7)), []);
+        let restart = [(N1, EventKind::Crash), (N1, EventKind::Start)];
+        let rebuilt = |state| {
+            [
+                &[built(N1, INDEX, Some(STATE_A))][..],
+                &restart,
+                &[built(N1, INDEX, Some(state))],
+            ]
+            .concat()
+        };
+        assert_eq!(violated(&rebuilt(STATE_A)), []);
         assert_eq!(
-            violated(&again(8)),
+            violated(&rebuilt(STATE_B)),
             [CheckName::SnapshotAgreement],
             "two incarnations of one node"
         );
@@ -183,39 +201,58 @@ mod tests {
     #[test]
     fn disk_states_at_equal_applied_index_must_be_equal() {
         assert_eq!(
-            violated(&[surviving(1, 5, 7), surviving(2, 5, 7), surviving(2, 6, 8)]),
+            violated(&[
+                on_disk(N1, INDEX, STATE_A),
+                on_disk(N2, INDEX, STATE_A),
+                on_disk(N2, INDEX + 1, STATE_B)
+            ]),
             []
         );
         assert_eq!(
-            violated(&[surviving(1, 5, 7), surviving(2, 5, 8)]),
+            violated(&[on_disk(N1, INDEX, STATE_A), on_disk(N2, INDEX, STATE_B)]),
             [CheckName::SnapshotAgreement]
         );
 
-        assert_eq!(violated(&[surviving(1, 5, 7), built(1, 5, Some(7))]), []);
         assert_eq!(
-            violated(&[surviving(1, 5, 7), built(1, 5, Some(8))]),
+            violated(&[on_disk(N1, INDEX, STATE_A), built(N1, INDEX, Some(STATE_A))]),
+            []
+        );
+        assert_eq!(
+            violated(&[on_disk(N1, INDEX, STATE_A), built(N1, INDEX, Some(STATE_B))]),
             [CheckName::SnapshotAgreement],
             "the snapshot differs from the disk state"
         );
+    }
 
+    #[test]
+    fn empty_disk_is_compared_only_with_other_disks() {
         assert_eq!(
-            violated(&[surviving(1, 0, 7), surviving(2, 0, 8)]),
+            violated(&[
+                on_disk(N1, NOTHING_APPLIED, STATE_A),
+                on_disk(N2, NOTHING_APPLIED, STATE_B)
+            ]),
             [CheckName::SnapshotAgreement],
             "no entries applied"
         );
         assert_eq!(
-            violated(&[surviving(1, 0, 7), built(1, 0, Some(8))]),
+            violated(&[
+                on_disk(N1, NOTHING_APPLIED, STATE_A),
+                built(N1, NOTHING_APPLIED, Some(STATE_B))
+            ]),
             [],
             "a snapshot also includes the membership"
         );
+    }
 
+    #[test]
+    fn mismatch_is_latent_only_between_disks() {
         let is_latent = |steps: &[_]| check(&trace(steps))[0].certificate.is_latent;
         assert!(
-            is_latent(&[surviving(1, 5, 7), surviving(2, 5, 8)]),
+            is_latent(&[on_disk(N1, INDEX, STATE_A), on_disk(N2, INDEX, STATE_B)]),
             "harmless without a power loss"
         );
         assert!(
-            !is_latent(&[built(1, 5, Some(8)), surviving(1, 5, 7)]),
+            !is_latent(&[built(N1, INDEX, Some(STATE_B)), on_disk(N1, INDEX, STATE_A)]),
             "the snapshot may be sent"
         );
     }
@@ -226,19 +263,23 @@ mod tests {
             (
                 node,
                 EventKind::State {
-                    at: at(term, 1, 5),
+                    at: at(term, N1, INDEX),
                     state,
                 },
             )
         };
 
         assert_eq!(
-            violated(&[holds(1, 1, 7), holds(2, 1, 7), holds(3, 2, 8)]),
+            violated(&[
+                holds(N1, TERM_1, STATE_A),
+                holds(N2, TERM_1, STATE_A),
+                holds(N3, TERM_2, STATE_B)
+            ]),
             [],
             "a different update with the same index"
         );
         assert_eq!(
-            violated(&[holds(1, 1, 7), holds(2, 1, 8)]),
+            violated(&[holds(N1, TERM_1, STATE_A), holds(N2, TERM_1, STATE_B)]),
             [CheckName::SnapshotAgreement]
         );
     }

@@ -87,10 +87,13 @@ impl StateMachineSafety {
     fn check_restored(&mut self, event: &Event, upto: LogPosition, before: &ClusterState) -> Option<Violation> {
         // A leader can send a snapshot that it never finishes writing, and that the trace therefore lacks. A node
         // installs it only if it has not committed that position itself.
-        let may_be_unrecorded = self.applied.contains_key(&upto.index) && before.node(event.host).reported < upto.index;
+        let is_applied_anywhere = self.applied.contains_key(&upto.index);
+        let is_committed_here = before.node(event.host).reported >= upto.index;
+        let may_be_unrecorded_snapshot = is_applied_anywhere && !is_committed_here;
 
         let machine = self.machines.entry(event.host).or_default();
-        if upto.index <= machine.max_applied || self.snapshots.contains(&upto) || may_be_unrecorded {
+        let was_applied_here = upto.index <= machine.max_applied;
+        if was_applied_here || self.snapshots.contains(&upto) || may_be_unrecorded_snapshot {
             machine.max_applied = machine.max_applied.max(upto.index);
             return None;
         }
@@ -180,91 +183,96 @@ mod tests {
     #[test]
     fn reapplying_after_restart_is_legal() {
         let once = [
-            (1, apply(at(1, 1, 1), 1)),
-            (1, apply(at(1, 1, 2), 2)),
-            (2, apply(at(1, 1, 1), 1)),
+            (N1, apply(at(TERM_1, N1, 1), 1)),
+            (N1, apply(at(TERM_1, N1, 2), 2)),
+            (N2, apply(at(TERM_1, N1, 1), 1)),
         ];
         let mut again = once.to_vec();
-        again.extend([(1, EventKind::Crash), (1, EventKind::Start)]);
+        again.extend([(N1, EventKind::Crash), (N1, EventKind::Start)]);
         again.extend(once);
         assert_eq!(violated(&again[..7]), []);
     }
 
     #[test]
     fn skipping_an_entry_is_detected_but_resuming_from_snapshot_is_legal() {
-        let resume = |from: EventKind, at_index| [(1, from), (1, apply(at(1, 1, at_index), 1))];
-        assert!(violates_state_machine_safety(&resume(apply(at(1, 1, 1), 1), 3)));
-        assert!(!violates_state_machine_safety(&resume(apply(at(1, 1, 1), 1), 2)));
+        let apply_index = |index| (N1, apply(at(TERM_1, N1, index), 1));
+        assert!(violates_state_machine_safety(&[apply_index(1), apply_index(3)]));
+        assert!(!violates_state_machine_safety(&[apply_index(1), apply_index(2)]));
         assert!(
-            violates_state_machine_safety(&[(1, apply(at(1, 1, 2), 1))]),
+            violates_state_machine_safety(&[apply_index(2)]),
             "the first entry was skipped"
         );
 
-        let installed = snapshot_installed(at(1, 1, 7));
-        assert!(!violates_state_machine_safety(&resume(installed, 8)));
-        assert!(violates_state_machine_safety(&resume(installed, 9)));
+        let snapshot_upto_7 = (N1, snapshot_installed(at(TERM_1, N1, 7)));
+        assert!(!violates_state_machine_safety(&[snapshot_upto_7, apply_index(8)]));
+        assert!(violates_state_machine_safety(&[snapshot_upto_7, apply_index(9)]));
 
-        let restarted = [
-            (1, installed),
-            (1, apply(at(1, 1, 8), 1)),
-            (1, EventKind::Crash),
-            (1, EventKind::Start),
-        ];
-        let again = |index| [&restarted[..], &[(1, apply(at(1, 1, index), 1))]].concat();
-        assert!(!violates_state_machine_safety(&again(8)));
+        let restart_and_apply = |index| {
+            [
+                snapshot_upto_7,
+                apply_index(8),
+                (N1, EventKind::Crash),
+                (N1, EventKind::Start),
+                apply_index(index),
+            ]
+        };
+        assert!(!violates_state_machine_safety(&restart_and_apply(8)));
         assert!(
-            violates_state_machine_safety(&again(9)),
+            violates_state_machine_safety(&restart_and_apply(9)),
             "entries after the snapshot were only in memory"
         );
     }
 
     #[test]
     fn persistent_state_machine_resumes_from_an_index_that_it_applied() {
-        let restart = |claims: u64, next: u64| {
-            let restored = EventKind::Restored {
-                upto: Some(at(1, 1, claims)),
-            };
-            let first = [
-                (1, apply(at(1, 1, 1), 1)),
-                (1, apply(at(1, 1, 2), 2)),
-                (1, EventKind::Crash),
-                (1, EventKind::Start),
-            ];
-            [&first[..], &[(1, restored), (1, apply(at(1, 1, next), next))]].concat()
+        let apply_index = |index| (N1, apply(at(TERM_1, N1, index), index));
+        let restore_index = |index| {
+            let upto = Some(at(TERM_1, N1, index));
+            (N1, EventKind::Restored { upto })
+        };
+        let is_legal = |before: &[(u16, EventKind)], after: &[(u16, EventKind)]| {
+            !violates_state_machine_safety(&[before, after].concat())
         };
 
-        assert!(!violates_state_machine_safety(&restart(2, 3)));
+        let mut restarted = vec![
+            apply_index(1),
+            apply_index(2),
+            (N1, EventKind::Crash),
+            (N1, EventKind::Start),
+        ];
+        assert!(is_legal(&restarted, &[restore_index(2), apply_index(3)]));
         assert!(
-            !violates_state_machine_safety(&restart(1, 2)),
+            is_legal(&restarted, &[restore_index(1), apply_index(2)]),
             "unsynced state may be lost"
         );
         assert!(
-            violates_state_machine_safety(&restart(1, 3)),
+            !is_legal(&restarted, &[restore_index(1), apply_index(3)]),
             "lost entries must be reapplied"
         );
         assert!(
-            violates_state_machine_safety(&restart(3, 4)),
+            !is_legal(&restarted, &[restore_index(3), apply_index(4)]),
             "index 3 was never applied"
         );
 
-        let snapshot = (2, snapshot_built(at(1, 1, 3)));
-        assert!(
-            !violates_state_machine_safety(&[&[snapshot][..], &restart(3, 4)].concat()),
-            "n1 received n2's snapshot"
-        );
-        assert!(violates_state_machine_safety(
-            &[&[snapshot][..], &restart(4, 5)].concat()
-        ));
+        // If n2 has built a snapshot up to index 3 beforehand, n1 may have received it.
+        restarted.insert(0, (N2, snapshot_built(at(TERM_1, N1, 3))));
+        assert!(is_legal(&restarted, &[restore_index(3), apply_index(4)]));
+        assert!(!is_legal(&restarted, &[restore_index(4), apply_index(5)]));
     }
 
     #[test]
     fn node_may_start_from_a_snapshot_that_its_sender_never_finished_writing() {
-        let applied_by_leader = (2, apply(at(1, 2, 1), 1));
-        let committed = (1, EventKind::Commit { upto: at(1, 2, 1) });
+        let applied_by_leader = (N2, apply(at(TERM_1, N2, 1), 1));
+        let committed = (
+            N1,
+            EventKind::Commit {
+                upto: at(TERM_1, N2, 1),
+            },
+        );
         let restored = (
-            1,
+            N1,
             EventKind::Restored {
-                upto: Some(at(1, 2, 1)),
+                upto: Some(at(TERM_1, N2, 1)),
             },
         );
 
@@ -274,29 +282,30 @@ mod tests {
 
     #[test]
     fn different_entries_at_one_index_are_detected() {
-        assert!(
-            violates_state_machine_safety(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(2, 2, 1), 1))]),
-            "different leader"
-        );
-        assert!(
-            violates_state_machine_safety(&[(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))]),
-            "different payload"
-        );
+        let index = 1;
+        let payload = 1;
+        let original = apply(at(TERM_1, N1, index), payload);
+        let other_leader = apply(at(TERM_2, N2, index), payload);
+        let other_payload = apply(at(TERM_1, N1, index), payload + 1);
+
+        assert!(violates_state_machine_safety(&[(N1, original), (N2, other_leader)]));
+
+        let two_nodes = [(N1, original), (N2, other_payload)];
+        assert!(violates_state_machine_safety(&two_nodes));
 
         let restarted = [
-            (1, apply(at(1, 1, 1), 1)),
-            (1, EventKind::Crash),
-            (1, EventKind::Start),
-            (1, apply(at(1, 1, 1), 2)),
+            (N1, original),
+            (N1, EventKind::Crash),
+            (N1, EventKind::Start),
+            (N1, other_payload),
         ];
         assert!(violates_state_machine_safety(&restarted), "different incarnation");
 
         let message = |steps: &[(u16, EventKind)]| check(&trace(steps))[0].certificate.to_string();
-        let others = [(1, apply(at(1, 1, 1), 1)), (2, apply(at(1, 1, 1), 2))];
         assert!(
-            message(&others).contains("but n1 had applied a different entry"),
+            message(&two_nodes).contains("but n1 had applied a different entry"),
             "{}",
-            message(&others)
+            message(&two_nodes)
         );
         assert!(
             message(&restarted).contains("but n1 itself had applied a different entry"),

@@ -23,6 +23,8 @@ impl Property for StorageContract {
         let node = event.host;
         let time = Seconds(event.time);
 
+        // The event always reports a mismatch. `found` and `expected` are log positions, so if they are equal, the
+        // content differs.
         let finding = match (item, found) {
             (StorageItem::Vote, found) => Misread::Vote {
                 node,
@@ -122,21 +124,22 @@ mod tests {
     #[test]
     fn each_contract_violation_has_a_message() {
         let message = |item, found, expected| {
-            let violations = super::super::check(&trace(&[(2, EventKind::Misread { item, found, expected })]));
+            let violations = super::super::check(&trace(&[(N2, EventKind::Misread { item, found, expected })]));
             assert_eq!(violations.len(), 1);
             assert_eq!(violations[0].check, CheckName::StorageContract);
             violations[0].certificate.to_string()
         };
 
-        let vote = |found| message(StorageItem::Vote, found, at(3, 2, 0));
+        // A vote is recorded as a log position whose index is unused.
+        let vote = |found| message(StorageItem::Vote, found, at(TERM_3, N2, 0));
         assert_eq!(
             vote(None),
             "n2 read no vote from its storage at 0.001 s, but had saved a vote for n2 of term 3"
         );
-        assert!(vote(Some(at(1, 1, 0))).contains("a vote for n1 of term 1"));
+        assert!(vote(Some(at(TERM_1, N1, 0))).contains("a vote for n1 of term 1"));
 
-        let old = at(1, 1, 7);
-        let new = at(3, 2, 7);
+        let old = at(TERM_1, N1, 7);
+        let new = at(TERM_3, N2, 7);
         assert!(message(StorageItem::Entry, Some(old), new).ends_with("but had stored index 7 from n2 of term 3"));
         assert!(message(StorageItem::Entry, Some(new), new).contains("content differs from what was stored"));
 

@@ -90,27 +90,28 @@ impl Model for Log {
         let timeline = OperationTimeline::new(history);
         let mut log = LogHistory::new(&timeline);
         // Larger indices could overflow, so leave them to the search.
-        let small = |index: u64| isize::try_from(index).ok().map(|index| index as usize);
+        let checked_index = |index: u64| isize::try_from(index).ok().map(|index| index as usize);
 
-        for (at, call) in history.iter().enumerate() {
+        for (op_id, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
                 (LogOp::Append(record), None | Some(LogResponse::Appended(_))) => {
                     let record = log.values.intern_u64(*record);
                     let index = match call.ret {
-                        Some(LogResponse::Appended(Some(index))) => Some(small(*index)?),
+                        Some(LogResponse::Appended(Some(index))) => Some(checked_index(*index)?),
                         _ => None,
                     };
-                    log.appends.push(Append { at, record, index });
+                    log.appends.push(Append { op_id, record, index });
                 }
                 (LogOp::Read { from }, Some(LogResponse::Records(seen))) => {
                     let records = seen.iter().map(|record| log.values.intern_u64(*record)).collect();
                     log.reads.push(Read {
-                        at,
-                        from: small(*from)?,
+                        op_id,
+                        from: checked_index(*from)?,
                         records,
                     });
                 }
                 (LogOp::Read { .. }, None) => {}
+                // The response does not fit the request, which is also left to the search.
                 _ => return None,
             }
         }
@@ -147,15 +148,27 @@ fn is_unambiguous(operations: &[RawOperation]) -> bool {
 
 /// An append that did not fail.
 struct Append {
-    at: usize,
+    op_id: usize,
     record: u32,
     /// The record's index, as reported by the response or by a read.
     index: Option<usize>,
 }
 
+impl Append {
+    /// Returns text such as ` at index 4`, or nothing if the index is unknown.
+    fn index_suffix(&self) -> String {
+        self.index.map_or(String::new(), |index| format!(" at index {index}"))
+    }
+}
+
+enum Operation<'a> {
+    Append(&'a Append),
+    Read(&'a Read),
+}
+
 /// An acknowledged read.
 struct Read {
-    at: usize,
+    op_id: usize,
     from: usize,
     records: Vec<u32>,
 }
@@ -167,10 +180,10 @@ impl Read {
     }
 }
 
-/// The report of the operation `at` that a record is at an index.
+/// The report of the operation `op_id` that a record is at an index.
 #[derive(Clone, Copy)]
 struct Sighting {
-    at: usize,
+    op_id: usize,
     record: u32,
     index: usize,
 }
@@ -182,7 +195,7 @@ type Slot = Option<Sighting>;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Ordered {
     position: usize,
-    at: usize,
+    op_id: usize,
 }
 
 /// Returns the position of a read of a log of the given length.
@@ -207,32 +220,34 @@ fn check_events(events: &KeyEvents, _: SearchBudget) -> Result<ModelVerdict, For
     Ok(LogHistory::from_events(events)?.decide())
 }
 
-/// Parses a log index in the operation `at`, where nil is an unknown index.
-fn parse_index(events: &KeyEvents, at: usize, value: &Edn) -> Result<Option<usize>, FormatError> {
+/// Parses a log index in the operation `op_id`, where nil is an unknown index.
+fn parse_index(events: &KeyEvents, op_id: usize, value: &Edn) -> Result<Option<usize>, FormatError> {
     match value {
         Edn::Nil => Ok(None),
         Edn::Integer(index @ 0..) => Ok(Some(*index as usize)),
-        other => events.reject_value(at, "a non-negative integer as a log index", other),
+        other => events.reject_value(op_id, "a non-negative integer as a log index", other),
     }
 }
 
-/// Returns the record of the append `at`, and its index if an acknowledgement reports it as `[record index]`.
-fn parse_append<'a>(events: &KeyEvents<'a>, at: usize) -> Result<(&'a Edn, Option<usize>), FormatError> {
-    let operation = events.operations[at];
+/// Returns the record of the append `op_id`, and its index if an acknowledgement reports it as `[record index]`.
+fn parse_append<'a>(events: &KeyEvents<'a>, op_id: usize) -> Result<(&'a Edn, Option<usize>), FormatError> {
+    let operation = events.operations[op_id];
     let RawOperation { argument, result, .. } = operation;
     if result == argument {
         return Ok((argument, None));
     }
 
     match result {
-        Edn::Integer(_) if events.is_ok(at) && *argument != Edn::Nil => {
+        // A bare number other than the record is not accepted as an index.
+        Edn::Integer(_) if events.is_ok(op_id) && *argument != Edn::Nil => {
             let argument = argument.to_edn_string();
             let expected = format!("an append of {argument} to return [{argument} index] or {argument}");
-            events.reject_value(at, &expected, result)
+            events.reject_value(op_id, &expected, result)
         }
+        // `[record index]`. If the argument is nil, only the result names the record.
         Edn::Vector(pair) if pair.len() == 2 && (*argument == pair[0] || *argument == Edn::Nil) => {
-            let index = if events.is_ok(at) {
-                parse_index(events, at, &pair[1])?
+            let index = if events.is_ok(op_id) {
+                parse_index(events, op_id, &pair[1])?
             } else {
                 None
             };
@@ -253,12 +268,17 @@ impl<'a> LogHistory<'a> {
         }
     }
 
+    /// Checks that the responses agree on the record at each index, and that this order is possible in real time.
     fn decide(mut self) -> ModelVerdict {
         if self.reads.is_empty() && self.appends.iter().all(|append| append.index.is_none()) {
             return ModelVerdict::Inconclusive("no response reveals the contents of the log".to_owned());
         }
 
-        let by_record: BTreeMap<u32, usize> = self.appends.iter().map(|append| (append.record, append.at)).collect();
+        let by_record: BTreeMap<u32, usize> = self
+            .appends
+            .iter()
+            .map(|append| (append.record, append.op_id))
+            .collect();
         if by_record.len() < self.appends.len() {
             return ModelVerdict::Inconclusive(
                 "a record is appended twice, so a read of it cannot be traced to one append".to_owned(),
@@ -282,26 +302,27 @@ impl<'a> LogHistory<'a> {
         }
     }
 
+    /// Collects the appends and the acknowledged reads. Every operation that is not an append is a read.
     fn from_events(events: &'a KeyEvents<'a>) -> Result<LogHistory<'a>, FormatError> {
         let mut log = LogHistory::new(events);
-        for (at, operation) in events.operations.iter().enumerate() {
+        for (op_id, operation) in events.operations.iter().enumerate() {
             match (&*operation.f, operation.completion, &operation.result) {
                 ("append", CompletionType::Fail, _) => {
                     let record = log.values.intern_edn(&operation.argument);
-                    log.failed.insert(record, at);
+                    log.failed.insert(record, op_id);
                 }
                 ("append", ..) => {
-                    let (record, index) = parse_append(events, at)?;
+                    let (record, index) = parse_append(events, op_id)?;
                     let record = log.values.intern_edn(record);
-                    log.appends.push(Append { at, record, index });
+                    log.appends.push(Append { op_id, record, index });
                 }
                 (_, CompletionType::Ok, Edn::Vector(result)) => {
-                    let from = parse_index(events, at, &operation.argument)?.unwrap_or(0);
+                    let from = parse_index(events, op_id, &operation.argument)?.unwrap_or(0);
                     let records = result.iter().map(|record| log.values.intern_edn(record)).collect();
-                    log.reads.push(Read { at, from, records });
+                    log.reads.push(Read { op_id, from, records });
                 }
                 (_, CompletionType::Ok, other) => {
-                    return events.reject_value(at, "a log read to return a list of records", other);
+                    return events.reject_value(op_id, "a log read to return a list of records", other);
                 }
                 (_, CompletionType::Fail | CompletionType::Info, _) => {}
             }
@@ -317,18 +338,18 @@ impl<'a> LogHistory<'a> {
     fn find_unexpected(&self, appended: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let record = read.records.iter().find(|record| !appended.contains_key(record))?;
-            let client = self.timeline.describe(read.at);
+            let client = self.timeline.describe(read.op_id);
             let name = self.record_name(*record);
 
             Some(match self.failed.get(record) {
-                Some(at) => {
-                    let failed = self.timeline.describe(*at);
+                Some(op_id) => {
+                    let failed = self.timeline.describe(*op_id);
                     evidence(
                         format!("{client} read {name}, but its append by {failed} had failed"),
-                        &[*at, read.at],
+                        &[*op_id, read.op_id],
                     )
                 }
-                None => evidence(format!("{client} read {name}, which was never appended"), &[read.at]),
+                None => evidence(format!("{client} read {name}, which was never appended"), &[read.op_id]),
             })
         })
     }
@@ -338,12 +359,12 @@ impl<'a> LogHistory<'a> {
         let appended = self
             .appends
             .iter()
-            .filter_map(|&Append { at, record, index }| index.map(|index| Sighting { at, record, index }));
+            .filter_map(|&Append { op_id, record, index }| index.map(|index| Sighting { op_id, record, index }));
         let read = self.reads.iter().flat_map(|read| {
-            let at = read.at;
+            let op_id = read.op_id;
             (read.from..)
                 .zip(&read.records)
-                .map(move |(index, &record)| Sighting { at, record, index })
+                .map(move |(index, &record)| Sighting { op_id, record, index })
         });
         appended.chain(read)
     }
@@ -352,28 +373,30 @@ impl<'a> LogHistory<'a> {
     /// evidence if two responses conflict.
     fn resolve_slots(&mut self) -> Result<Vec<Slot>, ViolationEvidence> {
         // Bound the index so that a bogus one cannot exhaust memory.
-        let end = |read: &Read| read.from.min(self.appends.len()) + read.records.len();
-        let max = self.reads.iter().map(end).max().unwrap_or(0).max(self.appends.len());
+        let append_count = self.appends.len();
+        let plausible_end = |read: &Read| read.from.min(append_count) + read.records.len();
+        let furthest_read_end = self.reads.iter().map(plausible_end).max().unwrap_or(0);
+        let max_length = furthest_read_end.max(append_count);
 
         let mut slots: Vec<Slot> = Vec::new();
         let mut by_record: Vec<Option<Sighting>> = vec![None; self.values.names.len()];
         for sighting in self.sightings() {
             let Sighting { record, index, .. } = sighting;
-            if index >= max {
+            if index >= max_length {
                 return Err(self.impossible_index(sighting));
             }
 
             if slots.len() <= index {
                 slots.resize(index + 1, None);
             }
-            let at_index = *slots[index].get_or_insert(sighting);
-            if at_index.record != record {
-                return Err(self.conflicting_records(at_index, sighting));
+            let first_at_index = *slots[index].get_or_insert(sighting);
+            if first_at_index.record != record {
+                return Err(self.conflicting_records(first_at_index, sighting));
             }
 
-            let of_record = *by_record[record as usize].get_or_insert(sighting);
-            if of_record.index != index {
-                return Err(self.conflicting_indices(of_record, sighting));
+            let first_of_record = *by_record[record as usize].get_or_insert(sighting);
+            if first_of_record.index != index {
+                return Err(self.conflicting_indices(first_of_record, sighting));
             }
         }
 
@@ -385,8 +408,8 @@ impl<'a> LogHistory<'a> {
 
     /// Describes a sighting without its index, for example `client 3 (line 12) read 7`.
     fn describe_sighting(&self, sighting: Sighting) -> String {
-        let client = self.timeline.describe(sighting.at);
-        let verb = if self.find_read(sighting.at).is_some() {
+        let client = self.timeline.describe(sighting.op_id);
+        let verb = if self.find_read(sighting.op_id).is_some() {
             "read"
         } else {
             "appended"
@@ -398,16 +421,16 @@ impl<'a> LogHistory<'a> {
         let action = self.describe_sighting(sighting);
         let index = sighting.index;
         let message = format!("{action} at index {index}, but fewer than {index} other records exist");
-        evidence(message, &[sighting.at])
+        evidence(message, &[sighting.op_id])
     }
 
     /// Describes two reports of the same record at different indices.
     fn conflicting_indices(&self, first: Sighting, second: Sighting) -> ViolationEvidence {
         let name = self.record_name(first.record);
-        let first_client = self.timeline.describe(first.at);
-        let second_client = self.timeline.describe(second.at);
+        let first_client = self.timeline.describe(first.op_id);
+        let second_client = self.timeline.describe(second.op_id);
 
-        let message = if first.at == second.at {
+        let message = if first.op_id == second.op_id {
             format!(
                 "{first_client} read {name} twice, at index {} and at {}",
                 first.index, second.index
@@ -418,17 +441,17 @@ impl<'a> LogHistory<'a> {
                 first.index, second.index
             )
         };
-        evidence(message, &[first.at, second.at])
+        evidence(message, &[first.op_id, second.op_id])
     }
 
     /// Describes two operations that report different records at the same index.
     fn conflicting_records(&self, mut first: Sighting, mut second: Sighting) -> ViolationEvidence {
         let timeline = self.timeline;
-        if timeline.start(second.at) < timeline.start(first.at) {
+        if timeline.start(second.op_id) < timeline.start(first.op_id) {
             std::mem::swap(&mut first, &mut second);
         }
 
-        let lost = if timeline.end(first.at) < timeline.start(second.at) {
+        let lost = if timeline.end(first.op_id) < timeline.start(second.op_id) {
             format!("{} was lost: ", self.record_name(first.record))
         } else {
             String::new()
@@ -439,24 +462,27 @@ impl<'a> LogHistory<'a> {
             first.index,
             self.describe_sighting(second)
         );
-        evidence(message, &[first.at, second.at])
+        evidence(message, &[first.op_id, second.op_id])
     }
 
     /// Returns the reads and appends sorted by their position in the implied order. An acknowledged append that was
     /// never observed comes last.
     fn order(&self) -> Vec<Ordered> {
         let mut order = Vec::with_capacity(self.appends.len() + self.reads.len());
-        for &Append { at, index, .. } in &self.appends {
+        for &Append { op_id, index, .. } in &self.appends {
             let position = match index {
                 Some(index) => append_position(index),
-                None if self.timeline.is_ok(at) => usize::MAX,
+                None if self.timeline.is_ok(op_id) => usize::MAX,
                 None => continue,
             };
-            order.push(Ordered { position, at });
+            order.push(Ordered { position, op_id });
         }
         for read in &self.reads {
             let position = read_position(read.end());
-            order.push(Ordered { position, at: read.at });
+            order.push(Ordered {
+                position,
+                op_id: read.op_id,
+            });
         }
 
         order.sort();
@@ -465,14 +491,14 @@ impl<'a> LogHistory<'a> {
 
     /// Returns `true` if a read started at a non-zero index and returned no records. Such a read gives only an upper
     /// bound on the log's length.
-    fn is_past_the_end(&self, at: usize) -> bool {
-        self.find_read(at)
+    fn is_past_the_end(&self, op_id: usize) -> bool {
+        self.find_read(op_id)
             .is_some_and(|read| read.from > 0 && read.records.is_empty())
     }
 
-    fn find_read(&self, at: usize) -> Option<&Read> {
+    fn find_read(&self, op_id: usize) -> Option<&Read> {
         self.reads
-            .binary_search_by_key(&at, |read| read.at)
+            .binary_search_by_key(&op_id, |read| read.op_id)
             .ok()
             .map(|position| &self.reads[position])
     }
@@ -483,67 +509,68 @@ impl<'a> LogHistory<'a> {
         // The last-invoked operation among all earlier positions.
         let mut last: Option<usize> = None;
         for group in self.order().chunk_by(|left, right| left.position == right.position) {
-            for &Ordered { at, .. } in group {
+            for &Ordered { op_id, .. } in group {
                 if let Some(before) = last
-                    && timeline.end(at) < timeline.start(before)
-                    && !self.is_past_the_end(at)
+                    && timeline.end(op_id) < timeline.start(before)
+                    && !self.is_past_the_end(op_id)
                 {
-                    return Some(self.describe_reversed_order(before, at));
+                    return Some(self.describe_reversed_order(op_id, before));
                 }
             }
 
-            let candidates = last.into_iter().chain(group.iter().map(|ordered| ordered.at));
-            last = candidates.max_by_key(|at| timeline.start(*at));
+            let candidates = last.into_iter().chain(group.iter().map(|ordered| ordered.op_id));
+            last = candidates.max_by_key(|op_id| timeline.start(*op_id));
         }
         None
     }
 
-    /// Describes a violation in which the responses imply that `before` took effect before `after`, although `after`
-    /// completed before `before` was invoked.
-    fn describe_reversed_order(&self, before: usize, after: usize) -> ViolationEvidence {
-        let before_client = self.timeline.describe(before);
-        let after_client = self.timeline.describe(after);
-        let append = |at: usize| {
-            self.appends
-                .iter()
-                .find(|append| append.at == at)
-                .expect("an operation that is not a read should be an append")
-        };
-        let index = |append: &Append| append.index.map_or(String::new(), |index| format!(" at index {index}"));
+    fn operation(&self, op_id: usize) -> Operation<'_> {
+        if let Some(read) = self.find_read(op_id) {
+            return Operation::Read(read);
+        }
+        let append = self.appends.iter().find(|append| append.op_id == op_id);
+        Operation::Append(append.expect("an operation that is not a read should be an append"))
+    }
 
-        let message = match (self.find_read(before), self.find_read(after)) {
-            (Some(_), None) => {
-                let lost = append(after);
+    /// Describes a violation in which `earlier` completed before `later` was invoked, although the responses imply the
+    /// opposite order.
+    fn describe_reversed_order(&self, earlier: usize, later: usize) -> ViolationEvidence {
+        let earlier_client = self.timeline.describe(earlier);
+        let later_client = self.timeline.describe(later);
+
+        let message = match (self.operation(earlier), self.operation(later)) {
+            (Operation::Append(lost), Operation::Read(_)) => {
                 let name = self.record_name(lost.record);
                 let reappears = self.reads.iter().any(|read| {
-                    self.timeline.start(read.at) > self.timeline.end(before) && read.records.contains(&lost.record)
+                    self.timeline.start(read.op_id) > self.timeline.end(later) && read.records.contains(&lost.record)
                 });
                 let outcome = if reappears { "was missing" } else { "was lost" };
                 format!(
-                    "{name} {outcome}: {after_client} had appended it{}, but it was absent from a later read by \
-                     {before_client}",
-                    index(lost)
+                    "{name} {outcome}: {earlier_client} had appended it{}, but it was absent from a later read by \
+                     {later_client}",
+                    lost.index_suffix()
                 )
             }
-            (Some(stale), Some(fresh)) => format!(
-                "the log shrank: {after_client} read {} records, and then {before_client} read only {}",
+            (Operation::Read(fresh), Operation::Read(stale)) => format!(
+                "the log shrank: {earlier_client} read {} records, and then {later_client} read only {}",
                 fresh.end(),
                 stale.end()
             ),
-            (None, Some(_)) => {
-                let name = self.record_name(append(before).record);
-                format!("{after_client} had read {name} before {before_client} started to append it")
+            (Operation::Read(_), Operation::Append(append)) => {
+                let name = self.record_name(append.record);
+                format!("{earlier_client} had read {name} before {later_client} started to append it")
             }
-            (None, None) => {
-                let describe = |append: &Append| format!("{}{}", self.record_name(append.record), index(append));
+            (Operation::Append(first), Operation::Append(second)) => {
+                let describe =
+                    |append: &Append| format!("{}{}", self.record_name(append.record), append.index_suffix());
                 format!(
-                    "the log is out of order: {after_client} had appended {} before {before_client} appended {}",
-                    describe(append(after)),
-                    describe(append(before))
+                    "the log is out of order: {earlier_client} had appended {} before {later_client} appended {}",
+                    describe(first),
+                    describe(second)
                 )
             }
         };
-        evidence(message, &[after, before])
+        evidence(message, &[earlier, later])
     }
 
     /// Returns the indices below the end of the log whose record was never observed.
@@ -558,47 +585,51 @@ impl<'a> LogHistory<'a> {
     /// Returns `true` if the position of an acknowledged append is ambiguous: its record could be at an unobserved
     /// index or after the last observed record.
     fn is_ambiguous(&self, slots: &[Slot]) -> bool {
-        let is_unplaced = |append: &Append| append.index.is_none() && self.timeline.is_ok(append.at);
+        let is_unplaced = |append: &Append| append.index.is_none() && self.timeline.is_ok(append.op_id);
         self.holes(slots).next().is_some() && self.appends.iter().any(is_unplaced)
     }
 
     /// Returns the positions of the implied order, each with the first-completed operation at or after it.
     fn first_completions(&self) -> Vec<Ordered> {
         let mut order = self.order();
-        order.retain(|ordered| !self.is_past_the_end(ordered.at));
+        order.retain(|ordered| !self.is_past_the_end(ordered.op_id));
 
         for next in (1..order.len()).rev() {
-            let later = order[next].at;
-            if self.timeline.end(later) <= self.timeline.end(order[next - 1].at) {
-                order[next - 1].at = later;
+            let later = order[next].op_id;
+            if self.timeline.end(later) <= self.timeline.end(order[next - 1].op_id) {
+                order[next - 1].op_id = later;
             }
         }
         order
     }
 
-    /// Finds a hole that no remaining append was invoked early enough to fill.
+    /// Finds a hole, an index whose record was never observed, that no append of unknown index was invoked early
+    /// enough to fill.
     fn find_unfillable_hole(&self, slots: &[Slot]) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
-        let mut unplaced: Vec<u64> = self
+        let mut unplaced_starts: Vec<u64> = self
             .appends
             .iter()
             .filter(|append| append.index.is_none())
-            .map(|append| timeline.start(append.at))
+            .map(|append| timeline.start(append.op_id))
             .collect();
-        unplaced.sort_unstable();
+        unplaced_starts.sort_unstable();
 
-        // The holes take the unplaced appends in order of invocation. Each must start before any later operation ends.
         let completions = self.first_completions();
-        for (count, index) in self.holes(slots).enumerate() {
+        for (hole_number, index) in self.holes(slots).enumerate() {
+            // The hole must be filled by the time that any operation which follows it in the log completes.
             let after_hole = completions.partition_point(|ordered| ordered.position <= append_position(index));
-            let first = completions.get(after_hole)?.at;
-            let is_filled = unplaced.get(count).is_some_and(|start| *start <= timeline.end(first));
+            let first_to_complete = completions.get(after_hole)?.op_id;
+            let deadline = timeline.end(first_to_complete);
+
+            // The holes take the unplaced appends in order of invocation.
+            let is_filled = unplaced_starts.get(hole_number).is_some_and(|start| *start <= deadline);
             if !is_filled {
                 let message = format!(
                     "{} observed more than {index} records, but no append can account for the one at index {index}",
-                    timeline.describe(first)
+                    timeline.describe(first_to_complete)
                 );
-                return Some(evidence(message, &[first]));
+                return Some(evidence(message, &[first_to_complete]));
             }
         }
         None

@@ -99,10 +99,10 @@ impl NamedModel {
     ) -> Result<ModelVerdict, FormatError> {
         // Leave out indeterminate updates whose value is unknown. Such an update may never have taken effect, so if
         // the remaining operations are valid, the whole history is valid.
-        let (valueless, indices): (Vec<usize>, Vec<usize>) = indices
+        let (omitted, checked): (Vec<usize>, Vec<usize>) = indices
             .into_iter()
-            .partition(|at| has_unknown_value(&history.operations[*at]));
-        let operations = indices.iter().map(|at| &history.operations[*at]).collect();
+            .partition(|index| has_unknown_value(&history.operations[*index]));
+        let operations = checked.iter().map(|index| &history.operations[*index]).collect();
         let events = KeyEvents::new(operations, history, consistency);
 
         let verdict = (self.check_events)(&events, budget).map_err(|error| history.locate_error(error))?;
@@ -110,8 +110,8 @@ impl NamedModel {
             return Ok(verdict);
         };
 
-        if let Some(at) = valueless.first() {
-            let RawOperation { f, line, .. } = &history.operations[*at];
+        if let Some(index) = omitted.first() {
+            let RawOperation { f, line, .. } = &history.operations[*index];
             return Ok(ModelVerdict::Inconclusive(format!(
                 "the {f} at {} {line} has an unknown outcome and value, which could affect the verdict; without it, \
                  the history is invalid: {}",
@@ -121,8 +121,8 @@ impl NamedModel {
         }
 
         // Translate the indices within the key to indices into the history.
-        for at in evidence.iter_mut().flat_map(|item| &mut item.operations) {
-            *at = indices[*at];
+        for index in evidence.iter_mut().flat_map(|item| &mut item.operations) {
+            *index = checked[*index];
         }
         Ok(ModelVerdict::Invalid(evidence))
     }
@@ -131,9 +131,9 @@ impl NamedModel {
 /// Returns each formatted key with the indices of its operations, in order of first appearance.
 fn group_by_key(operations: &[RawOperation]) -> Vec<(Option<String>, Vec<usize>)> {
     let mut by_key: BTreeMap<Option<String>, Vec<usize>> = BTreeMap::new();
-    for (at, operation) in operations.iter().enumerate() {
+    for (index, operation) in operations.iter().enumerate() {
         let key = operation.key.as_ref().map(Edn::to_edn_string);
-        by_key.entry(key).or_default().push(at);
+        by_key.entry(key).or_default().push(index);
     }
 
     let mut groups: Vec<_> = by_key.into_iter().collect();
@@ -206,21 +206,44 @@ impl<'a> KeyEvents<'a> {
     }
 
     /// Returns an error for an operation that does not have the form that the model expects.
-    pub(crate) fn reject<T>(&self, at: usize, reason: impl Into<String>) -> Result<T, FormatError> {
+    pub(crate) fn reject<T>(&self, index: usize, reason: impl Into<String>) -> Result<T, FormatError> {
         Err(FormatError {
-            line: self.operations[at].line,
+            line: self.operations[index].line,
             reason: reason.into(),
         })
     }
 
     /// Like [`KeyEvents::reject`], with the reason `expected ..., found ...`.
-    pub(crate) fn reject_value<T>(&self, at: usize, expected: &str, found: &Edn) -> Result<T, FormatError> {
-        self.reject(at, format!("expected {expected}, found {}", found.to_edn_string()))
+    pub(crate) fn reject_value<T>(&self, index: usize, expected: &str, found: &Edn) -> Result<T, FormatError> {
+        self.reject(index, format!("expected {expected}, found {}", found.to_edn_string()))
     }
 
     /// Returns the indices of the operations that may have taken effect.
     pub(crate) fn not_failed(&self) -> impl Iterator<Item = usize> {
-        (0..self.operations.len()).filter(|at| self.operations[*at].completion != CompletionType::Fail)
+        (0..self.operations.len()).filter(|index| self.operations[*index].completion != CompletionType::Fail)
+    }
+
+    /// Returns the final reads: the last operation of each process, if it was invoked after every update.
+    fn final_reads(&self) -> impl Iterator<Item = usize> {
+        // An update that was not acknowledged counts with its invocation.
+        let updates = (0..self.operations.len()).filter(|index| &*self.operations[*index].f != "read");
+        let last_update_time = updates
+            .map(|index| {
+                if self.is_ok(index) {
+                    self.end(index)
+                } else {
+                    self.start(index)
+                }
+            })
+            .max();
+
+        let mut last_by_process = BTreeMap::new();
+        for (index, span) in self.spans.iter().enumerate() {
+            last_by_process.insert(span.client, index);
+        }
+        last_by_process
+            .into_values()
+            .filter(move |index| last_update_time.is_none_or(|time| self.start(*index) > time))
     }
 
     /// Returns the verdict for [`ConsistencyModel::Eventual`]. `find_violation` receives the acknowledged final reads.
@@ -228,23 +251,15 @@ impl<'a> KeyEvents<'a> {
         &self,
         find_violation: impl FnOnce(&[usize]) -> Option<ViolationEvidence>,
     ) -> ModelVerdict {
-        let updates = (0..self.operations.len()).filter(|at| &*self.operations[*at].f != "read");
-        let quiet_from = updates
-            .map(|at| if self.is_ok(at) { self.end(at) } else { self.start(at) })
-            .max();
-
-        // A final read is the last operation of its process, and follows every update.
-        let last_by_process: BTreeMap<u32, usize> = self.spans.iter().map(|span| span.client).zip(0..).collect();
-        let final_reads = last_by_process
-            .into_values()
-            .filter(|at| Some(self.start(*at)) > quiet_from);
-        let (acknowledged, unanswered): (Vec<usize>, Vec<usize>) = final_reads.partition(|at| self.is_ok(*at));
+        let (acknowledged, unanswered): (Vec<usize>, Vec<usize>) =
+            self.final_reads().partition(|index| self.is_ok(*index));
 
         match (find_violation(&acknowledged), unanswered.first()) {
             (Some(evidence), _) => ModelVerdict::Invalid(vec![evidence]),
-            (None, Some(at)) => {
-                ModelVerdict::Inconclusive(format!("the final read by {} was not acknowledged", self.describe(*at)))
-            }
+            (None, Some(index)) => ModelVerdict::Inconclusive(format!(
+                "the final read by {} was not acknowledged",
+                self.describe(*index)
+            )),
             (None, None) if acknowledged.is_empty() => {
                 ModelVerdict::Inconclusive("no read was invoked after the last update".to_owned())
             }

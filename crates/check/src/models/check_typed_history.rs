@@ -27,13 +27,14 @@ where
     let mut violations = Vec::new();
     let mut is_decided = true;
     for indices in group_by_key(model, history) {
-        let calls: Vec<Call<M>> = indices.iter().map(|at| history[*at].clone()).collect();
+        let calls: Vec<Call<M>> = indices.iter().map(|index| history[*index].clone()).collect();
         match check_key(model, &calls, budget) {
             KeyOutcome::Valid => {}
             KeyOutcome::BudgetExhausted => is_decided = false,
             KeyOutcome::Invalid(mut evidence) => {
-                for at in &mut evidence.operations {
-                    *at = indices[*at];
+                // Translate the indices within the key to indices into the history.
+                for index in &mut evidence.operations {
+                    *index = indices[*index];
                 }
                 violations.push(evidence);
             }
@@ -53,7 +54,7 @@ where
 fn group_by_key<M: Model>(model: &M, history: &[Call<M>]) -> Vec<Vec<usize>> {
     let keys: Vec<u64> = history.iter().map(|call| model.key(&call.op)).collect();
     let mut indices: Vec<usize> = (0..history.len()).collect();
-    indices.sort_by_key(|at| (keys[*at], history[*at].start));
+    indices.sort_by_key(|index| (keys[*index], history[*index].start));
 
     indices
         .chunk_by(|left, right| keys[*left] == keys[*right])
@@ -90,36 +91,48 @@ fn explain<M>(model: &M, calls: &[Call<M>], budget: SearchBudget) -> ViolationEv
 where
     M: Model<Op: Clone + Debug, Ret: Clone + Debug>,
 {
-    let mut known = shortest_invalid_prefix(model, calls, budget);
-    let mut newest_first: Vec<usize> = (0..known.len()).filter(|at| known[*at].ret.is_some()).collect();
-    newest_first.sort_by_key(|at| Reverse(known[*at].end));
-    let Some((&last, earlier)) = newest_first.split_first() else {
+    let mut prefix = shortest_invalid_prefix(model, calls, budget);
+    let mut responses: Vec<usize> = (0..prefix.len()).filter(|index| prefix[*index].ret.is_some()).collect();
+    responses.sort_by_key(|index| Reverse(prefix[*index].end));
+    // The newest response is the one that makes the prefix invalid.
+    let Some((&illegal, earlier)) = responses.split_first() else {
         return ViolationEvidence::new("no linearization explains the responses".to_owned(), &[]);
     };
 
-    // An earlier response conflicts with the last one if the prefix is linearizable without it.
-    let max_candidates = (MAX_EXPLANATION_WORK / known.len()).max(MAX_CONFLICTING_OPERATIONS);
-    let mut named = Vec::new();
-    for &at in earlier.iter().take(max_candidates) {
-        let response = known[at].ret.take();
-        if named.len() < MAX_CONFLICTING_OPERATIONS && is_linearizable(model, &known, budget) == Some(true) {
-            named.insert(0, at);
-        }
-        known[at].ret = response;
-    }
-
-    let context = if !named.is_empty() {
-        let others: Vec<String> = named.iter().map(|at| describe(&calls[*at])).collect();
+    let conflicting = find_conflicting_responses(model, &mut prefix, earlier, budget);
+    let context = if !conflicting.is_empty() {
+        let others: Vec<String> = conflicting.iter().map(|index| describe(&calls[*index])).collect();
         format!("which is inconsistent with {}", others.join(", or with "))
-    } else if known.len() == 1 {
+    } else if prefix.len() == 1 {
         "which is impossible in the initial state".to_owned()
     } else {
-        let count = known.len() - 1;
+        let count = prefix.len() - 1;
         format!("and no order of the {count} preceding operations explains this response")
     };
 
-    named.push(last);
-    ViolationEvidence::new(format!("{}, {context}", describe(&calls[last])), &named)
+    let mut operations = conflicting;
+    operations.push(illegal);
+    ViolationEvidence::new(format!("{}, {context}", describe(&calls[illegal])), &operations)
+}
+
+/// Returns a few of the responses in `newest_first`, oldest first, without any one of which `prefix` is linearizable.
+/// Each is removed from `prefix` in turn, and then restored.
+fn find_conflicting_responses<M: Model>(
+    model: &M,
+    prefix: &mut [Call<M>],
+    newest_first: &[usize],
+    budget: SearchBudget,
+) -> Vec<usize> {
+    let max_candidates = (MAX_EXPLANATION_WORK / prefix.len()).max(MAX_CONFLICTING_OPERATIONS);
+    let mut conflicting = Vec::new();
+    for &index in newest_first.iter().take(max_candidates) {
+        let response = prefix[index].ret.take();
+        if conflicting.len() < MAX_CONFLICTING_OPERATIONS && is_linearizable(model, prefix, budget) == Some(true) {
+            conflicting.insert(0, index);
+        }
+        prefix[index].ret = response;
+    }
+    conflicting
 }
 
 /// Returns the history as known at the first response that leaves it without a linearization, or an empty history if

@@ -156,19 +156,23 @@ impl PnCounter {
         let counter = CounterHistory::from_typed(&timeline, history);
         let out_of_range = counter.find_unreachable_total();
 
-        let (known, sums) = counter.final_totals();
-        let note = if sums.len() > 1 {
+        let (acknowledged, possible_totals) = counter.final_totals();
+        let note = if possible_totals.len() > 1 {
             ", and indeterminate adds do not explain the difference"
         } else {
             ""
         };
-        let lost = final_reads.iter().find_map(|(at, replica)| {
-            let sum = history[*at].ret.flatten().filter(|sum| !sums.contains(sum))?;
+        let lost = final_reads.iter().find_map(|(op_id, replica)| {
+            let sum = history[*op_id].ret.flatten()?;
+            if possible_totals.contains(&sum) {
+                return None;
+            }
+
             let message = format!(
-                "{} read {sum} in the final read at {replica}, but the acknowledged adds sum to {known}{note}",
-                timeline.describe_response(*at),
+                "{} read {sum} in the final read at {replica}, but the acknowledged adds sum to {acknowledged}{note}",
+                timeline.describe_response(*op_id),
             );
-            Some(ViolationEvidence::new(message, &[*at]))
+            Some(ViolationEvidence::new(message, &[*op_id]))
         });
 
         out_of_range.into_iter().chain(lost).collect()
@@ -203,19 +207,19 @@ fn is_unambiguous(operations: &[RawOperation]) -> bool {
 /// An operation's index, with the amount that it added or the total that it read.
 #[derive(Clone, Copy)]
 struct IndexedAmount {
-    at: usize,
+    op_id: usize,
     amount: i64,
 }
 
-/// Returns the amount of the operation `at`, if it is among `amounts`, which are sorted by index.
-fn amount_of(amounts: &[IndexedAmount], at: usize) -> Option<i64> {
-    let position = amounts.binary_search_by_key(&at, |entry| entry.at).ok()?;
+/// Returns the amount of the operation `op_id`, if it is among `amounts`, which are sorted by index.
+fn amount_of(amounts: &[IndexedAmount], op_id: usize) -> Option<i64> {
+    let position = amounts.binary_search_by_key(&op_id, |entry| entry.op_id).ok()?;
     Some(amounts[position].amount)
 }
 
 /// A read, with the least and the greatest total that it may return.
 struct BoundedRead {
-    at: usize,
+    op_id: usize,
     sum: i64,
     min: i64,
     max: i64,
@@ -261,9 +265,11 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         return Ok(ModelVerdict::Inconclusive(reason));
     }
 
-    if let Some(first) = counter.infer_initial_value(budget) {
-        let weaker_model =
-            format!("a counter that started at {first} (to declare this, start the history with an add of {first})");
+    // Tell the user if another initial value would make the history valid.
+    if let Some(initial) = counter.infer_initial_value(budget) {
+        let weaker_model = format!(
+            "a counter that started at {initial} (to declare this, start the history with an add of {initial})"
+        );
         for item in &mut evidence {
             item.explained_by = Some(weaker_model.clone());
         }
@@ -284,8 +290,8 @@ fn find_ambiguous_result(events: &KeyEvents, counter: &CounterHistory, budget: S
 
     let lacks_amount =
         |add: &RawOperation| &*add.f == "add" && add.argument == Edn::Nil && add.completion == CompletionType::Ok;
-    let at = events.operations.iter().position(|add| lacks_amount(add))?;
-    let client = events.describe(at);
+    let op_id = events.operations.iter().position(|add| lacks_amount(add))?;
+    let client = events.describe(op_id);
     Some(format!(
         "{client} invoked an add without an amount, so its result could be either the amount added or the total"
     ))
@@ -322,7 +328,7 @@ impl PrefixSums {
 
     /// Returns the sum of all amounts before `instant`.
     fn before(&self, instant: u64) -> i64 {
-        let count = self.sums.partition_point(|(at, _)| *at < instant);
+        let count = self.sums.partition_point(|(time, _)| *time < instant);
         self.sums[..count].last().map_or(0, |(_, sum)| *sum)
     }
 }
@@ -343,48 +349,52 @@ impl<'a> CounterHistory<'a> {
         history: &[Invocation<PnCounterOp, Option<i64>>],
     ) -> CounterHistory<'a> {
         let mut counter = CounterHistory::new(timeline);
-        for (at, call) in history.iter().enumerate() {
+        for (op_id, call) in history.iter().enumerate() {
             match (call.op, call.ret.flatten()) {
                 (PnCounterOp::Add(0), _) | (PnCounterOp::Read, None) => {}
-                (PnCounterOp::Add(amount), _) => counter.adds.push(IndexedAmount { at, amount }),
-                (PnCounterOp::Read, Some(amount)) => counter.reads.push(IndexedAmount { at, amount }),
+                (PnCounterOp::Add(amount), _) => counter.adds.push(IndexedAmount { op_id, amount }),
+                (PnCounterOp::Read, Some(amount)) => counter.reads.push(IndexedAmount { op_id, amount }),
             }
         }
         counter
     }
 
+    /// Collects the adds that may have changed the total, and the acknowledged reads.
     fn from_events(events: &'a KeyEvents<'a>) -> Result<CounterHistory<'a>, FormatError> {
         let returns_totals = adds_return_totals(events);
         let mut counter = CounterHistory::new(events);
-        for at in events.not_failed() {
-            let operation = events.operations[at];
+        for op_id in events.not_failed() {
+            let operation = events.operations[op_id];
             if &*operation.f == "add" {
                 match operation.update_value() {
                     Edn::Integer(0) => {}
-                    &Edn::Integer(amount) => counter.adds.push(IndexedAmount { at, amount }),
-                    other => return events.reject_value(at, "an integer amount to add", other),
+                    &Edn::Integer(amount) => counter.adds.push(IndexedAmount { op_id, amount }),
+                    other => return events.reject_value(op_id, "an integer amount to add", other),
                 }
 
+                // An add that returns a total also counts as a read.
                 if returns_totals
-                    && events.is_ok(at)
+                    && events.is_ok(op_id)
                     && let Edn::Integer(amount) = operation.result
                 {
-                    counter.reads.push(IndexedAmount { at, amount });
-                    counter.adds_with_total.push(at);
+                    counter.reads.push(IndexedAmount { op_id, amount });
+                    counter.adds_with_total.push(op_id);
                 }
-            } else if events.is_ok(at) {
+            } else if events.is_ok(op_id) {
                 let amount = match &operation.result {
                     Edn::Integer(sum) => *sum,
                     // The counter may be absent before the first add.
                     Edn::Nil => 0,
-                    other => return events.reject_value(at, "a counter read to return an integer", other),
+                    other => return events.reject_value(op_id, "a counter read to return an integer", other),
                 };
-                counter.reads.push(IndexedAmount { at, amount });
+                counter.reads.push(IndexedAmount { op_id, amount });
             }
         }
 
         match counter.adds.first() {
-            Some(add) if counter.overflows() => events.reject(add.at, "the amounts added to this counter exceed 2^63"),
+            Some(add) if counter.overflows() => {
+                events.reject(add.op_id, "the amounts added to this counter exceed 2^63")
+            }
             _ => Ok(counter),
         }
     }
@@ -396,18 +406,18 @@ impl<'a> CounterHistory<'a> {
             .is_none()
     }
 
-    fn returned_total(&self, at: usize) -> bool {
-        self.adds_with_total.binary_search(&at).is_ok()
+    fn returned_total(&self, op_id: usize) -> bool {
+        self.adds_with_total.binary_search(&op_id).is_ok()
     }
 
     /// Returns a copy of the history in which adds return their amounts instead of totals. Returns `None` if any add's
     /// result differs from its amount.
     fn without_totals(&self, events: &KeyEvents) -> Option<CounterHistory<'a>> {
         let (results, reads): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
-            self.reads.iter().partition(|read| self.returned_total(read.at));
+            self.reads.iter().partition(|read| self.returned_total(read.op_id));
         let are_repeated = results
             .iter()
-            .all(|result| events.operations[result.at].argument == Edn::Integer(result.amount));
+            .all(|result| events.operations[result.op_id].argument == Edn::Integer(result.amount));
         are_repeated.then(|| CounterHistory {
             reads,
             adds_with_total: Vec::new(),
@@ -417,10 +427,10 @@ impl<'a> CounterHistory<'a> {
 
     /// Returns a non-default initial value that would make the history linearizable, if there is one.
     fn infer_initial_value(&self, budget: SearchBudget) -> Option<i64> {
-        let first = self.reads.iter().min_by_key(|read| self.timeline.end(read.at))?;
+        let first = self.reads.iter().min_by_key(|read| self.timeline.end(read.op_id))?;
         // Only a read that precedes all adds observes the initial value.
-        let first_end = self.timeline.end(first.at);
-        if self.adds.iter().any(|add| self.timeline.start(add.at) < first_end) {
+        let first_end = self.timeline.end(first.op_id);
+        if self.adds.iter().any(|add| self.timeline.start(add.op_id) < first_end) {
             return None;
         }
 
@@ -433,7 +443,7 @@ impl<'a> CounterHistory<'a> {
 
     /// Finds a read whose total lies outside the range that the adds invoked so far can produce.
     fn find_unreachable_total(&self) -> Option<ViolationEvidence> {
-        let BoundedRead { at, sum, min, max } = self
+        let BoundedRead { op_id, sum, min, max } = self
             .bounds(ConsistencyModel::Eventual)
             .find(|read| !read.is_within_bounds())?;
 
@@ -442,16 +452,16 @@ impl<'a> CounterHistory<'a> {
         } else {
             format!("at least {min}")
         };
-        let client = self.timeline.describe_response(at);
+        let client = self.timeline.describe_response(op_id);
         let message = format!("{client} read {sum}, but the counter must have been {bound}");
-        Some(ViolationEvidence::new(message, &[at]))
+        Some(ViolationEvidence::new(message, &[op_id]))
     }
 
     /// Returns the sum of the acknowledged adds, and every total that results if some of the other adds take effect
     /// too.
     fn final_totals(&self) -> (i64, BTreeSet<i64>) {
         let (acknowledged, unknown): (Vec<IndexedAmount>, Vec<IndexedAmount>) =
-            self.adds.iter().partition(|add| self.timeline.is_ok(add.at));
+            self.adds.iter().partition(|add| self.timeline.is_ok(add.op_id));
         let known = acknowledged.iter().map(|add| add.amount).fold(0, i64::saturating_add);
 
         let mut sums = BTreeSet::from([known]);
@@ -462,31 +472,43 @@ impl<'a> CounterHistory<'a> {
         (known, sums)
     }
 
-    /// Checks the events with [`PnCounter::check_eventual`], unless its set of sums could exceed the memory budget.
-    fn check_eventual(&self, events: &KeyEvents, budget: SearchBudget) -> ModelVerdict {
+    /// Returns whether the distinct sums of indeterminate adds could exceed the memory budget.
+    fn has_too_many_sums(&self, budget: SearchBudget) -> bool {
         const BYTES_PER_SUM: u64 = 32;
-        let unknown = self.adds.iter().filter(|add| !events.is_ok(add.at));
+
+        // Both the range of the sums and the number of subsets limit how many there are.
+        let unknown = self.adds.iter().filter(|add| !self.timeline.is_ok(add.op_id));
         let range: u64 = unknown.clone().map(|add| add.amount.unsigned_abs()).sum();
         let subsets = 2u64.saturating_pow(unknown.count() as u32);
-        if range.min(subsets) > budget.memory_bytes as u64 / BYTES_PER_SUM {
+        range.min(subsets) > budget.memory_bytes as u64 / BYTES_PER_SUM
+    }
+
+    /// Checks the events with [`PnCounter::check_eventual`], unless its set of sums could exceed the memory budget.
+    fn check_eventual(&self, events: &KeyEvents, budget: SearchBudget) -> ModelVerdict {
+        if self.has_too_many_sums(budget) {
             return ModelVerdict::Inconclusive(fallback_search::BUDGET_EXHAUSTED.to_owned());
         }
 
-        let to_invocation = |(at, span): (usize, &OperationSpan)| Invocation {
+        // Every operation keeps its index, so one that added nothing becomes a read.
+        let to_invocation = |(op_id, span): (usize, &OperationSpan)| Invocation {
             client: span.client,
-            op: amount_of(&self.adds, at).map_or(PnCounterOp::Read, PnCounterOp::Add),
-            ret: span.is_ok.then(|| amount_of(&self.reads, at)),
+            op: amount_of(&self.adds, op_id).map_or(PnCounterOp::Read, PnCounterOp::Add),
+            ret: span.is_ok.then(|| amount_of(&self.reads, op_id)),
             start: span.start,
             end: span.end,
         };
         let history: Vec<_> = events.spans.iter().enumerate().map(to_invocation).collect();
 
         events.check_final_reads(|final_reads| {
-            let final_reads: Vec<_> = final_reads.iter().map(|at| (*at, events.location(*at))).collect();
+            let final_reads: Vec<_> = final_reads
+                .iter()
+                .map(|op_id| (*op_id, events.location(*op_id)))
+                .collect();
             PnCounter.check_eventual(&history, &final_reads).into_iter().next()
         })
     }
 
+    /// Checks linearizability: first the bounds of each read, and then the order of the operations.
     fn decide(&self, budget: SearchBudget) -> ModelVerdict {
         if let Some(evidence) = self.out_of_bounds() {
             return ModelVerdict::Invalid(vec![ViolationEvidence {
@@ -495,15 +517,8 @@ impl<'a> CounterHistory<'a> {
             }]);
         }
 
-        // Increments by one need no search, unless they return totals.
-        let are_ones = self.adds.iter().all(|add| add.amount == 1);
-        let violation = if are_ones { self.order_violation() } else { None };
-        let mut verdict = match violation {
-            Some(evidence) => ModelVerdict::Invalid(vec![evidence]),
-            None if are_ones && self.adds_with_total.is_empty() => ModelVerdict::Valid,
-            None => self.search(budget),
-        };
-
+        // Every read is within its bounds, so a violation of the order still satisfies Jepsen's weaker model.
+        let mut verdict = self.check_order(budget);
         if let ModelVerdict::Invalid(evidence) = &mut verdict {
             let weaker_model = "a counter whose reads only have to lie between the acknowledged and the attempted adds \
                                 (Jepsen's counter)";
@@ -514,48 +529,67 @@ impl<'a> CounterHistory<'a> {
         verdict
     }
 
+    /// Checks a history whose reads are within their bounds. Increments by one need no search, unless they return
+    /// totals.
+    fn check_order(&self, budget: SearchBudget) -> ModelVerdict {
+        if self.adds.iter().all(|add| add.amount == 1) {
+            if let Some(evidence) = self.order_violation() {
+                return ModelVerdict::Invalid(vec![evidence]);
+            }
+            if self.adds_with_total.is_empty() {
+                return ModelVerdict::Valid;
+            }
+        }
+        self.search(budget)
+    }
+
     /// Returns each read with the least and the greatest total that `consistency` allows it to return.
     fn bounds(&self, consistency: ConsistencyModel) -> impl Iterator<Item = BoundedRead> {
         let timeline = self.timeline;
-        let invoked = |add: &IndexedAmount| (timeline.start(add.at), add.amount);
-        let visible = |add: &IndexedAmount| match consistency {
-            ConsistencyModel::Linearizable => (timeline.end(add.at), add.amount),
+        let possible_from = |add: &IndexedAmount| (timeline.start(add.op_id), add.amount);
+        let required_from = |add: &IndexedAmount| match consistency {
+            ConsistencyModel::Linearizable => (timeline.end(add.op_id), add.amount),
+            // No read is ever required to include the add.
             ConsistencyModel::Eventual => (u64::MAX, add.amount),
         };
 
         let increments = || self.adds.iter().filter(|add| add.amount > 0);
         let decrements = || self.adds.iter().filter(|add| add.amount < 0);
-        let up_invoked = PrefixSums::new(increments().map(invoked));
-        let up_visible = PrefixSums::new(increments().map(visible));
-        let down_invoked = PrefixSums::new(decrements().map(invoked));
-        let down_visible = PrefixSums::new(decrements().map(visible));
+        let possible_increments = PrefixSums::new(increments().map(possible_from));
+        let required_increments = PrefixSums::new(increments().map(required_from));
+        let possible_decrements = PrefixSums::new(decrements().map(possible_from));
+        let required_decrements = PrefixSums::new(decrements().map(required_from));
 
         // A read includes the adds that must be visible at its start, and may include those invoked before its end.
         self.reads.iter().map(move |read| {
-            let start = timeline.start(read.at);
-            let end = timeline.end(read.at);
+            let start = timeline.start(read.op_id);
+            let end = timeline.end(read.op_id);
             BoundedRead {
-                at: read.at,
+                op_id: read.op_id,
                 sum: read.amount,
-                min: up_visible.before(start).saturating_add(down_invoked.before(end)),
-                max: up_invoked.before(end).saturating_add(down_visible.before(start)),
+                min: required_increments
+                    .before(start)
+                    .saturating_add(possible_decrements.before(end)),
+                max: possible_increments
+                    .before(end)
+                    .saturating_add(required_decrements.before(start)),
             }
         })
     }
 
     /// Finds the first read that is outside its bounds.
     fn out_of_bounds(&self) -> Option<ViolationEvidence> {
-        let BoundedRead { at, sum, min, max } = self
+        let BoundedRead { op_id, sum, min, max } = self
             .bounds(ConsistencyModel::Linearizable)
             .find(|read| !read.is_within_bounds())?;
 
-        let read = self.describe_read(at);
+        let read = self.describe_read(op_id);
         let message = if sum < min {
             format!("{read} {sum}, but the adds acknowledged before its invocation sum to at least {min}")
         } else {
             format!("{read} {sum}, but the adds invoked before its completion sum to at most {max}")
         };
-        Some(ViolationEvidence::new(message, &[at]))
+        Some(ViolationEvidence::new(message, &[op_id]))
     }
 
     /// Returns a description of the eventually consistent counter model if the history satisfies that model. The model
@@ -563,7 +597,7 @@ impl<'a> CounterHistory<'a> {
     fn weaker_model(&self) -> Option<String> {
         let last = self
             .bounds(ConsistencyModel::Linearizable)
-            .max_by_key(|read| self.timeline.end(read.at))?;
+            .max_by_key(|read| self.timeline.end(read.op_id))?;
         let mut reads = self.bounds(ConsistencyModel::Eventual);
         let holds = last.is_within_bounds() && reads.all(|read| read.is_within_bounds());
         holds.then(|| {
@@ -572,9 +606,9 @@ impl<'a> CounterHistory<'a> {
     }
 
     /// Describes a read, for example `client 3 (line 12) read`.
-    fn describe_read(&self, at: usize) -> String {
-        let verb = if self.returned_total(at) { "received" } else { "read" };
-        format!("{} {verb}", self.timeline.describe(at))
+    fn describe_read(&self, op_id: usize) -> String {
+        let verb = if self.returned_total(op_id) { "received" } else { "read" };
+        format!("{} {verb}", self.timeline.describe(op_id))
     }
 
     /// Finds two reads whose difference is inconsistent with the adds between them. Requires that every add is an
@@ -608,19 +642,22 @@ impl<'a> CounterHistory<'a> {
     }
 
     /// Describes two reads that differ by less than the number of increments between them.
+    ///
+    /// Without a `first` read, the increments are counted from the start of the history, and without a `second` one,
+    /// up to its end.
     fn too_many_between(&self, first: Option<usize>, second: Option<usize>) -> ViolationEvidence {
-        let start = first.map_or(0, |at| self.timeline.end(at));
-        let end = second.map_or(u64::MAX, |at| self.timeline.start(at));
+        let start = first.map_or(0, |op_id| self.timeline.end(op_id));
+        let end = second.map_or(u64::MAX, |op_id| self.timeline.start(op_id));
         let between: Vec<usize> = self
             .adds
             .iter()
-            .map(|add| add.at)
-            .filter(|at| self.timeline.start(*at) > start && self.timeline.end(*at) < end)
+            .map(|add| add.op_id)
+            .filter(|op_id| self.timeline.start(*op_id) > start && self.timeline.end(*op_id) < end)
             .collect();
 
         let describe = |read: Option<usize>| {
-            read.map_or("the counter started at 0".to_owned(), |at| {
-                format!("{} {}", self.describe_read(at), self.sum(at))
+            read.map_or("the counter started at 0".to_owned(), |op_id| {
+                format!("{} {}", self.describe_read(op_id), self.sum(op_id))
             })
         };
         let message = format!(
@@ -651,23 +688,24 @@ impl<'a> CounterHistory<'a> {
     /// Returns the operations for the search, in which an add returns the new total or none.
     fn calls(&self, returned: ReturnedTotal) -> Vec<IndexedCall<PnCounterOp, Option<i64>>> {
         let mut calls = Vec::new();
-        for &IndexedAmount { at, amount } in &self.adds {
-            let new_total = amount_of(&self.reads, at).map(|total| match returned {
+        for &IndexedAmount { op_id, amount } in &self.adds {
+            // An add that returned a total is also listed among the reads.
+            let new_total = amount_of(&self.reads, op_id).map(|total| match returned {
                 ReturnedTotal::Previous => total.saturating_add(amount),
                 ReturnedTotal::New => total,
             });
             calls.push(IndexedCall {
-                at,
+                at: op_id,
                 op: PnCounterOp::Add(amount),
-                ret: self.timeline.is_ok(at).then_some(new_total),
+                ret: self.timeline.is_ok(op_id).then_some(new_total),
             });
         }
 
-        for &IndexedAmount { at, amount } in &self.reads {
-            let is_add = amount_of(&self.adds, at).is_some();
+        for &IndexedAmount { op_id, amount } in &self.reads {
+            let is_add = amount_of(&self.adds, op_id).is_some();
             if !is_add {
                 calls.push(IndexedCall {
-                    at,
+                    at: op_id,
                     op: PnCounterOp::Read,
                     ret: Some(Some(amount)),
                 });
@@ -696,33 +734,41 @@ struct Positions {
 }
 
 impl<'a> Windows<'a> {
-    /// Computes the windows from `reads`, which must be within their bounds.
+    /// Finds, for each count, the last-invoked read of at most that count and the first-completed read of at least that
+    /// count. `reads` must be within their bounds.
     fn new(timeline: &'a OperationTimeline<'a>, reads: &[IndexedAmount]) -> Windows<'a> {
         let mut reads = reads.to_vec();
-        reads.sort_by_key(|read| (read.amount, timeline.start(read.at)));
+        reads.sort_by_key(|read| (read.amount, timeline.start(read.op_id)));
         let max = reads.last().map_or(0, |read| read.amount) as usize;
 
         // First consider only the reads that returned exactly each count.
         let mut last_invoked: Vec<Option<usize>> = vec![None; max + 1];
+        // The extra element stands for the counts above `max`, which no read returned.
         let mut first_completed: Vec<Option<usize>> = vec![None; max + 2];
-        for IndexedAmount { at, amount } in reads {
+        for IndexedAmount { op_id, amount } in reads {
             let sum = amount as usize;
-            if last_invoked[sum].is_none_or(|known| timeline.start(known) < timeline.start(at)) {
-                last_invoked[sum] = Some(at);
+            if last_invoked[sum].is_none_or(|known| timeline.start(known) < timeline.start(op_id)) {
+                last_invoked[sum] = Some(op_id);
             }
-            if first_completed[sum].is_none_or(|known| timeline.end(at) < timeline.end(known)) {
-                first_completed[sum] = Some(at);
+            if first_completed[sum].is_none_or(|known| timeline.end(op_id) < timeline.end(known)) {
+                first_completed[sum] = Some(op_id);
             }
         }
 
         // Then include the lower and the higher counts, respectively.
         for sum in 1..=max {
             let candidates = [last_invoked[sum - 1], last_invoked[sum]];
-            last_invoked[sum] = candidates.into_iter().flatten().max_by_key(|at| timeline.start(*at));
+            last_invoked[sum] = candidates
+                .into_iter()
+                .flatten()
+                .max_by_key(|op_id| timeline.start(*op_id));
         }
         for sum in (0..=max).rev() {
             let candidates = [first_completed[sum], first_completed[sum + 1]];
-            first_completed[sum] = candidates.into_iter().flatten().min_by_key(|at| timeline.end(*at));
+            first_completed[sum] = candidates
+                .into_iter()
+                .flatten()
+                .min_by_key(|op_id| timeline.end(*op_id));
         }
 
         Windows {
@@ -734,51 +780,57 @@ impl<'a> Windows<'a> {
     }
 
     fn start(&self, position: usize) -> u64 {
-        self.last_invoked[position - 1].map_or(0, |at| self.timeline.start(at))
+        self.last_invoked[position - 1].map_or(0, |op_id| self.timeline.start(op_id))
     }
 
     fn end(&self, position: usize) -> u64 {
-        self.first_completed[position].map_or(u64::MAX, |at| self.timeline.end(at))
+        self.first_completed[position].map_or(u64::MAX, |op_id| self.timeline.end(op_id))
     }
 
-    /// Returns the positions whose windows overlap the add `at`. `max + 1` represents all positions after the last
+    /// Returns the positions whose windows overlap the add `op_id`. `max + 1` represents all positions after the last
     /// read.
-    fn positions_of(&self, at: usize) -> Positions {
+    fn positions_of(&self, op_id: usize) -> Positions {
         Positions {
-            first: partition_point(self.max + 1, |position| self.end(position) < self.timeline.start(at)),
-            last: partition_point(self.max + 2, |position| self.start(position) <= self.timeline.end(at)) - 1,
+            first: partition_point(self.max + 1, |position| self.end(position) < self.timeline.start(op_id)),
+            last: partition_point(self.max + 2, |position| {
+                self.start(position) <= self.timeline.end(op_id)
+            }) - 1,
         }
     }
 
-    /// Gives each of the first `max` positions to the add whose range ends first. On failure, returns a range of
-    /// positions that is too small for the adds that must fall within it.
+    /// Assigns an add to each position `1..=max` in the order of increments. Each add fits a range of positions, and
+    /// the one whose range ends first is chosen. On failure, returns a range that is too small for the adds that must
+    /// fall within it.
     fn assign(&self, adds: &[IndexedAmount]) -> Result<(), Positions> {
-        let mut ranges: Vec<Positions> = adds.iter().map(|add| self.positions_of(add.at)).collect();
+        let mut ranges: Vec<Positions> = adds.iter().map(|add| self.positions_of(add.op_id)).collect();
         if let Some(empty) = ranges.iter().find(|range| range.first > range.last) {
             return Err(*empty);
         }
         ranges.sort();
 
-        // An add that has become available is represented by its last possible position.
+        // The deadline of an add is the last position that it fits.
         let mut upcoming = ranges.into_iter().peekable();
-        let mut waiting = BinaryHeap::new();
-        let mut assigned = Vec::new();
+        let mut waiting_deadlines = BinaryHeap::new();
+        let mut assigned_deadlines = Vec::new();
         for position in 1..=self.max {
             while let Some(range) = upcoming.next_if(|range| range.first <= position) {
-                waiting.push(Reverse(range.last));
+                waiting_deadlines.push(Reverse(range.last));
             }
 
-            let Reverse(last) = waiting
+            let Reverse(deadline) = waiting_deadlines
                 .pop()
                 .expect("the bounds check should guarantee enough invoked adds");
-            if last < position {
-                return Err(overfull_range(&assigned, position, last));
+            if deadline < position {
+                return Err(overfull_range(&assigned_deadlines, position, deadline));
             }
-            assigned.push(last);
+            assigned_deadlines.push(deadline);
         }
 
-        match waiting.pop() {
-            Some(Reverse(last)) if last <= self.max => Err(overfull_range(&assigned, self.max, last)),
+        // The remaining adds must be able to take effect after position `max`.
+        match waiting_deadlines.pop() {
+            Some(Reverse(deadline)) if deadline <= self.max => {
+                Err(overfull_range(&assigned_deadlines, self.max, deadline))
+            }
             _ => Ok(()),
         }
     }

@@ -82,6 +82,7 @@ where
     }
 
     let involved = calls.iter().map(|call| call.at).collect();
+    // A prefix on which the budget runs out counts as valid.
     let is_prefix_valid = |instant| is_linearizable_until(model, timeline, calls, instant, budget) != Some(false);
     let (breaking, operations) = find_breaking_response(timeline, involved, is_prefix_valid);
 
@@ -105,28 +106,31 @@ pub(super) fn find_breaking_response(
     involved.sort_unstable();
     involved.dedup();
 
-    let end_of = |at: usize| timeline.spans[at].end;
-    let is_acknowledged = |at: &usize| timeline.is_ok(*at);
-    let mut responses: Vec<usize> = involved.iter().copied().filter(is_acknowledged).collect();
-    responses.sort_by_key(|at| end_of(*at));
-    let breaking = responses
-        .partition_point(|at| is_prefix_valid(end_of(*at)))
-        .min(responses.len() - 1);
-    let breaking = responses[breaking];
+    let end_of = |index: usize| timeline.spans[index].end;
+    let mut responses = involved.clone();
+    responses.retain(|index| timeline.is_ok(*index));
+    responses.sort_by_key(|index| end_of(*index));
 
-    let mut near: Vec<usize> = involved
-        .into_iter()
-        .filter(|at| timeline.spans[*at].start <= end_of(breaking))
-        .collect();
+    // The whole history is invalid, so if every prefix seems valid, the last response is reported.
+    let valid_count = responses.partition_point(|index| is_prefix_valid(end_of(*index)));
+    let breaking = responses[valid_count.min(responses.len() - 1)];
+    (breaking, with_context(timeline, breaking, involved))
+}
+
+/// Returns `breaking` and the most recent other `operations` that were invoked by its end, in order of index.
+fn with_context(timeline: &OperationTimeline, breaking: usize, mut operations: Vec<usize>) -> Vec<usize> {
     // Indeterminate operations never complete, so rank them by invocation time.
-    let last_event_time = |at: usize| {
-        if end_of(at) == ScenarioTime::NEVER {
-            timeline.spans[at].start
+    let last_event_time = |index: usize| {
+        let span = &timeline.spans[index];
+        if span.end == ScenarioTime::NEVER {
+            span.start
         } else {
-            end_of(at)
+            span.end
         }
     };
-    near.sort_by_key(|at| Reverse((*at == breaking, last_event_time(*at))));
-    let operations: BTreeSet<usize> = near.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
-    (breaking, operations.into_iter().collect())
+
+    operations.retain(|index| timeline.spans[*index].start <= timeline.spans[breaking].end);
+    operations.sort_by_key(|index| Reverse((*index == breaking, last_event_time(*index))));
+    let selected: BTreeSet<usize> = operations.into_iter().take(1 + CONTEXT_OPERATIONS).collect();
+    selected.into_iter().collect()
 }

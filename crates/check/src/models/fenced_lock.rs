@@ -80,6 +80,8 @@ impl Model for Lock {
         self.steps(state, op, ret, times).pop()
     }
 
+    /// Returns the state after the operation, or no state if it cannot have this response. `ret` is `None` if the
+    /// response was lost.
     fn steps(
         &self,
         state: &LockState,
@@ -92,22 +94,28 @@ impl Model for Lock {
             |presented: u64| matches!(state.holder, Holder::Held { token, .. } if token == Some(presented));
         let may_be_free = match state.holder {
             Holder::Free => true,
-            Holder::Held { until, .. } => self.lease.is_some() && times.returned.is_none_or(|at| at >= until),
+            // The lease may have expired before the operation returned.
+            Holder::Held { until, .. } => {
+                self.lease.is_some() && times.returned.is_none_or(|returned| returned >= until)
+            }
         };
+        let is_fresh = |token: u64| state.max_token.is_none_or(|max_token| token > max_token);
 
-        let until = self.lease.map_or(ScenarioTime::NEVER, |lease| times.called + lease);
-        let held_with = |token| Holder::Held { token, until };
+        let new_lease_end = self.lease.map_or(ScenarioTime::NEVER, |lease| times.called + lease);
+        let new_holder = |token| Holder::Held {
+            token,
+            until: new_lease_end,
+        };
 
         let mut after = *state;
         match (*op, ret.copied()) {
-            (LockOp::Acquire, Some(LockResponse::Granted { token }))
-                if may_be_free && Some(token) > state.max_token =>
-            {
+            (LockOp::Acquire, Some(LockResponse::Granted { token })) if may_be_free && is_fresh(token) => {
                 after.max_token = Some(token);
-                after.holder = held_with(Some(token));
+                after.holder = new_holder(Some(token));
             }
             (LockOp::Acquire, Some(LockResponse::Busy)) if is_held => {}
-            (LockOp::Acquire, None) if may_be_free => after.holder = held_with(None),
+            // The lock was granted, with an unknown token.
+            (LockOp::Acquire, None) if may_be_free => after.holder = new_holder(None),
             (LockOp::Release { token }, None | Some(LockResponse::Released)) if is_held_with(token) => {
                 after.holder = Holder::Free
             }

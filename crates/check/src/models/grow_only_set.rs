@@ -76,15 +76,15 @@ impl Model for Set {
     fn fast_check(&self, history: &[Invocation<&SetOp, &SetResponse>], budget: SearchBudget) -> Option<ModelVerdict> {
         let timeline = OperationTimeline::new(history);
         let mut set = SetHistory::new(&timeline);
-        for (at, call) in history.iter().enumerate() {
+        for (op_id, call) in history.iter().enumerate() {
             match (call.op, call.ret) {
                 (SetOp::Add(element), None | Some(SetResponse::Added)) => {
                     let element = set.values.intern_u64(*element);
-                    set.adds.push(Add { at, element });
+                    set.adds.push(Add { op_id, element });
                 }
                 (SetOp::Read, Some(SetResponse::Elements(seen))) => {
                     let seen = seen.iter().map(|element| set.values.intern_u64(*element)).collect();
-                    set.push_read(at, seen);
+                    set.push_read(op_id, seen);
                 }
                 (SetOp::Read, None) => {}
                 _ => return None,
@@ -117,7 +117,7 @@ impl Set {
         let lost = final_reads.iter().find_map(|(read, replica)| {
             let elements: BTreeSet<u64> = elements_read(&history[*read]).iter().copied().collect();
             let (element, add) =
-                adds(history).find(|(element, at)| timeline.is_ok(*at) && !elements.contains(element))?;
+                adds(history).find(|(element, op_id)| timeline.is_ok(*op_id) && !elements.contains(element))?;
 
             let writer = timeline.describe_response(add);
             let reader = timeline.describe_response(*read);
@@ -134,8 +134,8 @@ impl Set {
 
 /// Returns the element and the index of each add.
 fn adds(history: &[Invocation<SetOp, SetResponse>]) -> impl DoubleEndedIterator<Item = (u64, usize)> {
-    history.iter().enumerate().filter_map(|(at, call)| match call.op {
-        SetOp::Add(element) => Some((element, at)),
+    history.iter().enumerate().filter_map(|(op_id, call)| match call.op {
+        SetOp::Add(element) => Some((element, op_id)),
         SetOp::Read => None,
     })
 }
@@ -155,13 +155,13 @@ fn find_unexpected_element(
     // Iterate in reverse so that the first add of each element wins.
     let first_adds: BTreeMap<u64, usize> = adds(history).rev().collect();
 
-    for (at, call) in history.iter().enumerate() {
+    for (op_id, call) in history.iter().enumerate() {
         let mut distinct = BTreeSet::new();
         for element in elements_read(call) {
             let is_new = distinct.insert(*element);
             let is_added = first_adds
                 .get(element)
-                .is_some_and(|add| timeline.start(*add) < timeline.end(at));
+                .is_some_and(|add| timeline.start(*add) < timeline.end(op_id));
             let anomaly = if !is_new {
                 " twice in one response"
             } else if !is_added {
@@ -170,8 +170,8 @@ fn find_unexpected_element(
                 continue;
             };
 
-            let message = format!("{} read {element}{anomaly}", timeline.describe_response(at));
-            return Some(ViolationEvidence::new(message, &[at]));
+            let message = format!("{} read {element}{anomaly}", timeline.describe_response(op_id));
+            return Some(ViolationEvidence::new(message, &[op_id]));
         }
     }
     None
@@ -201,13 +201,13 @@ fn is_unambiguous(operations: &[RawOperation]) -> bool {
 /// An add that did not fail.
 #[derive(Clone, Copy)]
 struct Add {
-    at: usize,
+    op_id: usize,
     element: u32,
 }
 
 /// An acknowledged read, with the sorted IDs of the elements that it observed.
 struct Read {
-    at: usize,
+    op_id: usize,
     seen: Vec<u32>,
 }
 
@@ -217,6 +217,12 @@ impl Read {
     }
 }
 
+/// An add of an element, or a read.
+enum Operation<'a> {
+    Add(u32),
+    Read(&'a Read),
+}
+
 /// An operation in the order that the responses imply.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Ordered {
@@ -224,7 +230,7 @@ struct Ordered {
     size: usize,
     /// An add precedes the reads of the same size.
     is_read: bool,
-    at: usize,
+    op_id: usize,
 }
 
 struct SetHistory<'a> {
@@ -254,30 +260,34 @@ impl<'a> SetHistory<'a> {
         }
     }
 
+    /// Collects the adds and the acknowledged reads. Every operation that is not an add is a read.
     fn from_events(events: &'a KeyEvents<'a>) -> Result<SetHistory<'a>, FormatError> {
         let mut set = SetHistory::new(events);
-        for (at, operation) in events.operations.iter().enumerate() {
+        for (op_id, operation) in events.operations.iter().enumerate() {
             match (&*operation.f, operation.completion, &operation.result) {
                 ("add", CompletionType::Fail, _) => {
                     let element = set.values.intern_edn(operation.update_value());
-                    set.failed.insert(element, at);
+                    set.failed.insert(element, op_id);
                 }
                 ("add", CompletionType::Ok, result @ Edn::Integer(_)) if result != operation.update_value() => {
                     let element = operation.argument.abbreviate();
                     let result = result.abbreviate();
-                    return events.reject(at, format!("expected an add of {element} to return it, found {result}"));
+                    return events.reject(
+                        op_id,
+                        format!("expected an add of {element} to return it, found {result}"),
+                    );
                 }
                 ("add", _, _) => {
                     let element = set.values.intern_edn(operation.update_value());
-                    set.adds.push(Add { at, element });
+                    set.adds.push(Add { op_id, element });
                 }
                 (_, CompletionType::Ok, Edn::Vector(result) | Edn::Set(result)) => {
                     let seen = result.iter().map(|element| set.values.intern_edn(element)).collect();
-                    set.push_read(at, seen);
+                    set.push_read(op_id, seen);
                 }
-                (_, CompletionType::Ok, Edn::Nil) => set.push_read(at, Vec::new()),
+                (_, CompletionType::Ok, Edn::Nil) => set.push_read(op_id, Vec::new()),
                 (_, CompletionType::Ok, other) => {
-                    return events.reject_value(at, "a set read to return a list of elements", other);
+                    return events.reject_value(op_id, "a set read to return a list of elements", other);
                 }
                 (_, CompletionType::Fail | CompletionType::Info, _) => {}
             }
@@ -286,11 +296,12 @@ impl<'a> SetHistory<'a> {
         Ok(set)
     }
 
-    fn push_read(&mut self, at: usize, mut seen: Vec<u32>) {
+    fn push_read(&mut self, op_id: usize, mut seen: Vec<u32>) {
         seen.sort_unstable();
-        self.reads.push(Read { at, seen });
+        self.reads.push(Read { op_id, seen });
     }
 
+    /// Checks linearizability. The responses determine the order of operations, unless an element is added repeatedly.
     fn decide(&self, budget: SearchBudget) -> ModelVerdict {
         if self.reads.is_empty() {
             return ModelVerdict::Inconclusive("the set was never read".to_owned());
@@ -299,10 +310,10 @@ impl<'a> SetHistory<'a> {
             return ModelVerdict::Invalid(vec![evidence]);
         }
 
-        let added: BTreeMap<u32, usize> = self.adds.iter().map(|add| (add.element, add.at)).collect();
-        let repeated = added.len() < self.adds.len();
+        let added: BTreeMap<u32, usize> = self.adds.iter().map(|add| (add.element, add.op_id)).collect();
+        let has_repeated_adds = added.len() < self.adds.len();
         let mut violation = self.find_unexpected(&added);
-        if violation.is_none() && !repeated {
+        if violation.is_none() && !has_repeated_adds {
             violation = self.order_violation(&added);
         }
 
@@ -311,7 +322,7 @@ impl<'a> SetHistory<'a> {
                 explained_by: self.weaker_model(&added),
                 ..evidence
             }]),
-            None if repeated => self.search(budget),
+            None if has_repeated_adds => self.search(budget),
             None => ModelVerdict::Valid,
         }
     }
@@ -319,7 +330,7 @@ impl<'a> SetHistory<'a> {
     /// Finds a violation of eventual consistency. The rules are those of [`Set::check_eventual`].
     fn find_divergence(&self, final_reads: &[usize]) -> Option<ViolationEvidence> {
         // Iterate in reverse so that the first add of each element wins.
-        let added: BTreeMap<u32, usize> = self.adds.iter().rev().map(|add| (add.element, add.at)).collect();
+        let added: BTreeMap<u32, usize> = self.adds.iter().rev().map(|add| (add.element, add.op_id)).collect();
         if let Some(evidence) = self.find_duplicate().or_else(|| self.find_unexpected(&added)) {
             return Some(evidence);
         }
@@ -328,7 +339,7 @@ impl<'a> SetHistory<'a> {
             if let Some(evidence) = self.find_premature(read, &added) {
                 return Some(evidence);
             }
-            if final_reads.contains(&read.at)
+            if final_reads.contains(&read.op_id)
                 && let Some(evidence) = self.find_lost(read)
             {
                 return Some(evidence);
@@ -341,32 +352,32 @@ impl<'a> SetHistory<'a> {
     fn find_premature(&self, read: &Read, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
         let mut adds = read.seen.iter().map(|element| (*element, added[element]));
-        let (element, add) = adds.find(|(_, add)| timeline.end(read.at) < timeline.start(*add))?;
+        let (element, add) = adds.find(|(_, add)| timeline.end(read.op_id) < timeline.start(*add))?;
 
-        let reader = timeline.describe(read.at);
+        let reader = timeline.describe(read.op_id);
         let name = self.element_name(element);
         let writer = timeline.describe(add);
         let message = format!("{reader} had read {name} before {writer} started to add it");
-        Some(ViolationEvidence::new(message, &[read.at, add]))
+        Some(ViolationEvidence::new(message, &[read.op_id, add]))
     }
 
     /// Returns the first acknowledged add whose element `read` lacks.
     fn missing_add(&self, read: &Read) -> Option<&Add> {
         self.adds
             .iter()
-            .find(|add| self.timeline.is_ok(add.at) && !read.contains(add.element))
+            .find(|add| self.timeline.is_ok(add.op_id) && !read.contains(add.element))
     }
 
     /// Finds an acknowledged element that is missing from a final read.
     fn find_lost(&self, read: &Read) -> Option<ViolationEvidence> {
         let add = self.missing_add(read)?;
 
-        let reader = self.timeline.describe(read.at);
+        let reader = self.timeline.describe(read.op_id);
         let name = self.element_name(add.element);
-        let writer = self.timeline.describe(add.at);
+        let writer = self.timeline.describe(add.op_id);
         let message =
             format!("{name} was lost: {writer} had added it, but it is missing from the final read by {reader}");
-        Some(ViolationEvidence::new(message, &[add.at, read.at]))
+        Some(ViolationEvidence::new(message, &[add.op_id, read.op_id]))
     }
 
     /// Finds a read that contains an element twice.
@@ -375,7 +386,7 @@ impl<'a> SetHistory<'a> {
             let twice = read.seen.windows(2).find(|pair| pair[0] == pair[1])?[0];
             let message = format!(
                 "{} read {} twice in one response",
-                self.timeline.describe(read.at),
+                self.timeline.describe(read.op_id),
                 self.element_name(twice)
             );
 
@@ -384,7 +395,7 @@ impl<'a> SetHistory<'a> {
                 is_bag.then(|| "a multiset, which contains an element as often as it was added".to_owned());
             Some(ViolationEvidence {
                 message,
-                operations: vec![read.at],
+                operations: vec![read.op_id],
                 explained_by,
             })
         })
@@ -398,82 +409,96 @@ impl<'a> SetHistory<'a> {
     fn find_unexpected(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         self.reads.iter().find_map(|read| {
             let element = read.seen.iter().find(|element| !added.contains_key(element))?;
-            let client = self.timeline.describe(read.at);
+            let client = self.timeline.describe(read.op_id);
             let name = self.element_name(*element);
 
             let Some(&add) = self.failed.get(element) else {
                 let message = format!("{client} read {name}, which was never added");
-                return Some(ViolationEvidence::new(message, &[read.at]));
+                return Some(ViolationEvidence::new(message, &[read.op_id]));
             };
 
             let failed = self.timeline.describe(add);
             let message = format!("{client} read {name}, but its add by {failed} had failed");
-            Some(ViolationEvidence::new(message, &[add, read.at]))
+            Some(ViolationEvidence::new(message, &[add, read.op_id]))
         })
     }
 
-    /// Finds two operations whose implied order contradicts their real-time order.
+    /// Finds two reads of which neither contains the other, or else a contradiction of real time.
     fn order_violation(&self, added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         let mut reads: Vec<&Read> = self.reads.iter().collect();
         reads.sort_by_key(|read| read.seen.len());
-        for pair in reads.windows(2) {
-            if first_missing(&pair[1].seen, &pair[0].seen).is_some() {
-                return Some(self.describe_incomparable_reads(pair[0], pair[1]));
+        for (smaller, larger) in reads.iter().zip(reads.iter().skip(1)) {
+            if first_missing(&larger.seen, &smaller.seen).is_some() {
+                return Some(self.describe_incomparable_reads(smaller, larger));
             }
         }
+        self.find_reversed_order(&reads, added)
+    }
 
+    /// Finds an operation that completed before one of its predecessors in the implied order was invoked.
+    fn find_reversed_order(&self, reads: &[&Read], added: &BTreeMap<u32, usize>) -> Option<ViolationEvidence> {
         let timeline = self.timeline;
-        let order = self.implied_order(&reads, added);
-        // The last-invoked operation among all earlier positions.
-        let mut last: Option<usize> = None;
-        for group in order.chunk_by(|left, right| left.size == right.size && left.is_read == right.is_read) {
-            for &Ordered { at, .. } in group {
-                if let Some(before) = last
-                    && timeline.end(at) < timeline.start(before)
+        let order = self.implied_order(reads, added);
+        // Operations that are tied may take effect in any order, so each is compared only with earlier groups.
+        let are_tied = |left: &Ordered, right: &Ordered| left.size == right.size && left.is_read == right.is_read;
+
+        let mut last_invoked: Option<usize> = None;
+        for group in order.chunk_by(are_tied) {
+            for &Ordered { op_id, .. } in group {
+                if let Some(predecessor) = last_invoked
+                    && timeline.end(op_id) < timeline.start(predecessor)
                 {
-                    return Some(self.describe_reversed_order(before, at, &reads));
+                    return Some(self.describe_reversed_order(op_id, predecessor, reads));
                 }
             }
 
-            for &Ordered { at, .. } in group {
-                if last.is_none_or(|last| timeline.start(last) < timeline.start(at)) {
-                    last = Some(at);
+            for &Ordered { op_id, .. } in group {
+                if last_invoked.is_none_or(|last| timeline.start(last) < timeline.start(op_id)) {
+                    last_invoked = Some(op_id);
                 }
             }
         }
         None
     }
 
-    /// Sorts the adds and `reads`, each of which must be a subset of the next.
-    fn implied_order(&self, reads: &[&Read], added: &BTreeMap<u32, usize>) -> Vec<Ordered> {
-        // For each element, the size of the first read that observed it. Reads of equal size have the same elements.
-        let mut first_seen: Vec<Option<usize>> = vec![None; self.values.names.len()];
-        for equal in reads.chunk_by(|left, right| left.seen.len() == right.seen.len()) {
-            let elements = &equal[0].seen;
+    /// Returns, for each element, the size of the smallest read that contains it. Each of `reads` must be a subset of
+    /// the next.
+    fn smallest_read_sizes(&self, reads: &[&Read]) -> Vec<Option<usize>> {
+        let mut sizes: Vec<Option<usize>> = vec![None; self.values.names.len()];
+        for identical_reads in reads.chunk_by(|left, right| left.seen.len() == right.seen.len()) {
+            let elements = &identical_reads[0].seen;
             for element in elements {
-                first_seen[*element as usize].get_or_insert(elements.len());
+                sizes[*element as usize].get_or_insert(elements.len());
             }
         }
+        sizes
+    }
 
+    /// Returns the order that the responses imply: the reads by size, and each add directly before the smallest read
+    /// that contains its element. Each of `reads` must be a subset of the next.
+    fn implied_order(&self, reads: &[&Read], added: &BTreeMap<u32, usize>) -> Vec<Ordered> {
         let mut order = Vec::new();
         for read in reads {
             order.push(Ordered {
                 size: read.seen.len(),
                 is_read: true,
-                at: read.at,
+                op_id: read.op_id,
             });
         }
-        for (&element, &at) in added {
-            let size = match first_seen[element as usize] {
+
+        let smallest_read_sizes = self.smallest_read_sizes(reads);
+        for (&element, &op_id) in added {
+            let size = match smallest_read_sizes[element as usize] {
                 Some(size) => size,
-                None if self.timeline.is_ok(at) => usize::MAX,
+                // An acknowledged add that no read observed follows all reads.
+                None if self.timeline.is_ok(op_id) => usize::MAX,
                 // An add that was neither observed nor acknowledged need not have taken effect.
                 None => continue,
             };
             order.push(Ordered {
                 size,
                 is_read: false,
-                at,
+                op_id,
             });
         }
 
@@ -486,33 +511,38 @@ impl<'a> SetHistory<'a> {
             |element: Option<u32>| self.element_name(element.expect("neither read should be a subset of the other"));
         let only_first = name(first_missing(&second.seen, &first.seen));
         let only_second = name(first_missing(&first.seen, &second.seen));
-        let first_client = self.timeline.describe(first.at);
-        let second_client = self.timeline.describe(second.at);
+        let first_client = self.timeline.describe(first.op_id);
+        let second_client = self.timeline.describe(second.op_id);
 
         let message = format!(
             "{first_client} read {only_first} but not {only_second}, and {second_client} read {only_second} but not \
              {only_first}, although one of the two must have been added first"
         );
-        ViolationEvidence::new(message, &[first.at, second.at])
+        ViolationEvidence::new(message, &[first.op_id, second.op_id])
     }
 
-    /// Describes a real-time violation: the responses imply that operation `before` took effect first, but operation
-    /// `after` had completed before it was invoked.
-    fn describe_reversed_order(&self, before: usize, after: usize, reads: &[&Read]) -> ViolationEvidence {
-        let before_client = self.timeline.describe(before);
-        let after_client = self.timeline.describe(after);
-        let read = |at: usize| reads.iter().find(|read| read.at == at).copied();
+    fn operation<'r>(&self, op_id: usize, reads: &[&'r Read]) -> Operation<'r> {
+        match reads.iter().copied().find(|read| read.op_id == op_id) {
+            Some(read) => Operation::Read(read),
+            None => Operation::Add(self.element_of(op_id)),
+        }
+    }
 
-        let message = match (read(before), read(after)) {
-            (Some(stale), Some(fresh)) => {
+    /// Describes a violation in which `earlier` completed before `later` was invoked, although the responses imply the
+    /// opposite order. `reads` are sorted by size.
+    fn describe_reversed_order(&self, earlier: usize, later: usize, reads: &[&Read]) -> ViolationEvidence {
+        let earlier_client = self.timeline.describe(earlier);
+        let later_client = self.timeline.describe(later);
+
+        let message = match (self.operation(earlier, reads), self.operation(later, reads)) {
+            (Operation::Read(fresh), Operation::Read(stale)) => {
                 let element = first_missing(&stale.seen, &fresh.seen).expect("the stale read should lack an element");
                 let name = self.element_name(element);
-                format!("{before_client} did not see {name}, which {after_client} had read earlier")
+                format!("{later_client} did not see {name}, which {earlier_client} had read earlier")
             }
-            (Some(_), None) => {
-                let element = self.element_of(after);
+            (Operation::Add(element), Operation::Read(_)) => {
                 let name = self.element_name(element);
-                let missed = format!("{before_client} did not see {name}, which {after_client} had added earlier");
+                let missed = format!("{later_client} did not see {name}, which {earlier_client} had added earlier");
                 let is_ever_seen = reads.last().is_some_and(|largest| largest.contains(element));
                 if is_ever_seen {
                     missed
@@ -520,13 +550,13 @@ impl<'a> SetHistory<'a> {
                     format!("{name} was lost: {missed}")
                 }
             }
-            (None, Some(_)) => {
-                let name = self.element_name(self.element_of(before));
-                format!("{after_client} had read {name} before {before_client} started to add it")
+            (Operation::Read(_), Operation::Add(element)) => {
+                let name = self.element_name(element);
+                format!("{earlier_client} had read {name} before {later_client} started to add it")
             }
-            (None, None) => return self.describe_reversed_adds(after, before, reads),
+            (Operation::Add(_), Operation::Add(_)) => return self.describe_reversed_adds(earlier, later, reads),
         };
-        ViolationEvidence::new(message, &[after, before])
+        ViolationEvidence::new(message, &[earlier, later])
     }
 
     /// Describes two successive adds, of which a read contains only the `later` one.
@@ -545,20 +575,20 @@ impl<'a> SetHistory<'a> {
             self.element_name(old),
             self.timeline.describe(later),
             self.element_name(new),
-            self.timeline.describe(read.at)
+            self.timeline.describe(read.op_id)
         );
-        ViolationEvidence::new(message, &[earlier, later, read.at])
+        ViolationEvidence::new(message, &[earlier, later, read.op_id])
     }
 
-    fn element_of(&self, at: usize) -> u32 {
-        let add = self.adds.iter().find(|add| add.at == at);
+    fn element_of(&self, op_id: usize) -> u32 {
+        let add = self.adds.iter().find(|add| add.op_id == op_id);
         add.expect("the operation should be an add").element
     }
 
     /// Returns a description of Jepsen's weaker `set` model if the history satisfies that model. The model requires the
     /// last read to contain every acknowledged element, and no element that no client tried to add.
     fn weaker_model(&self, added: &BTreeMap<u32, usize>) -> Option<String> {
-        let last = self.reads.iter().max_by_key(|read| self.timeline.end(read.at))?;
+        let last = self.reads.iter().max_by_key(|read| self.timeline.end(read.op_id))?;
         let is_complete = self.missing_add(last).is_none();
         let holds = is_complete && last.seen.iter().all(|element| added.contains_key(element));
         holds.then(|| {
@@ -568,15 +598,15 @@ impl<'a> SetHistory<'a> {
     }
 
     fn search(&self, budget: SearchBudget) -> ModelVerdict {
-        let add = |&Add { at, element }: &Add| IndexedCall {
-            at,
+        let add = |&Add { op_id, element }: &Add| IndexedCall {
+            at: op_id,
             op: SetOp::Add(element.into()),
-            ret: self.timeline.is_ok(at).then_some(SetResponse::Added),
+            ret: self.timeline.is_ok(op_id).then_some(SetResponse::Added),
         };
         let read = |read: &Read| {
             let seen = read.seen.iter().copied().map(u64::from).collect();
             IndexedCall {
-                at: read.at,
+                at: read.op_id,
                 op: SetOp::Read,
                 ret: Some(SetResponse::Elements(seen)),
             }

@@ -32,13 +32,15 @@ const VARIANTS: &str = "a semaphore, and perhaps for a reentrant lock";
 const FREE: u64 = 0;
 const HELD: u64 = 1;
 
+/// Checks that the lock had one holder at a time and, if it did, checks the fencing tokens.
 fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
     if !events.has_acknowledged("acquire") {
         return Ok(ModelVerdict::Inconclusive("no acquire was acknowledged".to_owned()));
     }
 
     let fences = fencing_tokens(events)?;
-    Ok(match verdict_at(events, ScenarioTime::NEVER, budget) {
+    let verdict_of_whole_history = verdict_at(events, ScenarioTime::NEVER, budget);
+    Ok(match verdict_of_whole_history {
         LinearizabilityVerdict::Linearizable if fences.is_empty() => ModelVerdict::Valid,
         LinearizabilityVerdict::Linearizable => check_fences(events, &fences, budget),
         LinearizabilityVerdict::Unknown => {
@@ -126,23 +128,24 @@ fn first_illegal_response(events: &KeyEvents, budget: SearchBudget) -> Violation
 /// An acquire and the fencing token that it returned.
 #[derive(Clone, Copy)]
 struct Fence {
-    at: usize,
+    index: usize,
     token: i64,
 }
 
 fn acknowledged_acquires(events: &KeyEvents) -> impl Iterator<Item = usize> {
-    (0..events.operations.len()).filter(|at| &*events.operations[*at].f == "acquire" && events.is_ok(*at))
+    (0..events.operations.len()).filter(|index| &*events.operations[*index].f == "acquire" && events.is_ok(*index))
 }
 
-/// Returns the fencing token of each acquire that returned one.
+/// Returns the fencing token of each acquire that returned one. Any other number that an acquire returned is an error,
+/// unless the result only repeats the argument, because it may be a token in the wrong format.
 fn fencing_tokens(events: &KeyEvents) -> Result<Vec<Fence>, FormatError> {
     let mut fences = Vec::new();
-    for at in acknowledged_acquires(events) {
-        let RawOperation { argument, result, .. } = events.operations[at];
+    for index in acknowledged_acquires(events) {
+        let RawOperation { argument, result, .. } = events.operations[index];
         if let Some(&Edn::Integer(token)) = result.get("fence") {
             // Hazelcast's tokens start at 1, and 0 means no token.
             if token > 0 {
-                fences.push(Fence { at, token });
+                fences.push(Fence { index, token });
             }
         } else if result != argument
             && let Some(number) = number_in(result)
@@ -152,7 +155,7 @@ fn fencing_tokens(events: &KeyEvents) -> Result<Vec<Fence>, FormatError> {
                  integer below 2^63; if it is not, remove it",
                 result.to_edn_string()
             );
-            return events.reject(at, reason);
+            return events.reject(index, reason);
         }
     }
     Ok(fences)
@@ -198,14 +201,15 @@ fn check_fences(events: &KeyEvents, fences: &[Fence], budget: SearchBudget) -> M
 /// Finds an acquire whose token does not exceed that of an acquire which had completed before it was invoked.
 fn find_stale_token(events: &KeyEvents, fences: &[Fence]) -> Option<ViolationEvidence> {
     let mut by_start = fences.to_vec();
-    by_start.sort_by_key(|fence| events.start(fence.at));
+    by_start.sort_by_key(|fence| events.start(fence.index));
     let mut by_end = fences.to_vec();
-    by_end.sort_by_key(|fence| events.end(fence.at));
+    by_end.sort_by_key(|fence| events.end(fence.index));
 
     let mut ended = by_end.into_iter().peekable();
+    // The greatest token among the acquires that completed before `later` was invoked.
     let mut greatest: Option<Fence> = None;
     for later in by_start {
-        while let Some(fence) = ended.next_if(|fence| events.end(fence.at) < events.start(later.at)) {
+        while let Some(fence) = ended.next_if(|fence| events.end(fence.index) < events.start(later.index)) {
             if greatest.is_none_or(|known| known.token < fence.token) {
                 greatest = Some(fence);
             }
@@ -217,29 +221,29 @@ fn find_stale_token(events: &KeyEvents, fences: &[Fence]) -> Option<ViolationEvi
             let message = format!(
                 "fencing tokens must increase, but {} acquired the lock with token {}, and afterwards {} acquired it \
                  with token {}",
-                events.describe(earlier.at),
+                events.describe(earlier.index),
                 earlier.token,
-                events.describe(later.at),
+                events.describe(later.index),
                 later.token
             );
-            return Some(ViolationEvidence::new(message, &[earlier.at, later.at]));
+            return Some(ViolationEvidence::new(message, &[earlier.index, later.index]));
         }
     }
     None
 }
 
 fn search_calls(events: &KeyEvents, fences: &[Fence]) -> Vec<SearchCall<FencedOp, ()>> {
-    let token_of = |at: usize| {
-        let position = fences.binary_search_by_key(&at, |fence| fence.at).ok()?;
+    let token_of = |index: usize| {
+        let position = fences.binary_search_by_key(&index, |fence| fence.index).ok()?;
         Some(fences[position].token)
     };
-    let call = |at: usize| {
-        let op = match &*events.operations[at].f {
-            "acquire" => FencedOp::Acquire { token: token_of(at) },
+    let call = |index: usize| {
+        let op = match &*events.operations[index].f {
+            "acquire" => FencedOp::Acquire { token: token_of(index) },
             _ => FencedOp::Release,
         };
-        let ret = events.is_ok(at).then_some(());
-        SearchCall { at, op, ret }
+        let ret = events.is_ok(index).then_some(());
+        SearchCall { at: index, op, ret }
     };
 
     events.not_failed().map(call).collect()
@@ -297,7 +301,7 @@ impl Model for FencedLock {
 /// lock between the two acquires.
 fn find_concurrent_holders(events: &KeyEvents) -> Option<ViolationEvidence> {
     let mut acquires: Vec<usize> = acknowledged_acquires(events).collect();
-    acquires.sort_by_key(|at| events.end(*at));
+    acquires.sort_by_key(|index| events.end(*index));
     acquires
         .windows(2)
         .find_map(|pair| check_handover(events, pair[0], pair[1]))
@@ -310,21 +314,27 @@ fn check_handover(events: &KeyEvents, first: usize, second: usize) -> Option<Vio
     }
 
     let is_release =
-        |at: usize| &*events.operations[at].f == "release" && events.operations[at].completion != CompletionType::Fail;
-    let process = |at: usize| events.operations[at].process;
-    let count = events.operations.len();
-    let own_release = (first..count).find(|at| is_release(*at) && process(*at) == process(first));
-    if own_release.is_some_and(|at| events.start(at) <= events.end(second)) {
+        |operation: &RawOperation| &*operation.f == "release" && operation.completion != CompletionType::Fail;
+    let mut releases = (0..events.operations.len()).filter(|&index| is_release(events.operations[index]));
+
+    // The holder's next release may have come in time.
+    let holder = events.operations[first].process;
+    let own_release = releases
+        .clone()
+        .find(|&release| release >= first && events.operations[release].process == holder);
+    if own_release.is_some_and(|release| events.start(release) <= events.end(second)) {
         return None;
     }
 
-    let may_lie_between = |at: usize| events.start(at) < events.end(second) && events.end(at) > events.start(first);
-    if (0..count).any(|at| is_release(at) && may_lie_between(at)) {
+    // A release by any other client also frees the lock.
+    let may_lie_between =
+        |release: usize| events.start(release) < events.end(second) && events.end(release) > events.start(first);
+    if releases.any(may_lie_between) {
         return None;
     }
 
     let outcome = match own_release {
-        Some(at) => format!("released it only later ({})", events.location(at)),
+        Some(release) => format!("released it only later ({})", events.location(release)),
         None => "never released it".to_owned(),
     };
     let message = format!(

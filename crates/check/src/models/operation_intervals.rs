@@ -26,6 +26,7 @@ pub(super) struct OperationTimeline<'a> {
 }
 
 impl<'a> OperationTimeline<'a> {
+    /// Creates the timeline of a typed history, which has no line numbers. An operation without a response never ends.
     pub(crate) fn new<Op, Ret>(history: &[Invocation<Op, Ret>]) -> OperationTimeline<'a> {
         let span = |call: &Invocation<Op, Ret>| {
             let is_ok = call.ret.is_some();

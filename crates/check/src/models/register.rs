@@ -73,7 +73,7 @@ fn row(id: u32, invocation: &Invocation<&Op, &Response>) -> Option<OperationRow>
         }
         _ => return None,
     };
-    if max_value >= Some(InternTable::FIRST_ID) {
+    if max_value.is_some_and(|value| value >= InternTable::FIRST_ID) {
         return None;
     }
 

@@ -46,8 +46,9 @@ fn random_history(implementation: &mut dyn Implementation, seed: u64) -> RawHist
     history
 }
 
-/// Generates and executes the operation that takes effect at position `at`, unless it fails or is lost.
-fn random_operation(implementation: &mut dyn Implementation, random: &mut RngStream, at: u64) -> RawOperation {
+/// Generates and executes the operation at `position` in the linearization, unless it fails or is lost. Each operation
+/// has its own process.
+fn random_operation(implementation: &mut dyn Implementation, random: &mut RngStream, position: u64) -> RawOperation {
     let (f, argument) = implementation.request(random);
     let completion = match random.random_range(0..10) {
         0 => CompletionType::Info,
@@ -67,7 +68,8 @@ fn random_operation(implementation: &mut dyn Implementation, random: &mut RngStr
         }
     };
 
-    let instant = 10 * at + 100;
+    // The operation takes effect at this instant. The offset keeps its start from being negative.
+    let instant = 10 * position + 100;
     // Some operations take much longer than others.
     let longest = if random.random_range(0..4) == 0 { 100 } else { 8 };
     let start = ScenarioTime::from_nanos(instant - random.random_range(0..longest));
@@ -79,8 +81,8 @@ fn random_operation(implementation: &mut dyn Implementation, random: &mut RngStr
     };
 
     RawOperation {
-        line: at as usize + 1,
-        process: at as u32,
+        line: position as usize + 1,
+        process: position as u32,
         f: Arc::from(f),
         key: None,
         state_error: None,
@@ -135,11 +137,13 @@ fn assert_checkers_agree(new_implementation: fn(u64) -> Box<dyn Implementation>,
             (Some(true), Some(true)) => valid += 1,
             (Some(false), Some(false)) => invalid += 1,
             (Some(_), Some(_)) => panic!("seed {seed}: {verdict:?} instead of {expected:?} for {history:#?}"),
+            // One of the checkers was inconclusive.
             _ => {}
         }
     }
 
-    if seeds.count() != 1 {
+    let replays_single_seed = seeds.count() == 1;
+    if !replays_single_seed {
         let enough = seeds.count() / 40;
         assert!(valid > enough, "{valid}");
         assert!(invalid > enough, "{invalid}");
@@ -177,36 +181,42 @@ impl Implementation for Fifo {
     }
 }
 
-/// The history is far too long for the search.
-#[test]
-fn long_queue_history_needs_no_search() {
+/// Returns the history of ten processes on a correct queue. An operation starts every 10 ns and lasts up to 100 ns.
+fn valid_queue_history(operation_count: u64) -> RawHistory {
     let mut fifo = Fifo::default();
     let mut random = rng::stream(0, "models");
     let mut history = RawHistory::default();
-    for at in 0..100_000 {
+    for index in 0..operation_count {
         let (f, argument) = fifo.request(&mut random);
         let result = fifo.respond(f, &argument);
-        let end = ScenarioTime::from_nanos(10 * at + random.random_range(0..100));
+        let start_ns = 10 * index;
+        let end = ScenarioTime::from_nanos(start_ns + random.random_range(0..100));
         history.operations.push(RawOperation {
-            line: at as usize + 1,
-            process: at as u32 % 10,
+            line: index as usize + 1,
+            process: index as u32 % 10,
             f: Arc::from(f),
             key: None,
             state_error: None,
             argument,
             result,
             completion: CompletionType::Ok,
-            start: ScenarioTime::from_nanos(10 * at),
+            start: ScenarioTime::from_nanos(start_ns),
             end,
         });
     }
+    history
+}
 
-    let budget = SearchBudget {
+/// The history is far too long for the search.
+#[test]
+fn long_queue_history_needs_no_search() {
+    let mut history = valid_queue_history(100_000);
+    let no_search = SearchBudget {
         steps: 0,
         memory_bytes: 0,
     };
     let check = |history: &RawHistory| {
-        let verdicts = queue::MODEL.check(history, ConsistencyModel::Linearizable, budget);
+        let verdicts = queue::MODEL.check(history, ConsistencyModel::Linearizable, no_search);
         verdicts.unwrap().remove(0).verdict
     };
     assert_eq!(check(&history), ModelVerdict::Valid);

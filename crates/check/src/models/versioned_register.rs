@@ -48,7 +48,7 @@ fn is_unambiguous(operations: &[RawOperation]) -> bool {
 /// empty.
 #[derive(Debug, Clone, Copy)]
 struct VersionedOp {
-    at: usize,
+    index: usize,
     version: Option<u64>,
     value: Option<u32>,
     kind: OpKind,
@@ -67,7 +67,7 @@ struct Ordered {
     version: u64,
     /// An update precedes the reads of its version.
     is_read: bool,
-    at: usize,
+    index: usize,
 }
 
 struct VersionedHistory<'a> {
@@ -79,10 +79,11 @@ struct VersionedHistory<'a> {
     reads: Vec<VersionedOp>,
 }
 
+/// Looks for violations that follow from the versions alone, and uses the search only if some versions are unknown.
 fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict, FormatError> {
     let register = VersionedHistory::from_events(events)?;
     let is_observation = |update: &VersionedOp| {
-        events.is_ok(update.at) && (update.version.is_some() || matches!(update.kind, OpKind::Cas { .. }))
+        events.is_ok(update.index) && (update.version.is_some() || matches!(update.kind, OpKind::Cas { .. }))
     };
     if register.reads.is_empty() && !register.updates.iter().any(is_observation) {
         return Ok(ModelVerdict::Inconclusive(
@@ -90,6 +91,7 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
         ));
     }
 
+    // The creator of a version is the update that reported it.
     let creators = match register.creators() {
         Ok(creators) => creators,
         Err(evidence) => return Ok(ModelVerdict::Invalid(vec![evidence])),
@@ -104,18 +106,19 @@ fn check_events(events: &KeyEvents, budget: SearchBudget) -> Result<ModelVerdict
 
     // The search is needed unless every version has a known creator, and every response has a version.
     let newest = register.operations().filter_map(|seen| seen.version).max().unwrap_or(0);
-    let lacks_version = |seen: &VersionedOp| seen.version.is_none() && events.is_ok(seen.at);
-    if creators.len() as u64 == newest && !register.operations().any(lacks_version) {
+    let lacks_version = |seen: &VersionedOp| seen.version.is_none() && events.is_ok(seen.index);
+    let all_creators_known = creators.len() as u64 == newest;
+    if all_creators_known && !register.operations().any(lacks_version) {
         return Ok(ModelVerdict::Valid);
     }
     Ok(register.search(creators, budget))
 }
 
-/// Returns the version and the value of the operation `at`, from its acknowledgement or else from its invocation.
-fn split_version<'a>(events: &KeyEvents<'a>, at: usize) -> Result<(Option<u64>, &'a Edn), FormatError> {
-    let operation = events.operations[at];
+/// Returns the version and the value of the operation `index`, from its acknowledgement or else from its invocation.
+fn split_version<'a>(events: &KeyEvents<'a>, index: usize) -> Result<(Option<u64>, &'a Edn), FormatError> {
+    let operation = events.operations[index];
     let is_read = &*operation.f == "read";
-    let pair_value = if events.is_ok(at) && operation.result != Edn::Nil {
+    let pair_value = if events.is_ok(index) && operation.result != Edn::Nil {
         &operation.result
     } else {
         &operation.argument
@@ -126,7 +129,7 @@ fn split_version<'a>(events: &KeyEvents<'a>, at: usize) -> Result<(Option<u64>, 
         Edn::Nil if is_read => (&Edn::Nil, &Edn::Nil),
         other => {
             let expected = "a versioned register's value to be [version value], with nil for an unknown version";
-            return events.reject_value(at, expected, other);
+            return events.reject_value(index, expected, other);
         }
     };
 
@@ -135,7 +138,7 @@ fn split_version<'a>(events: &KeyEvents<'a>, at: usize) -> Result<(Option<u64>, 
         Edn::Nil if is_read && *value == Edn::Nil => Some(0),
         Edn::Nil => None,
         Edn::Integer(version @ 0..) => Some(*version as u64),
-        other => return events.reject_value(at, "an integer or nil as the version", other),
+        other => return events.reject_value(index, "an integer or nil as the version", other),
     };
     Ok((version, value))
 }
@@ -149,13 +152,13 @@ impl<'a> VersionedHistory<'a> {
             reads: Vec::new(),
         };
 
-        for at in events.not_failed() {
-            let f = &*events.operations[at].f;
-            if f == "read" && !events.is_ok(at) {
+        for index in events.not_failed() {
+            let f = &*events.operations[index].f;
+            if f == "read" && !events.is_ok(index) {
                 continue;
             }
 
-            let (version, value) = split_version(events, at)?;
+            let (version, value) = split_version(events, index)?;
             let (kind, value) = match (f, value) {
                 ("read", value) => (OpKind::Read, value),
                 ("cas", Edn::Vector(pair)) if pair.len() == 2 => {
@@ -163,14 +166,14 @@ impl<'a> VersionedHistory<'a> {
                     (OpKind::Cas { expected }, &pair[1])
                 }
                 ("cas", other) => {
-                    return events.reject_value(at, "the value of a cas to be [version [old new]]", other);
+                    return events.reject_value(index, "the value of a cas to be [version [old new]]", other);
                 }
                 (_, value) => (OpKind::Write, value),
             };
 
             let value = register.intern(value);
             let operation = VersionedOp {
-                at,
+                index,
                 version,
                 value,
                 kind,
@@ -200,10 +203,10 @@ impl<'a> VersionedHistory<'a> {
             if let Some(other) = earlier {
                 let message = format!(
                     "{} and {} both created version {version}",
-                    self.events.describe(other.at),
-                    self.events.describe(update.at)
+                    self.events.describe(other.index),
+                    self.events.describe(update.index)
                 );
-                return Err(ViolationEvidence::new(message, &[other.at, update.at]));
+                return Err(ViolationEvidence::new(message, &[other.index, update.index]));
             }
         }
         Ok(creators)
@@ -230,14 +233,14 @@ impl<'a> VersionedHistory<'a> {
 
         let message = format!(
             "{} saw version {version}, but no update created version {missing}",
-            self.events.describe(newest.at)
+            self.events.describe(newest.index)
         );
-        Some(ViolationEvidence::new(message, &[newest.at]))
+        Some(ViolationEvidence::new(message, &[newest.index]))
     }
 
     /// Finds two responses that disagree about the value of a version.
     fn find_contradiction(&self, creators: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
-        let client = |seen: &VersionedOp| self.events.describe(seen.at);
+        let client = |seen: &VersionedOp| self.events.describe(seen.index);
 
         // The first operation to report each version's value. A read that reports only the version is ignored.
         let mut held: BTreeMap<u64, VersionedOp> = creators.clone();
@@ -246,7 +249,7 @@ impl<'a> VersionedHistory<'a> {
             let observation = || format!("{} read {} in version {version}", client(read), self.name(read.value));
             if version == 0 {
                 let message = format!("{}, before the first update", observation());
-                return Some(ViolationEvidence::new(message, &[read.at]));
+                return Some(ViolationEvidence::new(message, &[read.index]));
             }
 
             let known = *held.entry(version).or_insert(*read);
@@ -254,71 +257,94 @@ impl<'a> VersionedHistory<'a> {
                 let verb = if known.kind == OpKind::Read { "read" } else { "wrote" };
                 let other = self.name(known.value);
                 let message = format!("{}, but {} {verb} {other} there", observation(), client(&known));
-                return Some(ViolationEvidence::new(message, &[known.at, read.at]));
+                return Some(ViolationEvidence::new(message, &[known.index, read.index]));
             }
         }
 
         creators.values().find_map(|update| self.check_cas(update, &held))
     }
 
-    /// Returns evidence if `cas` is a cas that did not expect the value that the preceding version `held`.
+    /// Returns evidence if `cas` is a cas that did not expect the value of the preceding version. `held` maps each
+    /// version to an operation that reported its value. Nothing is checked if the version or that value is unknown.
     fn check_cas(&self, cas: &VersionedOp, held: &BTreeMap<u64, VersionedOp>) -> Option<ViolationEvidence> {
         let OpKind::Cas { expected } = cas.kind else {
             return None;
         };
         let version = cas.version?;
-        let below = version.checked_sub(1)?;
-        let before = held.get(&below);
-        let value = if below == 0 { None } else { before?.value };
+        let previous = version.checked_sub(1)?;
+        let witness = held.get(&previous);
+        let value = match (previous, witness) {
+            // The register is empty before the first update.
+            (0, _) => None,
+            (_, Some(witness)) => witness.value,
+            (_, None) => return None,
+        };
         if value == expected {
             return None;
         }
 
         let message = format!(
-            "{} swapped {} for {} to create version {version}, but the swap should have failed: version {below} \
+            "{} swapped {} for {} to create version {version}, but the swap should have failed: version {previous} \
              held {}",
-            self.events.describe(cas.at),
+            self.events.describe(cas.index),
             self.name(expected),
             self.name(cas.value),
             self.name(value)
         );
-        let operations: Vec<usize> = before.map(|seen| seen.at).into_iter().chain([cas.at]).collect();
+        let operations = match witness {
+            Some(witness) => vec![witness.index, cas.index],
+            None => vec![cas.index],
+        };
         Some(ViolationEvidence::new(message, &operations))
+    }
+
+    /// Returns the operations whose version is known, sorted by version. An update precedes the reads of its version.
+    fn in_version_order(&self) -> Vec<Ordered> {
+        let mut order = Vec::new();
+        for &VersionedOp {
+            index, version, kind, ..
+        } in self.operations()
+        {
+            let Some(version) = version else { continue };
+            let is_read = kind == OpKind::Read;
+            order.push(Ordered {
+                version,
+                is_read,
+                index,
+            });
+        }
+        order.sort();
+        order
     }
 
     /// Finds two operations whose version order contradicts their real-time order.
     fn order_violation(&self) -> Option<ViolationEvidence> {
-        let mut order = Vec::new();
-        for &VersionedOp { at, version, kind, .. } in self.operations() {
-            let Some(version) = version else { continue };
-            let is_read = kind == OpKind::Read;
-            order.push(Ordered { version, is_read, at });
-        }
-        order.sort();
-
         let events = self.events;
-        // The last-invoked operation among all earlier positions.
-        let mut last: Option<&Ordered> = None;
-        for group in order.chunk_by(|left, right| left.version == right.version && left.is_read == right.is_read) {
-            for &Ordered { version, is_read, at } in group {
-                if let Some(older) = last
-                    && events.end(at) < events.start(older.at)
+        let order = self.in_version_order();
+        // The reads of one version form a group, because they may occur in any order.
+        let groups = order.chunk_by(|left, right| left.version == right.version && left.is_read == right.is_read);
+
+        // The last-invoked operation of all earlier groups.
+        let mut last_invoked: Option<&Ordered> = None;
+        for group in groups {
+            for newer in group {
+                if let Some(older) = last_invoked
+                    && events.end(newer.index) < events.start(older.index)
                 {
-                    let verb = if is_read { "read" } else { "created" };
+                    let verb = if newer.is_read { "read" } else { "created" };
                     let message = format!(
-                        "{} had {verb} version {version}, but afterwards {} saw version {}",
-                        events.describe(at),
-                        events.describe(older.at),
+                        "{} had {verb} version {}, but afterwards {} saw version {}",
+                        events.describe(newer.index),
+                        newer.version,
+                        events.describe(older.index),
                         older.version
                     );
-                    return Some(ViolationEvidence::new(message, &[at, older.at]));
+                    return Some(ViolationEvidence::new(message, &[newer.index, older.index]));
                 }
             }
 
-            last = last
-                .into_iter()
-                .chain(group)
-                .max_by_key(|ordered| events.start(ordered.at));
+            let candidates = last_invoked.into_iter().chain(group);
+            last_invoked = candidates.max_by_key(|ordered| events.start(ordered.index));
         }
         None
     }
@@ -329,9 +355,9 @@ impl<'a> VersionedHistory<'a> {
 
     fn calls(&self) -> Vec<IndexedCall<VersionedOp, ()>> {
         let call = |op: &VersionedOp| IndexedCall {
-            at: op.at,
+            at: op.index,
             op: *op,
-            ret: self.events.is_ok(op.at).then_some(()),
+            ret: self.events.is_ok(op.index).then_some(()),
         };
         self.operations().map(call).collect()
     }
@@ -357,14 +383,20 @@ impl Model for VersionedRegisterModel {
         VersionedValue::default()
     }
 
+    /// Returns the state after `op`, or `None` if `op` cannot take effect in `state`.
     fn step(&self, state: &VersionedValue, op: &VersionedOp, _: Option<&()>) -> Option<VersionedValue> {
         let after = match op.kind {
+            // A read without a value reports only the version.
             OpKind::Read if op.value.is_some() && op.value != state.value => return None,
             OpKind::Read => *state,
             OpKind::Cas { expected } if expected != state.value => return None,
             OpKind::Cas { .. } | OpKind::Write => {
                 let version = state.version + 1;
-                if self.creators.get(&version).is_some_and(|creator| creator.at != op.at) {
+                let is_created_by_other = self
+                    .creators
+                    .get(&version)
+                    .is_some_and(|creator| creator.index != op.index);
+                if is_created_by_other {
                     return None;
                 }
                 VersionedValue {
@@ -374,9 +406,11 @@ impl Model for VersionedRegisterModel {
             }
         };
 
-        op.version
-            .is_none_or(|version| version == after.version)
-            .then_some(after)
+        let reports_other_version = op.version.is_some_and(|version| version != after.version);
+        if reports_other_version {
+            return None;
+        }
+        Some(after)
     }
 
     fn is_read(&self, op: &VersionedOp) -> bool {

@@ -10,6 +10,8 @@ use schism_commands::{CliError, CommandStatus, Terminal};
 use std::io::IsTerminal;
 
 /// Presents a case, shows the requested evidence, and checks the chosen cause and fix.
+///
+/// The choices come from the command line (`steps`). If it has none, a user at a terminal is prompted for them.
 pub(crate) fn run_case_study(
     case: CaseStudy,
     seed: u64,
@@ -27,7 +29,8 @@ pub(crate) fn run_case_study(
         print_text(terminal, &introduction);
     }
 
-    let mut view = with_progress(terminal, 1, |_| CaseStudyView::new(case, seed))?;
+    let run_count = 1;
+    let mut view = with_progress(terminal, run_count, |_| CaseStudyView::new(case, seed))?;
     view.reveal_findings(&steps.requested_evidence).map_err(usage_error)?;
     print_view(&view, terminal);
 
@@ -46,7 +49,7 @@ pub(crate) fn run_case_study(
         fix = Some(choice);
     }
     if let Some(fix) = fix {
-        with_progress(terminal, 1, |_| view.choose_fix(fix))?;
+        with_progress(terminal, run_count, |_| view.choose_fix(fix))?;
         print_view(&view, terminal);
     } else if !terminal.json {
         let (hint, next) = next_step(steps.clone());

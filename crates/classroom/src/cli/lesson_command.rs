@@ -224,7 +224,8 @@ impl LessonArgs {
         let answer = self.prediction.parse_answers(lesson_file)?;
         if answer.is_some() || self.prediction.reveal {
             let comparison = simulate(lesson_file, variants.iter(), seed, terminal)?;
-            if answer.is_none() || terminal.json {
+            let has_seen_questions = answer.is_some() && !terminal.json;
+            if !has_seen_questions {
                 print_questions(lesson_file, &comparison, terminal);
             }
             return Ok(Some(LessonResults { comparison, answer }));

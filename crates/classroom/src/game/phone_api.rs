@@ -221,6 +221,7 @@ async fn read_json<T: for<'a> Deserialize<'a>>(request: Request) -> Result<T, Re
     Ok(serde_json::from_str(&text)?)
 }
 
+/// Returns what the phone of the player `id` shows, or `None` if there is no such player.
 fn phone_view(game: &GameState, id: u32) -> Option<PhoneView<'_>> {
     let player = game.players.iter().find(|player| player.id == id)?;
     let mut view = PhoneView {
@@ -246,6 +247,7 @@ fn phone_view(game: &GameState, id: u32) -> Option<PhoneView<'_>> {
         view.outcome = round.outcome(seat, client).map(|outcome| outcome_view(round, outcome));
     }
 
+    // Each completed run adds a ledger: first the live sale, then its replay on Raft.
     if let [_dual_primary, raft, ..] = &round.ledgers[..] {
         let seats = seats_with_receipt(&raft.outcomes, client);
         view.raft = Some(seats.map(|seat| round.seat_name(seat)).collect());

@@ -157,6 +157,7 @@ impl Players {
             return Err(JoinError::AddressFull);
         }
 
+        // In a full class, the new phone replaces an idle one.
         if self.players.len() >= MAX_PLAYERS {
             let is_idle = |player: &Player| player.phone().is_some_and(|phone| now - phone.last_seen > IDLE_TIMEOUT);
             let idle = self.players.iter().position(is_idle).ok_or(JoinError::ClassFull)?;
@@ -332,8 +333,9 @@ mod tests {
             "one address can hold a class but at most half of all slots"
         );
 
-        for last in 0..MAX_PLAYERS - joined {
-            players.join("Bob", address(2 + last as u8), now).unwrap();
+        // Fill the remaining slots, each from a new address.
+        for slot in 0..MAX_PLAYERS - joined {
+            players.join("Bob", address(2 + slot as u8), now).unwrap();
         }
         let error = players.join("Ana", address(200), now).unwrap_err();
         assert_eq!(error.to_string(), "The class is full.");

@@ -68,6 +68,7 @@ impl PurchaseLedger {
     /// The outcome of such a purchase is recorded as unknown.
     pub(crate) fn from_run(run: &CompletedRun) -> PurchaseLedger {
         let script = &run.plan.load.script;
+        // A seat's value is the ID of the purchase that took it.
         let buyer = |purchase: u64| {
             script
                 .iter()

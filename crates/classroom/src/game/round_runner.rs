@@ -132,6 +132,8 @@ struct LiveInput {
 }
 
 impl InteractiveCustomers for LiveInput {
+    /// Advances the round to `now`, and returns the new orders as `(client, seat)`. Also applies the teacher's faults,
+    /// and notifies the browsers if what they display has changed.
     fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
         // Keep the simulation in step with real time while the sale is open.
         let is_closed = |game: &mut GameState| game.round.as_ref().is_none_or(|round| round.is_closed);

@@ -118,6 +118,7 @@ fn sale_scenario(customers: &[Player], number: u64, length: Duration) -> Result<
     }
     scenario.settings.names.clients = customers.iter().map(|player| player.name.clone()).collect();
 
+    // Seats go on sale one after another, each for `seat_ms`.
     let start_ms = scenario.workload.start_ms;
     let length_ms = length.whole_millis();
     let seat_ms = (length_ms / TARGET_SEATS).clamp(MIN_SEAT_SALE_MS, MAX_SEAT_SALE_MS);

@@ -42,12 +42,13 @@ fn send(router: &Router, request: Request<Body>) -> TestResponse {
 
     runtime.block_on(async {
         let response = router.clone().oneshot(request).await.unwrap();
-        let cookie = response
+        let status = response.status().as_u16();
+        let set_cookie = response
             .headers()
             .get(header::SET_COOKIE)
             .map_or("", |cookie| cookie.to_str().unwrap());
-        let status = response.status().as_u16();
-        let cookie = cookie.split(';').next().unwrap().to_owned();
+        // Keep `name=value`, without the cookie's attributes.
+        let cookie = set_cookie.split(';').next().unwrap().to_owned();
         let body = to_bytes(response.into_body(), usize::MAX).await.unwrap();
 
         TestResponse {
@@ -82,6 +83,7 @@ fn phones_can_reach_only_game_routes_under_join_code() {
         assert_eq!(get(&phones, path, NO_COOKIE).status, 404, "{path}");
     }
 
+    // The join code is `abcde`. These paths lack it, have a wrong one, or use it to reach the teacher's page.
     for path in [
         "/",
         "/ask",
@@ -102,10 +104,12 @@ fn phones_can_reach_only_game_routes_under_join_code() {
 #[test]
 fn phone_cannot_act_for_another_player() {
     let (shared, phones) = new_class();
+    // Joining returns the player's cookie.
     let ana = join(&phones, "Ana");
     let ben = join(&phones, "Ben");
     assert_ne!(ana, ben);
 
+    // Advance a round until its first seat, 14A, is on sale.
     shared.with(|game| {
         let mut round = Round::new(&game.players, 1, Duration::from_secs(6)).unwrap();
         round.step(ScenarioTime::from_millis(1500));
@@ -120,7 +124,8 @@ fn phone_cannot_act_for_another_player() {
         })
     };
 
-    assert_eq!(buy("", r#"{"seat":"14A"}"#), 403);
+    // A missing cookie, a forged cookie, an explicit player and the wrong seat all buy nothing.
+    assert_eq!(buy(NO_COOKIE, r#"{"seat":"14A"}"#), 403);
     assert_eq!(buy("player=00000000000000000000000000000000", r#"{"seat":"14A"}"#), 403);
     assert_eq!(buy(&ben, r#"{"seat":"14A","player":1}"#), 400);
     assert_eq!(buy(&ben, r#"{"seat":"14B"}"#), 200, "not on sale yet");
@@ -133,7 +138,12 @@ fn phone_cannot_act_for_another_player() {
     let poll = |cookie: &str| get(&phones, "/abcde/news", cookie).body;
     assert!(poll(&ben).contains(r#""name":"Ben""#));
     assert!(poll(&ben).contains(r#""how":"asking""#));
-    assert_eq!(join(&phones, "Eve").len(), ana.len());
+    let late_joiner = join(&phones, "Eve");
+    assert_eq!(
+        late_joiner.len(),
+        ana.len(),
+        "joining during a round also yields a cookie"
+    );
 
     let id = shared.with(|game| game.players.iter().find(|player| player.name == "Ben").unwrap().id);
     shared.with(|game| game.players.remove(id));
@@ -156,6 +166,8 @@ fn round_tracks_highest_fault_severity() {
         round.max_severity
     };
 
+    // The cable connects n1, n2 and n3 to the other two servers. A component that is listed twice is broken and then
+    // repaired.
     assert_eq!(severity(&[]), FaultSeverity::None);
     assert_eq!(severity(&["n1", "n2"]), FaultSeverity::Crashed);
     assert_eq!(severity(&["cable", "cable", "n1"]), FaultSeverity::Partitioned);

@@ -345,6 +345,7 @@ mod tests {
             letters.push(fix_letters);
         }
 
+        // Each sequence uses the first three letters, and differs from all earlier sequences.
         for (number, sequence) in letters.iter().enumerate() {
             for letter in ["a", "b", "c"] {
                 assert!(sequence.contains(&letter.to_string()), "{letters:?}");
@@ -358,6 +359,7 @@ mod tests {
         for case in all_cases() {
             let run_result = case.run_incident(SEED).unwrap();
 
+            // A text has one placeholder for its measured value. Without a value, it must contain no number.
             for evidence in run_result.findings.iter().chain([&run_result.symptom]) {
                 let context = format!("{}: {}", case.name, evidence.text);
                 let placeholders = evidence.text.matches("{}").count();
@@ -438,16 +440,22 @@ mod tests {
                 assert_eq!(is_fixed, choice.correct, "{}: {}: {results:?}", case.name, choice.text);
             }
 
+            // The time budget covers the inquiries that decide the correct cause, but not all inquiries.
             let all: Vec<usize> = (1..=case.inquiries.len()).collect();
             assert!(case.minutes_for(&all).is_err(), "{}", case.name);
             let needed = &case.causes.iter().find(|cause| cause.correct).unwrap().decided_by;
             assert!(case.minutes_for(needed).is_ok(), "{}", case.name);
 
+            // Inquiries are numbered from 1, so neither of these exists.
             assert!(case.minutes_for(&[0]).is_err());
             assert!(case.minutes_for(&[99]).is_err());
         }
+    }
 
-        assert_eq!(parse_choice(" B", 2), Ok(1));
-        assert!(parse_choice("c", 2).unwrap_err().help.contains("a, b"));
+    #[test]
+    fn choice_letter_is_parsed_to_an_index() {
+        let choice_count = 2;
+        assert_eq!(parse_choice(" B", choice_count), Ok(1));
+        assert!(parse_choice("c", choice_count).unwrap_err().help.contains("a, b"));
     }
 }

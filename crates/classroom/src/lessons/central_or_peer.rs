@@ -40,6 +40,8 @@ const SERVED_IN_SURGE: &str = "served in time, during the surge";
 
 /// The maximum number of attempts per request.
 const MAX_ATTEMPTS: u32 = 2;
+/// The client ID for [`ServerPicker::pick`], which only hashing policies use.
+const ANY_CLIENT: u32 = 0;
 /// The fault-free period used as a baseline, in seconds.
 const BASELINE_WINDOW: Period = Period::new(2.0, 8.0);
 /// The time at which the first server crashes, in seconds.
@@ -160,6 +162,8 @@ impl CentralOrPeer {
 
     /// Predicts the attempts and the requests that fail before a balancer ejects the crashed server.
     fn predict_server_crash_behind_balancer(&self, claims: &mut Predictions, variant: &'static str) {
+        // The crashed server gets one in `servers` of the first attempts. They all fail, and it gets the same share of
+        // their retries.
         let servers = f64::from(self.servers);
         let first_attempts_per_s = self.requests_per_s / servers;
         let all_attempts_per_s = first_attempts_per_s * (1.0 + 1.0 / servers);
@@ -342,7 +346,8 @@ impl Sim {
     /// Forwards requests round-robin to the servers that pass their health checks.
     async fn balancer(self: Rc<Self>, host: Host) {
         let servers = self.params.servers as usize;
-        let picker = Rc::new(ServerPicker::new(BalancingPolicy::RoundRobin, servers, 0));
+        let first_server = 0;
+        let picker = Rc::new(ServerPicker::new(BalancingPolicy::RoundRobin, servers, first_server));
         let queue = FifoQueue::default();
 
         // An unused balancer sends no health checks.
@@ -357,7 +362,7 @@ impl Sim {
 
         serve(host, async move |host, _| {
             let spent_here = queue.work(host, span_from_secs(1.0 / self.params.balanced_per_s)).await;
-            let server = picker.pick(0, &picker.available(host));
+            let server = picker.pick(ANY_CLIENT, &picker.available(host));
             match self.attempt(host, &server_name(server)).await {
                 Some(spent) => timing_reply(spent_here + spent),
                 None => HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT),
@@ -388,13 +393,14 @@ impl Sim {
 
     /// Sends the request with index `number` from its client, with retries. Returns whether it was served.
     async fn request(&self, host: &Host, targets: &[String], pickers: &[ServerPicker], number: usize) -> bool {
-        let picker = &pickers[self.load[number].kind as usize];
+        let client = self.load[number].kind as usize;
+        let picker = &pickers[client];
         for _ in 0..MAX_ATTEMPTS {
             let available = picker.available(host);
             let target = if self.variant == TWO_CHOICES {
                 picker.pick_of_two(host, &available)
             } else {
-                picker.pick(0, &available)
+                picker.pick(ANY_CLIENT, &available)
             };
 
             let result = self.attempt(host, &targets[target]).await;
@@ -419,6 +425,7 @@ impl Sim {
             .iter()
             .filter_map(|request| Some(request.latency()? - request.detail.queueing_and_service));
 
+        // The first server is the one that crashes.
         let server_outage = Period::starting_at(SERVER_CRASH_AT_S, params.down_s);
         let failed_attempts = count_in(&self.log().first_server_attempts, server_outage);
 
@@ -447,7 +454,8 @@ impl Sim {
         ];
         let mut table = EvidenceTable::new("client metrics while one server is down", &header);
 
-        for second in (-2..5).map(|after| SERVER_CRASH_AT_S + f64::from(after)) {
+        for seconds_after_crash in -2..5 {
+            let second = SERVER_CRASH_AT_S + f64::from(seconds_after_crash);
             let period = Period::starting_at(second, 1.0);
             let offered = self.requests().offered_in(period);
             let is_down = (SERVER_CRASH_AT_S..SERVER_CRASH_AT_S + self.params.down_s).contains(&second);

@@ -87,6 +87,7 @@ fn validate_criterion(criterion: &SuccessCriterion, predictions: &[Prediction]) 
     Ok(())
 }
 
+/// Checks that a choice has a simulation that the model can run. Only a wrong choice may give a reason instead.
 fn validate_choice(
     model: &dyn LessonModel,
     choice: &AnswerChoice,
@@ -249,6 +250,7 @@ mod tests {
     #[test]
     fn invalid_simulations_are_rejected() {
         let text = find_builtin_lesson("retry-storm").unwrap().text;
+        // Each case replaces `from` with `to` in a valid lesson, whose correct choice simulates `budget`.
         for (from, to, expected) in [
             ("simulation = { variant = \"budget\" }", "", "has no simulation"),
             (

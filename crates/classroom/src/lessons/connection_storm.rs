@@ -362,6 +362,7 @@ impl LessonModel for ConnectionStorm {
         // Five standard deviations above the mean of a Poisson distribution.
         let with_headroom = |mean: f64| mean + 5.0 * mean.sqrt();
         let rate = self.requests_per_s;
+        let max_ports = (rate * (self.storm_s - FINAL_WINDOW_S - 0.2)).clamp(1000.0, 28_232.0);
 
         vec![
             // Clients must time out before the kernel retransmits a dropped SYN.
@@ -369,10 +370,7 @@ impl LessonModel for ConnectionStorm {
             ("longer_backlog", with_headroom(self.half_open()).ceil()..=8192.0),
             ("accepts_per_s", 10.0..=0.8 * rate),
             // The ports must run out before the final window.
-            (
-                "ports",
-                1000.0..=(rate * (self.storm_s - FINAL_WINDOW_S - 0.2)).clamp(1000.0, 28_232.0),
-            ),
+            ("ports", 1000.0..=max_ports),
             ("time_wait_s", self.duration_s()..=240.0),
             ("pool_size", with_headroom(self.required_pool_size()).ceil()..=4000.0),
             // The pool must be small enough that waits exceed the timeout before the final window.
@@ -442,6 +440,7 @@ impl Sim {
         tcp
     }
 
+    /// Accepts connections and serves each in its own task. [`SLOW_ACCEPT`] limits the rate of accepts.
     async fn server(self: Rc<Self>, host: Host) {
         let tcp = self.start_stack(&host);
         host.spawn(self.clone().sample_queues(host.clone(), tcp.clone()));
@@ -503,6 +502,7 @@ impl Sim {
         }
     }
 
+    /// Opens the variant's connection pool, if it has one, and sends the requests.
     async fn client(self: Rc<Self>, host: Host) {
         let tcp = self.start_stack(&host);
 
@@ -602,9 +602,20 @@ impl Sim {
         }
     }
 
+    /// Returns the mean number of half-open connections in the steady state, which lasts from the second round trip
+    /// until the ports run out or the storm ends.
+    fn mean_half_open(&self, ports_exhausted_at: Option<ScenarioTime>) -> f64 {
+        let params = &self.params;
+        let steady_from = time_from_secs(STORM_START_S + 2.0 * params.round_trip_s());
+        let steady = steady_from..ports_exhausted_at.unwrap_or(time_from_secs(params.storm_end_s()));
+
+        let log = self.log();
+        let samples = log.samples.iter().filter(|sample| steady.contains(&sample.at));
+        mean(samples.map(|sample| sample.half_open as u64))
+    }
+
     fn measure(&self) -> Vec<Measurement> {
         let params = &self.params;
-        let log = self.log();
         let requests = self.requests();
 
         let total_latency_ms: f64 = requests.latencies().map(decimal_millis).sum();
@@ -613,24 +624,17 @@ impl Sim {
         let no_port = requests.filter(|request| request.detail.had_no_port);
         let ports_exhausted_at = no_port.iter().map(|request| request.at).min();
         let ports_exhausted_after_s = ports_exhausted_at.map_or(f64::NAN, |at| at.as_secs_f64() - STORM_START_S);
+        let mean_half_open = self.mean_half_open(ports_exhausted_at);
 
+        let log = self.log();
         let syns_sent = requests.count() - no_port.count();
         let syns_dropped = log.samples.last().map_or(0, |sample| sample.counts.syn_queue_full);
-
-        // The steady state lasts from the second round trip until the ports run out.
-        let steady_from = time_from_secs(STORM_START_S + 2.0 * params.round_trip_s());
-        let steady = steady_from..ports_exhausted_at.unwrap_or(time_from_secs(params.storm_end_s()));
-        let half_open = log
-            .samples
-            .iter()
-            .filter(|sample| steady.contains(&sample.at))
-            .map(|sample| sample.half_open as u64);
 
         let final_window = Period::new(params.storm_end_s() - FINAL_WINDOW_S, params.duration_s());
         vec![
             Measurement::new(LATENCY, mean_latency_ms),
             Measurement::new(SYNS_DROPPED, percent(syns_dropped as usize, syns_sent)),
-            Measurement::new(HALF_OPEN, mean(half_open)),
+            Measurement::new(HALF_OPEN, mean_half_open),
             Measurement::new(QUEUE_FULL_AFTER, secs_or_nan(log.accept_queue_full_after())),
             Measurement::new(PORTS_EXHAUSTED_AFTER, ports_exhausted_after_s),
             Measurement::new(SERVED_AT_END, requests.offered_in(final_window).percent_served()),

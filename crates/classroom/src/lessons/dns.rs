@@ -51,6 +51,7 @@ fn encode_response(request: &Message, name: &Name, response: DnsResponse) -> Vec
             message.add_answer(Record::from_rdata(name.clone(), ttl_s, RData::A(A(address))));
         }
         DnsResponse::Delegation(server, ttl_s) => {
+            // A referral names the zone's server and adds that server's address, which is called a glue record.
             let zone = name.base_name();
             let glue = Name::from_ascii("ns.")
                 .and_then(|ns| ns.append_domain(&zone))
@@ -124,6 +125,7 @@ pub(crate) async fn serve(host: Host, handler: impl AsyncFn(&Host, String) -> Dn
             continue;
         };
 
+        // The sender's port identifies the traced request to which the handler's work belongs.
         let (from, port) = datagram.from;
         let handler = handler.clone();
         let server = host.clone();

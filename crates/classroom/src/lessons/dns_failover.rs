@@ -151,6 +151,7 @@ impl DnsFailover {
         let tolerance = self.sampling_tolerance(stale, 0.15 * stale);
         predict(LOWERED_LATE, stale, tolerance, rationale);
 
+        // There is no prediction if the shared record expires within the measurement window.
         let rationale = "all clients share one cached record and switch when it expires";
         let expiry_s = self.resolver_expiry_s();
         let expires_outside_window = (half_ttl_s - expiry_s).abs() > HALF_WINDOW_S;
@@ -190,6 +191,7 @@ impl DnsFailover {
     }
 
     /// Predicts how requests fail at an old server that refuses them, and at one that has crashed and does not respond.
+    /// One simulated second represents a minute, so values in `_s` and `_min` have the same scale.
     fn add_failure_predictions(&self, claims: &mut Predictions) {
         // The request rate times the integral of `cached_fraction` over the TTL.
         let ttl_s = self.old_ttl_s();
@@ -220,15 +222,16 @@ impl DnsFailover {
     }
 
     /// Predicts how long a load balancer keeps using a crashed server, and whether its clients notice.
+    /// One simulated second represents a minute, so values in `_s` and `_min` have the same scale.
     fn add_crash_behind_balancer_predictions(&self, claims: &mut Predictions) {
         let detection_s = self.detection_time_s();
-        let width = self.check_interval_min / 2.0 + 6.0 * self.one_way_s();
+        let uncertainty_s = self.check_interval_min / 2.0 + 6.0 * self.one_way_s();
         let rationale = "(required failed checks - 1/2) x check interval + check timeout";
         claims.add(
             LAST_STALE_REQUEST,
             CRASHED_BEHIND_BALANCER,
             (detection_s, "min"),
-            Absolute(width),
+            Absolute(uncertainty_s),
             rationale,
         );
 
@@ -242,7 +245,7 @@ impl DnsFailover {
                 so every request fails until the old server is ejected";
             let rate = self.total_requests_per_min();
             let failed = (rate * detection_s, "lost");
-            let tolerance = Absolute(rate * width + 0.15 * rate * detection_s);
+            let tolerance = Absolute(rate * uncertainty_s + 0.15 * rate * detection_s);
             claims.add(FAILED, CRASHED_BEHIND_BALANCER, failed, tolerance, rationale);
         }
     }
@@ -251,7 +254,7 @@ impl DnsFailover {
         self.move_at_min + self.old_ttl_s() + 3.0
     }
 
-    /// Predicts when the last request reaches the old address.
+    /// Predicts when the last request reaches the old address. One simulated second represents a minute.
     fn add_last_stale_request_predictions(&self, claims: &mut Predictions) {
         claims.add(
             LAST_STALE_REQUEST,
@@ -270,15 +273,15 @@ impl DnsFailover {
 
         let checks = f64::from(self.failed_checks);
         // A health check's result takes one one-way delay to arrive. A request starts five one-way delays before the
-        // load balancer routes it: two for the lookup, and three to connect and send.
+        // load balancer routes it: two for the lookup, and three to connect and send. The difference is four.
         let network_s = 4.0 * self.latency_ms as f64 / 1000.0;
         let detected = ((checks - 0.5) * self.check_interval_min - network_s, "min");
-        let width = Absolute(self.check_interval_min / 2.0 + 6.0 * self.latency_ms as f64 / 1000.0);
+        let tolerance = Absolute(self.check_interval_min / 2.0 + 6.0 * self.latency_ms as f64 / 1000.0);
         claims.add(
             LAST_STALE_REQUEST,
             BALANCER,
             detected,
-            width,
+            tolerance,
             "(required failed checks - 1/2) x check interval - two round trips",
         );
     }
@@ -520,6 +523,7 @@ impl Sim {
         }
     }
 
+    /// Sends the requests of all clients, and records which of them went to the old address.
     async fn clients(self: Rc<Self>, host: Host) {
         let clients: Rc<[Client]> = (0..self.params.clients)
             .map(|number| self.steady_state_client(&host, number))
@@ -527,12 +531,14 @@ impl Sim {
         host.spawn(self.clone().sample_caches(host.clone(), clients.clone()));
 
         self.offer(host, async move |sim, host, number| {
-            let client = &clients[sim.load[number].kind as usize];
+            let client_index = sim.load[number].kind as usize;
+            // The target is stored outside the request, so that it is still known after a timeout.
             let target = Cell::new(None);
+            // One simulated second represents a minute.
             let timeout = Duration::from_secs_f64(sim.params.timeout_min);
-            let reply = with_timeout(timeout, sim.send_request(host, client, &target))
-                .await
-                .flatten();
+            let request = sim.send_request(host, &clients[client_index], &target);
+            // There is no reply if the request either timed out or failed.
+            let reply = with_timeout(timeout, request).await.flatten();
 
             sim.detail(number).went_to_old_address = match &reply {
                 Some(reply) => reply.body == "old",
@@ -610,6 +616,8 @@ impl Sim {
         Some(address)
     }
 
+    /// Measures the requests after the move. One simulated second represents a minute, so values in `_s` and `_min`
+    /// have the same scale.
     fn measure(&self) -> Vec<Measurement> {
         let params = &self.params;
         let ended = self.requests().filter(|request| request.ended.is_some());
@@ -625,6 +633,7 @@ impl Sim {
             CRASHED_BEHIND_BALANCER => self.log().forwarded_to_old.iter().copied().max(),
             _ => stale.iter().map(|request| request.at).max(),
         };
+        // Without any stale request, the time since the move is 0.
         let last_stale_s = last_stale.unwrap_or_default().as_secs_f64().max(params.move_at_min);
 
         vec![
@@ -656,6 +665,7 @@ impl Sim {
         let header = ["minutes after the move", "responses", "200", "503 from the old address"];
         let mut errors = EvidenceTable::new("monitoring of both addresses", &header);
 
+        // One simulated second represents a minute. Two rows precede the move, and five follow it.
         let step_s = params.old_ttl_s() / 30.0;
         for from_s in (-2..5).map(|step| f64::from(step) * step_s) {
             let period = Period::starting_at(params.move_at_min + from_s, step_s);

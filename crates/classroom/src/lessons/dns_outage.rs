@@ -246,15 +246,17 @@ impl LessonModel for DnsOutage {
         assign_random_kinds(load, &mut stream, self.names)
     }
 
+    /// Returns four successive outages between the resolver and the authoritative server.
     fn faults(&self) -> Vec<Fault> {
         let target = |name: &str| vec![Target(name.into())];
+        let parts_per_million = |fraction: f64| (fraction * 1e6) as u32;
         let kinds = [
             Partition {
                 groups: vec![target("resolver"), target("authority")],
             }
             .into(),
-            packet_loss("resolver", "authority", (self.most_lost * 1e6) as u32),
-            packet_loss("resolver", "authority", (self.half_lost * 1e6) as u32),
+            packet_loss("resolver", "authority", parts_per_million(self.most_lost)),
+            packet_loss("resolver", "authority", parts_per_million(self.half_lost)),
             Latency {
                 a: target("resolver"),
                 b: target("authority"),
@@ -265,7 +267,8 @@ impl LessonModel for DnsOutage {
         ];
 
         let ms = |s: f64| (s * 1000.0) as u64;
-        let fault = |(n, kind)| Fault::new(ms(self.outage(n).from_s), Some(ms(self.outage_s)), kind);
+        let duration_ms = ms(self.outage_s);
+        let fault = |(index, kind)| Fault::new(ms(self.outage(index).from_s), Some(duration_ms), kind);
         kinds.into_iter().enumerate().map(fault).collect()
     }
 
@@ -309,6 +312,7 @@ impl Sim {
         cache: &RefCell<BTreeMap<String, CacheEntry>>,
         query_name: &str,
     ) -> DnsResponse {
+        // The first label, such as `r17`, carries the number of the request. It is not part of the cache key.
         let (request_label, name) = query_name.split_once('.').unwrap_or(("", query_name));
         let request = request_label.trim_start_matches('r').parse().unwrap_or_default();
 
@@ -336,7 +340,8 @@ impl Sim {
             }
             (None, Some(stale)) => {
                 request_tracing::annotate(host, SpanKind::Processing, "resolver serves a stale record");
-                DnsResponse::Address(stale.address, 0)
+                let ttl_s = 0;
+                DnsResponse::Address(stale.address, ttl_s)
             }
             (None, None) => DnsResponse::Failure,
         }

@@ -104,7 +104,8 @@ impl HeadOfLine {
             return (blocked, variance.sqrt());
         }
 
-        // The first lost packet of a page blocks every response that ends at or after it.
+        // The first lost packet of a page blocks every response that ends at or after it. The responses are
+        // interleaved, so each of the page's last `responses` packets ends one of them.
         let total_packets = responses * packets_per_response;
         let mut mean = 0.0;
         let mut mean_square = 0.0;
@@ -247,6 +248,7 @@ impl Sim {
             _ => HttpVersion::Http3,
         };
 
+        // Only packets that are more than half full count as response packets.
         let response_packets = self.log().sent.clone();
         let half_full_bytes = usize::from(self.params.packet_bytes / 2);
         let on_packet_sent = Arc::new(move |length| {
@@ -302,6 +304,7 @@ impl Sim {
         let page = browser.load(paths(DYNAMIC_PATH)).await?;
         self.log().page = page;
 
+        // Only the last baseline page's timings and packet count are kept.
         let mut baseline = Vec::new();
         for _ in 0..BASELINE_PAGES {
             self.log().sent.store(0, Ordering::Relaxed);

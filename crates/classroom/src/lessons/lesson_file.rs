@@ -110,6 +110,8 @@ impl LessonFile {
             let help = allowed_names_help(&raw.model, lesson_names());
             return Err(document.error(span_of("model"), format!("unknown lesson `{}`", raw.model), help));
         };
+
+        // `[perturbed]` overrides some of the parameters, which gives a second model.
         let model = (builtin.parse_model)(document, &fields["parameters"])?;
         let perturbed_parameters = merge_parameters(document, &fields["parameters"], &fields["perturbed"])?;
         let perturbed = (builtin.parse_model)(document, &perturbed_parameters)?;
@@ -202,6 +204,7 @@ mod tests {
                 builtin.name
             );
 
+            // No text contains an unfilled placeholder.
             let ModelDescription { bounds, variants, .. } = lesson_file.model.description();
             let mut texts = lesson_file.model.assumptions();
             for variant in variants {
@@ -212,8 +215,10 @@ mod tests {
             // Each number has either a constant or a derived bound.
             for (name, value) in lesson_file.model.parameters() {
                 let is_derived = lesson_file.model.bounds().iter().any(|(bounded, _)| *bounded == name);
+                let is_constant = bounds.contains_key(&*name);
+                let has_exactly_one_bound = is_derived != is_constant;
                 assert!(
-                    value.is_str() || is_derived != bounds.contains_key(&*name),
+                    value.is_str() || has_exactly_one_bound,
                     "{}: bounds of {name}",
                     builtin.name
                 );

@@ -325,6 +325,7 @@ mod tests {
 
     #[test]
     fn invalid_answers_report_allowed_values() {
+        // The lesson asks for a percentage and then for a choice.
         let lesson = lesson();
         assert_eq!(lesson.parse_answers(" 12.50% , B").unwrap(), ["12.5", "b"]);
 
@@ -347,6 +348,7 @@ mod tests {
         assert_eq!(lesson.parse_answers("100%,a").unwrap(), ["100", "a"]);
         assert!(lesson.parse_answers(&lesson.example_answers()).is_ok());
 
+        // This lesson asks for a time, which has no upper bound.
         let page = find_lesson("latency-not-bandwidth").unwrap().lesson;
         assert_eq!(page.parse_answers("4900 ms,a").unwrap(), ["4900", "a"]);
         assert!(page.parse_answers("-1,a").unwrap_err().help.contains("0 or more ms"));
@@ -354,14 +356,18 @@ mod tests {
 
     #[test]
     fn numbers_are_graded_by_the_run_and_choices_by_the_file() {
+        // The lesson has a numeric question, followed by a multiple-choice question.
         let lesson = lesson();
         let (claim, variant, tolerance) = lesson.questions[0].as_numeric().unwrap();
+        let measured = 40.0;
+        let just_within_tolerance = 39.9 + tolerance;
+        let just_outside_tolerance = 40.1 + tolerance;
         let claims = [CheckedClaim {
             name: claim.into(),
             statement: None,
             variant: variant.into(),
             predicted: 0.0,
-            measured: Some(40.0),
+            measured: Some(measured),
             unit: "%".into(),
             tolerance: 1.0,
             holds: false,
@@ -374,17 +380,19 @@ mod tests {
             .unwrap();
         let letter = |index: usize| super::super::question::choice_letter(index).to_string();
 
-        let near = [(39.9 + tolerance).to_string(), letter(correct)];
+        let near = [just_within_tolerance.to_string(), letter(correct)];
         for graded in grade_answers(&lesson, &near, &claims) {
             assert!(graded.is_correct, "{graded:?}");
         }
 
+        // An answer is approximate if it is accepted but not exact.
         let is_approximate = |number: f64| grade_answers(&lesson, &[number.to_string()], &claims)[0].is_approximate;
-        assert!(!is_approximate(40.0));
-        assert!(is_approximate(39.9 + tolerance));
-        assert!(!is_approximate(40.1 + tolerance));
+        assert!(!is_approximate(measured));
+        assert!(is_approximate(just_within_tolerance));
+        assert!(!is_approximate(just_outside_tolerance));
 
-        let far = [(40.1 + tolerance).to_string(), letter((correct + 1) % 3)];
+        let wrong = (correct + 1) % 3;
+        let far = [just_outside_tolerance.to_string(), letter(wrong)];
         for graded in grade_answers(&lesson, &far, &claims) {
             assert!(!graded.is_correct, "{graded:?}");
             assert!(!graded.solution.is_empty(), "{graded:?}");

@@ -159,10 +159,10 @@ impl MillionConnections {
         let connected = self.connected(name);
 
         if name != SHARED {
-            let pairs = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
+            let addresses = (connected / self.extrapolate(f64::from(self.ports_per_address()))).ceil();
             let rationale = "connected phones / 28,232, rounded up: \
                 each address has that many ports for connecting to the only backend";
-            claims.add(ADDRESSES, name, (pairs, ""), Absolute(0.5), rationale);
+            claims.add(ADDRESSES, name, (addresses, ""), Absolute(0.5), rationale);
         }
 
         let descriptors = self.descriptors(name) * connected;
@@ -394,6 +394,7 @@ impl Sim {
         sleep_until(&host, time_from_secs(RESTART_S)).await;
         let listener = host.listen(PORT).expect("the gateway's port is free");
 
+        // Each simulated phone represents `one_in` real phones, so accepting it takes that many times as long.
         let accept_time = span_from_secs(f64::from(self.params.one_in) / self.params.accepted_per_s);
         let mut free_at = ScenarioTime::ZERO;
         loop {
@@ -447,13 +448,14 @@ impl Sim {
         host: Host,
         connections: Rc<SharedConnections>,
     ) -> io::Result<Option<DedicatedConnection>> {
-        let Some(ports) = self.params.simulated_ports(self.variant) else {
+        // Only the variants with dedicated connections have a port limit.
+        let Some(port_limit) = self.params.simulated_ports(self.variant) else {
             request_tracing::begin_span(&host, SpanKind::Queueing, "waits for a shared connection");
             connections.call().await?;
             return Ok(None);
         };
 
-        if self.log().ports.used.get() == ports {
+        if self.log().ports.used.get() == port_limit {
             return Err(self.reject());
         }
         let Some(descriptor) = self.open_descriptor() else {
@@ -472,6 +474,7 @@ impl Sim {
     }
 
     /// Serves one phone: sets up its path to the backend, then responds to its keep-alives.
+    /// The descriptor, the backend connection and the session are held until the phone disconnects.
     async fn serve(
         self: Rc<Self>,
         host: Host,
@@ -481,7 +484,7 @@ impl Sim {
         let Some(_descriptor) = self.open_descriptor() else {
             return Err(self.reject());
         };
-        stream.read_u8().await?;
+        let _hello = stream.read_u8().await?;
 
         let call = self.clone().call_backend(host.clone(), connections);
         let _dedicated =

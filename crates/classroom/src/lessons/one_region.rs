@@ -299,7 +299,14 @@ impl LessonModel for OneRegion {
 
     fn generate_load(&self, seed: u64) -> Vec<RequestArrival> {
         let mut stream = workload_rng(seed);
-        let mut load = paced_arrivals(&mut stream, self.users_per_s, WINDOW_START_S + WINDOW_S, 0);
+        // The loop replaces each arrival's kind with one that encodes a random user.
+        let placeholder_kind = 0;
+        let mut load = paced_arrivals(
+            &mut stream,
+            self.users_per_s,
+            WINDOW_START_S + WINDOW_S,
+            placeholder_kind,
+        );
 
         for arrival in &mut load {
             // Sample a `u32`, because a `usize` range gives different values on 32-bit targets.
@@ -386,6 +393,7 @@ impl Sim {
             .is_some()
     }
 
+    /// Performs the request with index `number`: resolves the server's addresses, connects, and gets the page.
     async fn fetch(&self, host: &Host, number: usize) -> Option<HttpResponse> {
         let user = User::from_kind(self.load[number].kind);
         let region = if self.variant == OTHER_REGION && user.region == NORTH_REGION {
@@ -439,7 +447,7 @@ impl Sim {
 
         match tokio::time::timeout(Duration::from_secs_f64(ipv6_head_start_s), &mut over_v6).await {
             Ok(Ok(connection)) => Ok(connection),
-            Err(_) if self.variant == EYEBALLS => {
+            Err(_elapsed) if self.variant == EYEBALLS => {
                 let mut over_v4 = std::pin::pin!(HttpConnection::open(host, v4));
                 // Use the first connection that succeeds (RFC 8305).
                 tokio::select! {
@@ -448,6 +456,7 @@ impl Sim {
                     connection = &mut over_v4 => connection,
                 }
             }
+            // IPv6 has failed, or is abandoned after its timeout.
             _ => HttpConnection::open(host, v4).await,
         }
     }

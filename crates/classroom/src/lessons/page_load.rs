@@ -214,6 +214,7 @@ impl Browser {
             tasks.push(self.host.spawn(page.clone().fetch_remaining(connection)));
         }
 
+        // Take back the HTTP/1.1 connections that were lent.
         for worker in tasks {
             let connection = worker.await.map_err(io::Error::other)??;
             if matches!(connection, PageConnection::Http1(_)) {
@@ -278,22 +279,23 @@ mod tests {
         large_packets: u32,
     }
 
-    /// Loads four resources.
+    /// Loads four resources. Returns their timings, and the number of packets that the server sent more than half full.
     fn load(protocol: HttpVersion, packets_per_resource: u32) -> LoadLog {
         let log = SharedValue::new(LoadLog::default());
         let server_log = log.clone();
         let browser_log = log.clone();
 
-        let count = move |length| {
-            if length > 600 {
+        const MAX_PACKET_BYTES: u16 = 1200;
+        let count_large_packet = move |length| {
+            if length > usize::from(MAX_PACKET_BYTES / 2) {
                 server_log.with(|log| log.large_packets += 1);
             }
         };
         let config = PageConfig {
             protocol,
-            max_packet_bytes: 1200,
+            max_packet_bytes: MAX_PACKET_BYTES,
             packets_per_resource,
-            on_packet_sent: Arc::new(count),
+            on_packet_sent: Arc::new(count_large_packet),
         };
 
         let server_config = config.clone();
@@ -302,7 +304,8 @@ mod tests {
             duration: Duration::from_secs(5),
             latency: Duration::from_millis(10),
         };
-        let sim = SimulationBuilder::new(5, timing)
+        let seed = 5;
+        let sim = SimulationBuilder::new(seed, timing)
             .with_host("server", move |host| {
                 serve(host, server_config.clone(), |_| std::future::ready(()))
             })
@@ -311,6 +314,7 @@ mod tests {
                 let log = browser_log.clone();
                 async move {
                     let mut browser = Browser::open(&host, "server", config).await.unwrap();
+                    // Do not count the packets of the handshake.
                     log.with(|log| log.large_packets = 0);
 
                     let paths = (0..4).map(|number| format!("/{number}")).collect();

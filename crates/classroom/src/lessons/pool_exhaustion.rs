@@ -304,23 +304,22 @@ impl Sim {
         let slots = Semaphore::new(self.params.slow_concurrency as usize);
         serve(host, async move |host, path| {
             let is_slow = path == "/slow" && host.scenario_time() >= time_from_secs(self.params.slow_at_s);
-            if is_slow {
-                request_tracing::begin_span(
-                    host,
-                    SpanKind::Queueing,
-                    "waits behind other slow calls in the database",
-                );
+            if !is_slow {
+                request_tracing::begin_span(host, SpanKind::Processing, "database processing");
+                host.sleep(Duration::from_secs_f64(self.params.work_s)).await;
+                return HttpResponse::ok();
             }
+
+            request_tracing::begin_span(
+                host,
+                SpanKind::Queueing,
+                "waits behind other slow calls in the database",
+            );
             // The semaphore is never closed.
-            let _slot = if is_slow { slots.acquire().await.ok() } else { None };
+            let _slot = slots.acquire().await.ok();
 
             request_tracing::begin_span(host, SpanKind::Processing, "database processing");
-            let work_s = if is_slow {
-                self.params.slow_work_s
-            } else {
-                self.params.work_s
-            };
-            host.sleep(Duration::from_secs_f64(work_s)).await;
+            host.sleep(Duration::from_secs_f64(self.params.slow_work_s)).await;
             HttpResponse::ok()
         })
         .await;
@@ -339,7 +338,8 @@ impl Sim {
                 .expect("the pool has a runtime")
         };
 
-        // One pool per kind of call. Clones of a pool share its connections.
+        // The pools are indexed by the kind of call. Only the bulkhead separates them: `vec![pool; 2]` makes clones,
+        // which share their connections.
         let pools: Vec<Pool<ConnectionManager>> = match self.variant {
             BULKHEAD => vec![pool(self.params.connections / 2), pool(self.params.connections / 2)],
             BIGGER => vec![pool(self.params.bigger_connections); 2],
@@ -438,10 +438,11 @@ impl Sim {
         ];
         let mut table = EvidenceTable::new("service metrics (all calls) and pool status", &header);
 
-        let first_step = ((self.params.slow_at_s - 1.0) * 2.0) as u32;
-        let end_step = ((self.params.slow_at_s + 3.0) * 2.0) as u32;
+        const STEP_S: f64 = 0.5;
+        let first_step = ((self.params.slow_at_s - 1.0) / STEP_S) as u32;
+        let end_step = ((self.params.slow_at_s + 3.0) / STEP_S) as u32;
         for step in first_step..end_step {
-            let period = Period::starting_at(f64::from(step) / 2.0, 0.5);
+            let period = Period::starting_at(f64::from(step) * STEP_S, STEP_S);
             let ended = calls.ended_in(period);
             let last_sample = log.iter().rfind(|sample| sample.at < time_from_secs(period.until_s));
             let pool = last_sample.copied().unwrap_or_default();

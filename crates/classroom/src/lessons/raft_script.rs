@@ -196,8 +196,15 @@ impl RaftScript {
         spec.script = self.scripted_operations();
 
         // All clients are at the first site.
-        let mut sites: Vec<_> = self.sites.iter().map(|&(name, nodes)| site(name, nodes, 0)).collect();
-        sites[0].clients = spec.script.iter().map(|op| op.client as u16 + 1).max().unwrap_or(0);
+        let no_clients = 0;
+        let mut sites: Vec<_> = self
+            .sites
+            .iter()
+            .map(|&(name, nodes)| site(name, nodes, no_clients))
+            .collect();
+        if let Some(highest_client) = spec.script.iter().map(|op| op.client as u16).max() {
+            sites[0].clients = highest_client + 1;
+        }
 
         spec.settings = RunSettings {
             sites,

@@ -209,9 +209,11 @@ pub(crate) fn availability_table(run: &CompletedRun) -> EvidenceTable {
     let mut table = EvidenceTable::new("percentage of each site's operations that were served in time", &header);
 
     let schedule = run.plan.faults();
-    let first_fault_s = schedule.iter().map(|fault| fault.at_ms).min().unwrap_or(8000) as f64 / 1000.0;
+    let centre_without_faults_ms = 8000;
+    let first_fault_ms = schedule.iter().map(|fault| fault.at_ms).min();
+    let centre_s = first_fault_ms.unwrap_or(centre_without_faults_ms) as f64 / 1000.0;
     for step in -2..3 {
-        let period = Period::starting_at(first_fault_s + 2.0 * f64::from(step), 2.0);
+        let period = Period::starting_at(centre_s + 2.0 * f64::from(step), 2.0);
         let mut row = vec![format!("{:.0} to {:.0}", period.from_s, period.until_s)];
         for site in &sites {
             row.push(availability_cell(run, site, period));

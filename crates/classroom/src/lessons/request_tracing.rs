@@ -313,6 +313,7 @@ impl CallGuard {
             key,
             is_complete: false,
         };
+        // Outside a traced request, there is nothing to record.
         let Some(outer) = current_context() else { return guard };
 
         let context = TRACER.with_borrow_mut(|tracer| tracer.open_call(outer.request, Some(outer.call)));
@@ -484,8 +485,10 @@ mod tests {
 
     #[test]
     fn spans_are_contiguous() {
+        // The empty idle span is omitted. The message's 20 ms are within its minimum delay plus 2 ms of slack.
+        let ended = Some(at(50));
         let finished = timeline(
-            Some(at(50)),
+            ended,
             &[
                 start(at(10), SpanKind::Idle),
                 message(at(10), Duration::from_millis(19)),
@@ -499,9 +502,13 @@ mod tests {
                 (SpanKind::Queueing, at(30), at(50))
             ]
         );
+    }
 
+    #[test]
+    fn unfinished_request_omits_its_open_span() {
+        let ended = None;
         let unfinished = timeline(
-            None,
+            ended,
             &[
                 message(at(10), Duration::from_millis(5)),
                 start(at(16), SpanKind::Queueing),

@@ -249,6 +249,7 @@ impl tower::util::rng::Rng for Jitter {
 impl Policy<u32, (), AttemptFailed> for RetryPolicy {
     type Future = Pin<Box<dyn Future<Output = ()>>>;
 
+    /// Returns the wait before the next attempt, or `None` if there is to be none. Successes fund the retry budget.
     fn retry(&mut self, attempt: &mut u32, result: &mut Result<(), AttemptFailed>) -> Option<Self::Future> {
         if result.is_ok() {
             if let Some(budget) = &self.budget {
@@ -287,6 +288,8 @@ impl Sim {
 
         serve(host, async move |host, path| {
             let [number, attempt, deadline_nanos] = parse_numbers(&path);
+
+            // A share of the attempts fails at once. The hash makes this independent of their order of arrival.
             let failure_ppm = (self.params.failing_share * 1e6) as u32;
             let fails = rng::bernoulli(rng::hash(self.seed, &[number, attempt]), failure_ppm);
             if fails {
@@ -305,6 +308,7 @@ impl Sim {
 
             match served.await {
                 Ok(()) => HttpResponse::ok(),
+                // The worker dropped the attempt without serving it.
                 Err(_) => HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT),
             }
         })

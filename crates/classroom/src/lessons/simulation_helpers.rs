@@ -126,6 +126,7 @@ impl SimulationBuilder {
             topology,
         };
         let start_process = Rc::new(move |host: Host| {
+            // Host IDs start at 1.
             let named = &self.hosts[host.id().index() - 1];
             (named.start)(host)
         });

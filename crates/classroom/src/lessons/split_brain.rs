@@ -113,17 +113,21 @@ impl SplitBrain {
         scenario.faults = setup.faults.clone();
         fit_duration(&mut scenario, self.partition_at_s + self.partition_s);
 
-        let clients = scenario.settings.sites[0].clients;
+        // Both built-in scenarios list these two sites first. The witness's site stays as it is.
+        const EAST_SITE: usize = 0;
+        const WEST_SITE: usize = 1;
+        let clients = scenario.settings.sites[EAST_SITE].clients;
         if has_witness {
-            scenario.settings.sites[0] = site("east", self.east_with_witness, clients);
-            scenario.settings.sites[1] = site("west", self.west_with_witness, clients);
+            scenario.settings.sites[EAST_SITE] = site("east", self.east_with_witness, clients);
+            scenario.settings.sites[WEST_SITE] = site("west", self.west_with_witness, clients);
             scenario.faults.push(self.witness_partition());
         } else {
             scenario.settings.sites = vec![site("east", self.east, clients), site("west", self.west, clients)];
         }
-        scenario.settings.sites[1].standby = setup.variant == DUAL_PRIMARY;
+        scenario.settings.sites[WEST_SITE].standby = setup.variant == DUAL_PRIMARY;
 
         if setup.variant == SITE_LOST {
+            // Crash all nodes of the east, which are numbered first.
             for node in 1..=self.east {
                 let target = Target(format!("n{node}"));
                 let crash = timed_fault(self.partition_at_s, self.partition_s, Crash { target }.into());
@@ -174,7 +178,8 @@ impl LessonModel for SplitBrain {
         Availability::by_quorum(east, west, voters).predict(claims, WITNESS, &rationale);
 
         let rationale = "with the east lost, the west can serve requests only if it has a quorum by itself";
-        Availability::by_quorum(0, self.west, self.voters()).predict(claims, SITE_LOST, rationale);
+        let surviving_in_east = 0;
+        Availability::by_quorum(surviving_in_east, self.west, self.voters()).predict(claims, SITE_LOST, rationale);
     }
 
     fn faults(&self) -> Vec<Fault> {

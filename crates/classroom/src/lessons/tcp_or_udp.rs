@@ -71,16 +71,17 @@ impl TcpOrUdp {
     /// in the playout buffer.
     fn timeline(&self, frame: &Frame) -> RequestTimeline {
         let mut spans = Vec::new();
-        let mut at = frame.captured;
+        // Each span starts where the previous one ended. Empty spans are omitted.
+        let mut previous_end = frame.captured;
         let mut push_span = |until: ScenarioTime, kind, label: &str| {
-            if until > at {
+            if until > previous_end {
                 spans.push(RequestSpan {
                     kind,
                     label: label.into(),
-                    from: at,
+                    from: previous_end,
                     until,
                 });
-                at = until;
+                previous_end = until;
             }
         };
 
@@ -143,28 +144,42 @@ impl TcpOrUdp {
         ((arrival_ms - due_ms) / self.interval_ms).ceil().max(0.0)
     }
 
-    /// Returns the expected number of late frames per lost packet.
+    /// Returns the expected number of late frames per lost packet: those of an isolated loss, plus corrections for the
+    /// loss of a nearby packet and for the loss of the retransmission.
     fn late_frames_per_loss(&self, due_ms: f64) -> f64 {
         let loss = self.loss();
         let retransmit_ms = self.fast_retransmit_ms();
         let single_loss = self.late_frames(retransmit_ms, due_ms);
         let timed_out = self.late_frames(retransmit_ms + RTO.as_millis() as f64, due_ms);
 
+        let extra_for_double_losses = self.extra_late_frames_for_double_losses(due_ms, single_loss);
+        let extra_for_lost_retransmission = timed_out - single_loss;
+        single_loss + loss * extra_for_double_losses + loss * extra_for_lost_retransmission
+    }
+
+    /// Returns how many more frames are late after two nearby losses than after two isolated ones, each of which makes
+    /// `single_loss` frames late. The result is the sum over all distances, in packets, between the two losses.
+    fn extra_late_frames_for_double_losses(&self, due_ms: f64, single_loss: f64) -> f64 {
         // If a second packet is lost before the first is retransmitted, the two retransmissions happen one after the
         // other.
         let wait_ms = f64::from(DUPLICATE_ACKS) * self.interval_ms + 2.0 * self.latency_ms as f64;
         let packets_during_wait = (wait_ms / self.interval_ms) as u32;
-        let mut extra_for_double_losses = 0.0;
-        for distance in 1..=packets_during_wait {
-            let delays_third_ack = distance <= DUPLICATE_ACKS;
-            let first_ms = retransmit_ms + if delays_third_ack { self.interval_ms } else { 0.0 };
-            let late_before_second = self.late_frames(first_ms, due_ms).min(f64::from(distance));
-            let late_from_second = (self.late_frames(first_ms + wait_ms, due_ms) - f64::from(distance)).max(0.0);
-            extra_for_double_losses += late_before_second + late_from_second - 2.0 * single_loss;
-        }
 
-        let extra_for_lost_retransmission = timed_out - single_loss;
-        single_loss + loss * extra_for_double_losses + loss * extra_for_lost_retransmission
+        let mut extra = 0.0;
+        for distance in 1..=packets_during_wait {
+            // The first retransmission needs three duplicate ACKs, and a lost packet produces none.
+            let delays_third_ack = distance <= DUPLICATE_ACKS;
+            let ack_delay_ms = if delays_third_ack { self.interval_ms } else { 0.0 };
+            let first_repair_ms = self.fast_retransmit_ms() + ack_delay_ms;
+            let second_repair_ms = first_repair_ms + wait_ms;
+
+            // The frames before the second loss wait for the first repair, and the others for the second.
+            let frames_before_second = f64::from(distance);
+            let late_before_second = self.late_frames(first_repair_ms, due_ms).min(frames_before_second);
+            let late_from_second = (self.late_frames(second_repair_ms, due_ms) - frames_before_second).max(0.0);
+            extra += late_before_second + late_from_second - 2.0 * single_loss;
+        }
+        extra
     }
 
     /// Predicts the missing frames over TCP, with the normal and with the longer playout delay.
@@ -407,6 +422,7 @@ impl Sim {
         }
     }
 
+    /// Sends every video stream, each over its own connection if the variant uses TCP.
     async fn camera(self: Rc<Self>, host: Host) {
         let tcp = self.start_stack(&host);
 
@@ -416,7 +432,8 @@ impl Sim {
             let tcp = tcp.clone();
             let task_host = host.clone();
             let task = host.spawn(async move {
-                let connection = tcp?.connect(host_id(&task_host, VIEWER), PORT + stream).await;
+                let tcp = tcp?;
+                let connection = tcp.connect(host_id(&task_host, VIEWER), PORT + stream).await;
                 let connection = connection.expect("the viewer is listening and there is no loss yet");
                 Some(Rc::new(connection))
             });
@@ -428,9 +445,9 @@ impl Sim {
             connections.push(opened.await.expect("the connect task does not panic"));
         }
 
-        let send = |stream: RequestArrival| {
-            self.clone()
-                .send(host.clone(), stream, connections[stream.kind as usize].clone())
+        let send = |arrival: RequestArrival| {
+            let stream = arrival.kind as usize;
+            self.clone().send(host.clone(), arrival, connections[stream].clone())
         };
         self.spawn_each(&host, send).await;
     }
@@ -505,6 +522,8 @@ impl Sim {
             let sent = frames.len();
             let received = delays.len();
             let shown = frames.iter().filter(|frame| frame.shown.is_some()).count();
+            let late = received - shown;
+            let lost = sent - received;
             let median = percentile_ms(delays.iter().copied(), 0.5);
             let p99 = percentile_ms(delays, 0.99);
 
@@ -512,8 +531,8 @@ impl Sim {
                 &from.since_start().as_secs(),
                 &sent,
                 &shown,
-                &(received - shown),
-                &(sent - received),
+                &late,
+                &lost,
                 &median,
                 &p99,
             ]);

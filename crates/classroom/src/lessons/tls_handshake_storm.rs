@@ -360,6 +360,7 @@ impl Sim {
             return;
         }
 
+        // Returning closes the connection. Only those that were opened before the mass disconnection are closed.
         let lost_at = time_from_secs(self.params.lost_at_s());
         if host.scenario_time() < lost_at {
             sleep_until(&host, lost_at).await;
@@ -465,11 +466,18 @@ impl Sim {
         let clients = self.params.clients as usize;
         let reconnects = || log.attempts.iter().filter(|attempt| attempt.phase == Phase::Reconnect);
 
-        let first: Vec<&Attempt> = reconnects().filter(|attempt| attempt.number == 0).collect();
-        let in_time = first.iter().filter(|attempt| attempt.done_at.is_some()).count();
-        let resumed = first.iter().filter(|attempt| attempt.is_resumed()).count();
-        // A first attempt that is still in flight at the end is not counted.
-        let attempted = if self.variant == SPREAD { first.len() } else { clients };
+        let first_attempts: Vec<&Attempt> = reconnects().filter(|attempt| attempt.number == 0).collect();
+        let in_time = first_attempts
+            .iter()
+            .filter(|attempt| attempt.done_at.is_some())
+            .count();
+        let resumed = first_attempts.iter().filter(|attempt| attempt.is_resumed()).count();
+        // If the reconnections are spread out, a first attempt that is still in flight at the end is not counted.
+        let attempted = if self.variant == SPREAD {
+            first_attempts.len()
+        } else {
+            clients
+        };
 
         let done_at: Vec<ScenarioTime> = reconnects().filter_map(|attempt| attempt.done_at).collect();
         let all_connected_after_s = match done_at.iter().max() {

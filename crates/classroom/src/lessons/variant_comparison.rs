@@ -71,6 +71,7 @@ pub fn compare_with_progress(
     seed: u64,
     on_done: &(dyn Fn() + Sync),
 ) -> Result<VariantComparison, RunError> {
+    // Each thread repeatedly claims the next variant, and stores the result in that variant's slot.
     let runs: Vec<_> = variants.into_iter().map(|variant| (variant, OnceLock::new())).collect();
     let next = AtomicUsize::new(0);
     let work = || {

@@ -74,6 +74,7 @@ mod tests {
 
             let text = response.to_string();
             for secret in secrets {
+                // Search for the secret as JSON escapes it, without the enclosing quotes.
                 let secret = json!(secret.trim()).to_string();
                 assert!(!text.contains(secret.trim_matches('"')), "{}: {secret}", case.name);
             }
@@ -86,6 +87,7 @@ mod tests {
 
     #[test]
     fn case_is_solved_step_by_step() {
+        // Request inquiry 6 (index 5), which takes 10 minutes and shows the request traces.
         let mut request = json!({"request": "case", "case": "service-is-slow", "seed": "7", "requested_evidence": [6]});
         let response = send(&request);
         assert_eq!(response["used"], 10);
@@ -96,6 +98,7 @@ mod tests {
         assert!(response["inquiries"][5]["finds"].is_string());
         assert!(response["inquiries"][0]["finds"].is_null());
 
+        // Even a wrong cause reveals the solution and the possible fixes.
         let case = find_case("service-is-slow").unwrap().shuffled(7);
         let wrong = find_choice_letter(&case.causes, |cause| !cause.correct);
         let right = find_choice_letter(&case.causes, |cause| cause.correct);
@@ -106,8 +109,8 @@ mod tests {
         assert_eq!(response["fix"]["choices"].as_array().unwrap().len(), 4);
         assert_eq!(response["outcome"], Value::Null);
 
+        // Choosing a fix runs it.
         let fix = find_choice_letter(&case.fix.choices, |choice| choice.correct);
-
         request["fix"] = json!(fix);
         let response = send(&request);
         assert_eq!(response["outcome"]["verdict"]["is_correct"], true, "{response}");

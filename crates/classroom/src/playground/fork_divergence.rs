@@ -29,6 +29,7 @@ fn find_divergence(base: &CompletedRun, fork: &CompletedRun) -> Divergence {
     let system = fork.outcome.system.clone();
     match event_format::first_difference(&base.trace, &fork.trace) {
         Some(index) => {
+            // The runs diverge at the earlier of the two differing events. One trace may already have ended.
             let times = [base, fork]
                 .into_iter()
                 .filter_map(|run| run.trace.events.get(index))

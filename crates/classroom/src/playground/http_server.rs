@@ -226,6 +226,7 @@ pub(crate) async fn serve_with_limits(listener: TcpListener, router: Router, lim
         let peer = peer.ip();
         let count = open.entry(peer).or_default();
         if *count >= limits.max_per_address {
+            // Dropping the stream closes the connection.
             continue;
         }
         *count += 1;
@@ -353,6 +354,8 @@ fn is_loopback(host: &HeaderValue) -> bool {
         .any(|name| host.strip_prefix(name).is_some_and(is_port))
 }
 
+/// Answers an engine request. One that needs a simulation takes a place in the queue, or is rejected if there is
+/// none, and then waits for its turn to run.
 async fn handle_post(State(queue): State<Arc<RequestQueue>>, request: Request) -> Response {
     let parsed = match read_json_body(request, MAX_REQUEST_BYTES, Some(&queue.large)).await {
         Ok(text) => parse_request(&text),
@@ -580,8 +583,10 @@ mod tests {
 
     #[test]
     fn disconnect_cancels_run_and_frees_queue() {
-        let queue = RequestQueue::new(1);
+        let jobs = 1;
+        let queue = RequestQueue::new(jobs);
         with_server(&queue, async |port| {
+            // Fill the queue: one request runs, and the others wait.
             let mut waiting = Vec::new();
             for _ in 0..=QUEUED_PER_JOB {
                 waiting.push(post_json(port, &long_run_request()).await);
@@ -599,11 +604,12 @@ mod tests {
             let plan = json!({"request": "plan", "config": {"scenario": "chaos", "seed": 1}});
             assert_eq!(status(post_json(port, &plan).await).await, 200);
 
+            // Closing the connections must return every permit.
             drop(waiting);
             while queue.admitted.available_permits() < 1 + QUEUED_PER_JOB {
                 sleep(Duration::from_millis(5)).await;
             }
-            assert_eq!(queue.running.available_permits(), 1);
+            assert_eq!(queue.running.available_permits(), jobs);
         });
     }
 

@@ -172,15 +172,16 @@ mod tests {
             lesson["replays"].take();
             let text = lesson.to_string();
 
-            let reasons = lesson_file
+            let choices = lesson_file
                 .lesson
                 .questions
                 .iter()
                 .flat_map(|question| &question.choices);
-            let secrets = reasons
+            let secrets = choices
                 .map(|choice| &choice.explanation)
                 .chain([&lesson_file.lesson.takeaway]);
             for secret in secrets {
+                // Search for the secret as JSON escapes it, without the enclosing quotes.
                 let secret = json!(secret.trim()).to_string();
                 assert!(
                     !text.contains(secret.trim_matches('"')),
@@ -197,16 +198,16 @@ mod tests {
 
     #[test]
     fn answer_is_graded_and_yields_a_submission() {
-        let letter = |seed, is_right| {
+        // The lesson asks for a number, for which 44 is right and 50 is wrong, and then for one of these choices.
+        let choices = |seed| {
             let lesson_file = crate::lessons::find_lesson("pool-exhaustion")
                 .unwrap()
                 .with_shuffled_choices(seed);
-            find_choice_letter(&lesson_file.lesson.questions[1].choices, |choice| {
-                choice.correct == is_right
-            })
+            lesson_file.lesson.questions[1].choices.clone()
         };
 
-        let right = letter(student_seed("ada", "pool-exhaustion"), true);
+        let ada_seed = student_seed("ada", "pool-exhaustion");
+        let right = find_choice_letter(&choices(ada_seed), |choice| choice.correct);
         let run = json!({"request": "answer", "lesson": "pool-exhaustion", "student": "ada", "answer": ["44", right]});
         let graded = send(&run);
         assert_eq!(graded["kind"], "answered", "{graded}");
@@ -220,9 +221,10 @@ mod tests {
         assert_eq!(graded["file"]["name"], file.file_name());
         assert_eq!(json!(file.digest), graded["digest"]);
 
-        let anonymous = send(
-            &json!({"request": "answer", "lesson": "pool-exhaustion", "seed": "7", "answer": ["50", letter(7, false)]}),
-        );
+        // Without a student ID, there is no submission.
+        let wrong = find_choice_letter(&choices(7), |choice| !choice.correct);
+        let run = json!({"request": "answer", "lesson": "pool-exhaustion", "seed": "7", "answer": ["50", wrong]});
+        let anonymous = send(&run);
         assert_eq!(anonymous["score"], 0);
         assert_eq!(anonymous["file"], Value::Null);
     }

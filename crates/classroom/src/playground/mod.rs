@@ -149,6 +149,7 @@ impl PlannedFault {
         let name = |host: HostId| topology.host_name(host).to_owned();
         let is_node = |host: HostId| topology.all_nodes().contains(host);
 
+        // List each affected link between two nodes once, regardless of its direction.
         let mut links = BTreeSet::new();
         for (from, to) in effect.links() {
             if is_node(from) && is_node(to) {
@@ -263,7 +264,7 @@ fn catalogue() -> CatalogueResponse {
 
 fn plan(spec: RunSpec) -> PlanResponse {
     let topology = spec.settings.topology();
-    let named = classroom_system_names()
+    let systems_with_expectation = classroom_system_names()
         .into_iter()
         .filter(|name| spec.settings.expect.contains_key(*name));
 
@@ -283,7 +284,7 @@ fn plan(spec: RunSpec) -> PlanResponse {
             .into_iter()
             .map(|fault| PlannedFault::new(fault, &topology))
             .collect(),
-        systems: named.collect(),
+        systems: systems_with_expectation.collect(),
     }
 }
 
@@ -293,6 +294,8 @@ fn plan_built_in(mut scenario: Scenario) -> PlanResponse {
     plan(scenario.generate(0).expect("built-in scenarios should be valid"))
 }
 
+/// Runs `config` on each system, and returns the results as a JSON line. With `fork_of`, also reports where each run
+/// diverges from the run of that configuration.
 fn run_systems(
     config: &PlaygroundRunConfig,
     systems: &[String],
@@ -453,7 +456,6 @@ mod tests {
         assert_eq!(field(2, "links"), json!([]), "the leader is unknown before the run");
     }
 
-    /// The page takes its fault menu from the catalogue and hard-codes no fault kind.
     #[test]
     fn catalogue_describes_every_fault_kind() {
         let catalogue = send(&json!({"request": "catalogue"}));
@@ -472,7 +474,11 @@ mod tests {
             latency["clicks"],
             json!([{"on": "link", "label": "add 100 ms latency", "fault": fault}])
         );
+    }
 
+    /// The page takes its fault menu from the catalogue and hard-codes no fault kind.
+    #[test]
+    fn page_hard_codes_no_fault_kind() {
         let page = [
             include_str!("page/run_config.mjs"),
             include_str!("page/main.mjs"),
@@ -545,11 +551,13 @@ mod tests {
         );
         assert!(
             !page.contains("as expected"),
-            "the original description must be dropped"
+            "the original expectations must be dropped"
         );
         assert!(!page.contains("Not as expected"));
+    }
 
-        // Editing a saved scenario again does not repeat the name suffix.
+    #[test]
+    fn editing_a_saved_scenario_does_not_repeat_the_name_suffix() {
         let sites = json!([{"name": "east", "nodes": 3, "clients": 1}]);
         let first =
             PlaygroundRunConfig::deserialize(json!({"scenario": "split-brain", "seed": 7, "faults": []})).unwrap();
@@ -587,12 +595,16 @@ mod tests {
     /// A manual purchase does not affect earlier events.
     #[test]
     fn manual_purchase_is_added_to_the_script() {
-        let bought = |at_ms: u64, key: u32| {
-            let purchase = json!({"at_ms": at_ms, "client": 5, "key": key});
+        // The scenario has 12 purchases of seats 0 to 5. Four of them precede the added purchase.
+        let valid_seat = 2;
+        let unknown_seat = 6;
+        let with_purchase_of = |seat: u32| {
+            let purchase = json!({"at_ms": 8100, "client": 5, "key": seat});
             json!({"scenario": "seat-14c", "seed": 7, "purchases": [purchase]})
         };
 
-        let response = run(bought(8100, 2), Some(json!({"scenario": "seat-14c", "seed": 7})));
+        let fork_of = json!({"scenario": "seat-14c", "seed": 7});
+        let response = run(with_purchase_of(valid_seat), Some(fork_of));
         assert_eq!(response["kind"], "ran", "{response}");
         for divergence in response["divergences"].as_array().unwrap() {
             assert_eq!(divergence["at_ns"], 8_100_000_000_u64, "{divergence}");
@@ -601,18 +613,22 @@ mod tests {
         let saved = Recording::parse("saved.toml", response["toml"].as_str().unwrap()).unwrap();
         let script = saved.spec.script;
         assert_eq!(script.len(), 13);
-        assert_eq!(script[4].client, 5);
-        assert_eq!(script[4].at_us, 8_100_000);
+        let added = &script[4];
+        assert_eq!(added.client, 5);
+        assert_eq!(added.at_us, 8_100_000);
 
-        let rejected = run(bought(8100, 6), None);
+        let rejected = run(with_purchase_of(unknown_seat), None);
         assert!(
             rejected["message"].as_str().unwrap().contains("unknown seat 6"),
             "{rejected}"
         );
+    }
 
-        let none = json!({"scenario": "split-brain", "seed": 7, "purchases": []});
+    #[test]
+    fn purchases_require_a_ticket_sale() {
+        let config = json!({"scenario": "split-brain", "seed": 7, "purchases": []});
         assert!(
-            run(none, None)["message"]
+            run(config, None)["message"]
                 .as_str()
                 .unwrap()
                 .contains("not a ticket sale")
@@ -622,12 +638,13 @@ mod tests {
     /// An added write does not affect earlier events, including those of an earlier added write.
     #[test]
     fn added_write_forks_the_run_at_its_time() {
-        let config = |times: &[u64]| {
+        let with_writes_at_ms = |times: &[u64]| {
             let writes: Vec<Value> = times.iter().map(|at_ms| json!({"at_ms": at_ms, "client": 0})).collect();
             json!({"scenario": "raft-basics", "seed": 1, "writes": writes})
         };
 
-        let response = run(config(&[9_000, 13_000]), Some(config(&[9_000])));
+        let fork_of = with_writes_at_ms(&[9_000]);
+        let response = run(with_writes_at_ms(&[9_000, 13_000]), Some(fork_of));
         assert_eq!(
             response["divergences"][0]["at_ns"], 13_000_000_000_u64,
             "{}",
@@ -638,9 +655,10 @@ mod tests {
         let scenario = schism_core::scenario::load("raft-basics").unwrap();
         assert_eq!(saved.spec.script.len(), scenario.workload.operations as usize + 2);
 
+        // Writes are rejected if they are too late, too many, or added to a ticket sale.
         let error = |config: Value| run(config, None)["message"].as_str().unwrap().to_owned();
-        assert!(error(config(&[99_000])).contains("after the end of the run"));
-        assert!(error(config(&[1; 201])).contains("limit of 200"));
+        assert!(error(with_writes_at_ms(&[99_000])).contains("after the end of the run"));
+        assert!(error(with_writes_at_ms(&[1; 201])).contains("limit of 200"));
         assert!(error(json!({"scenario": "seat-14c", "seed": 7, "writes": []})).contains("add purchases instead"));
     }
 
@@ -662,6 +680,7 @@ mod tests {
         let plan_error = |config: Value| error_message(json!({"request": "plan", "config": config}));
         let (_, split_brain) = scenario::built_in_sources()[0];
 
+        // Prefix the duration with the digit 9.
         let long = split_brain.replacen("duration_ms = ", "duration_ms = 9", 1);
         assert_ne!(long, split_brain);
         let message = plan_error(json!({"toml": long, "seed": 1}));

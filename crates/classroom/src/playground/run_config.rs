@@ -168,7 +168,8 @@ impl PlaygroundRunConfig {
             self.edit_scenario(scenario)?;
         }
 
-        // A scenario makes a more readable file, but cannot express every edit.
+        // A scenario makes a more readable file, but cannot express every edit. If the script changes, or the faults
+        // come from a swarm or an enumeration, generate the run and edit that instead.
         let changes_script = self.duration_ms.is_some() || self.purchases.is_some() || self.writes.is_some();
         let edited = match input {
             RunInput::Scenario(mut scenario)
@@ -292,9 +293,16 @@ fn add_purchases(spec: &mut RunSpec, purchases: &[Purchase]) -> Result<(), Engin
         });
     }
 
-    let to_op =
-        |added: &Purchase| ScriptedOp::purchase(0, added.client, added.at_ms.saturating_mul(1000), Key(added.key));
-    spec.script.extend(purchases.iter().map(to_op));
+    let placeholder_id = 0;
+    for added in purchases {
+        let at_us = added.at_ms.saturating_mul(1000);
+        spec.script.push(ScriptedOp::purchase(
+            placeholder_id,
+            added.client,
+            at_us,
+            Key(added.key),
+        ));
+    }
 
     spec.script.sort_by_key(|op| op.at_us);
     for (op, id) in spec.script.iter_mut().zip(1..) {
@@ -326,6 +334,7 @@ fn add_writes(spec: &mut RunSpec, writes: &[AddedWrite]) -> Result<(), EngineErr
             later.id += 1;
         }
 
+        // Write a value that no other operation writes.
         let highest_value = script.iter().filter_map(|op| op.op.written_value()).max();
         let value = highest_value.unwrap_or(0) + 1;
         let op = Op::Put { key: Key(0), value };

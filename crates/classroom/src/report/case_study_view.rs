@@ -274,6 +274,7 @@ impl<'a> CaseStudyView<'a> {
             return to_json_line("fix", fields);
         }
 
+        // The fix question appears once a cause has been chosen.
         if let Some(fix) = &self.fix {
             let fields = json!({
                 "name": self.name,
@@ -329,7 +330,8 @@ impl<'a> CaseStudyView<'a> {
             self.minutes
         );
         for (number, InquiryView { prompt, minutes, .. }) in (1..).zip(&self.inquiries) {
-            let entry = wrap_with_prefix(&format!("{number:>4}. "), &format!("{prompt} ({minutes} minutes)"), 6);
+            let prefix = format!("{number:>4}. ");
+            let entry = wrap_with_prefix(&prefix, &format!("{prompt} ({minutes} minutes)"), prefix.len());
             text += &format!("{entry}\n{}", self.format_finding(number));
         }
         text + "\nWhat is the cause?\n" + &format_choices(&self.causes)
@@ -357,6 +359,8 @@ impl<'a> CaseStudyView<'a> {
 /// The maximum number of spans listed per request.
 const MAX_LISTED_SPANS: usize = 12;
 
+/// Formats one of a run's two representative requests, with a line per span. Spans beyond [`MAX_LISTED_SPANS`] are
+/// summed up in one line.
 fn format_waterfall(request: &RequestTimeline, indent: usize) -> String {
     let label = match request.served {
         Some(false) => "Slowest failed request",

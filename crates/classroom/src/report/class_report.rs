@@ -64,6 +64,7 @@ fn is_scored_for(submission: &GradedSubmission, lesson_file: &LessonFile) -> boo
         && submission.grades.len() == lesson_file.lesson.questions.len()
 }
 
+/// Writes a chart of the answers to each question of a lesson.
 fn write_lesson_section(lesson_file: &LessonFile, submissions: &[&GradedSubmission], html: &mut String) {
     let title = escape_html(&lesson_file.title);
     let name = escape_html(&lesson_file.name);
@@ -82,7 +83,8 @@ fn write_lesson_section(lesson_file: &LessonFile, submissions: &[&GradedSubmissi
             grades.len()
         ));
 
-        if question.choices.is_empty() {
+        let is_numeric = question.choices.is_empty();
+        if is_numeric {
             write_histogram(question, &grades, html)
         } else {
             write_choice_bars(question, &grades, html)
@@ -128,9 +130,14 @@ fn bar(count: usize, total: usize, class: &str) -> String {
 /// Writes a histogram of the numeric predictions, with the range measured in the students' runs.
 fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut String) {
     let unit = question.unit();
-    let number = |text: &str| text.split(' ').next().and_then(|number| number.parse::<f64>().ok());
-    let predicted: Vec<f64> = grades.iter().filter_map(|grade| number(&grade.answer)).collect();
-    let measured: Vec<f64> = grades.iter().filter_map(|grade| number(&grade.solution)).collect();
+    let predicted: Vec<f64> = grades
+        .iter()
+        .filter_map(|grade| leading_number(&grade.answer))
+        .collect();
+    let measured: Vec<f64> = grades
+        .iter()
+        .filter_map(|grade| leading_number(&grade.solution))
+        .collect();
 
     let largest = predicted.iter().chain(&measured).copied().fold(0.0, f64::max);
     let max = if unit == "%" { 100.0 } else { round_up_scale(largest) };
@@ -145,21 +152,34 @@ fn write_histogram(question: &Question, grades: &[&GradedAnswer], html: &mut Str
         escape_html(&label)
     ));
 
+    write_measured_band(histogram_x(low, max), histogram_x(high, max), html);
+    write_histogram_bars(&predicted, max, html);
+    write_histogram_axis(max, html);
+    html.push_str(&format!("</svg><p class=\"faint\">{}.</p>\n", escape_html(&label)));
+}
+
+/// Parses the number in a quantity such as `0.4 %`.
+fn leading_number(quantity: &str) -> Option<f64> {
+    quantity.split(' ').next()?.parse().ok()
+}
+
+fn write_measured_band(left_x: f64, right_x: f64, html: &mut String) {
     // The band is widened on both sides, so that a single value is visible.
-    let from = histogram_x(low, max) - 1.5;
-    let width = histogram_x(high, max) - histogram_x(low, max) + 3.0;
+    const MARGIN: f64 = 1.5;
+
+    let from = left_x - MARGIN;
+    let width = right_x - left_x + 2.0 * MARGIN;
     html.push_str(&format!(
         "<rect class=\"measured\" x=\"{from:.1}\" y=\"8\" width=\"{width:.1}\" height=\"92\"/>"
     ));
+}
 
-    write_histogram_bars(&predicted, max, html);
-
+fn write_histogram_axis(max: f64, html: &mut String) {
     html.push_str("<line class=\"axis\" x1=\"10\" x2=\"310\" y1=\"100.5\" y2=\"100.5\"/>");
     for value in [0.0, max / 2.0, max] {
         let x = histogram_x(value, max);
         html.push_str(&format!("<text x=\"{x:.1}\" y=\"114\">{value}</text>"));
     }
-    html.push_str(&format!("</svg><p class=\"faint\">{}.</p>\n", escape_html(&label)));
 }
 
 /// Maps a value between 0 and `max` to the axis, which runs from x = 10 to 310.
@@ -172,6 +192,8 @@ fn write_histogram_bars(values: &[f64], max: f64, html: &mut String) {
     const AXIS_Y: f64 = 100.0;
     const MAX_HEIGHT: f64 = 80.0;
     const BAR_WIDTH: f64 = 26.0;
+    const BAR_MARGIN: f64 = 2.0;
+    const LABEL_GAP: f64 = 3.0;
 
     let mut bins = [0_usize; HISTOGRAM_BINS];
     for value in values {
@@ -182,7 +204,7 @@ fn write_histogram_bars(values: &[f64], max: f64, html: &mut String) {
 
     for (index, count) in bins.into_iter().enumerate() {
         let bin_start = max * index as f64 / HISTOGRAM_BINS as f64;
-        let left = histogram_x(bin_start, max) + 2.0;
+        let left = histogram_x(bin_start, max) + BAR_MARGIN;
         let height = MAX_HEIGHT * count as f64 / highest as f64;
         let top = AXIS_Y - height;
         html.push_str(&format!(
@@ -193,7 +215,7 @@ fn write_histogram_bars(values: &[f64], max: f64, html: &mut String) {
             html.push_str(&format!(
                 "<text x=\"{:.1}\" y=\"{:.1}\">{count}</text>",
                 left + BAR_WIDTH / 2.0,
-                top - 3.0
+                top - LABEL_GAP
             ));
         }
     }
@@ -217,26 +239,33 @@ fn write_score_table(submissions: &[GradedSubmission], html: &mut String) {
     );
 
     for submission in submissions {
-        let text = |text: &Option<String>| escape_html(text.as_deref().unwrap_or("-"));
-        let given: Vec<&str> = submission.grades.iter().map(|grade| grade.answer.as_str()).collect();
-        let correct = submission.grades.iter().filter(|grade| grade.is_correct).count();
-        let (score, given) = match submission.grades.len() {
-            0 => ("-".to_owned(), "-".to_owned()),
-            total => (format!("{correct} of {total}"), escape_html(&given.join(", "))),
-        };
-
-        let reason = submission.reason.as_ref().map_or(String::new(), |reason| {
-            escape_html(&format!("{}: {reason}", submission.file))
-        });
-        let student = text(&submission.student);
-        let lesson = text(&submission.lesson);
-        let cells = [lesson, given, score, reason]
-            .map(|cell| format!("<td>{cell}</td>"))
-            .concat();
-        html.push_str(&format!("<tr><th scope=\"row\">{student}</th>{cells}</tr>\n"));
+        write_score_row(submission, html);
     }
 
     html.push_str("</tbody></table></div></section>\n");
+}
+
+/// Writes the table row of a submission. One that was not scored has a reason instead of answers and a score.
+fn write_score_row(submission: &GradedSubmission, html: &mut String) {
+    let student = escape_html(submission.student.as_deref().unwrap_or("-"));
+    let lesson = escape_html(submission.lesson.as_deref().unwrap_or("-"));
+
+    let given: Vec<&str> = submission.grades.iter().map(|grade| grade.answer.as_str()).collect();
+    let correct = submission.grades.iter().filter(|grade| grade.is_correct).count();
+    let (score, answers) = match submission.grades.len() {
+        0 => ("-".to_owned(), "-".to_owned()),
+        total => (format!("{correct} of {total}"), escape_html(&given.join(", "))),
+    };
+
+    let reason = submission.reason.as_ref().map_or(String::new(), |reason| {
+        escape_html(&format!("{}: {reason}", submission.file))
+    });
+
+    html.push_str(&format!("<tr><th scope=\"row\">{student}</th>"));
+    for cell in [lesson, answers, score, reason] {
+        html.push_str(&format!("<td>{cell}</td>"));
+    }
+    html.push_str("</tr>\n");
 }
 
 #[cfg(test)]
@@ -244,6 +273,8 @@ mod tests {
     use super::*;
     use crate::lessons::find_lesson;
 
+    /// Returns a submission to `pool-exhaustion`, which has a numeric question and then one with choices. The answer to
+    /// the second is the beginning of a choice's text.
     fn submission(student: &str, answers: [&str; 2], is_right: [bool; 2]) -> GradedSubmission {
         let questions = find_lesson("pool-exhaustion").unwrap().lesson.questions;
         let grade = |index: usize, solution: &str| GradedAnswer {

@@ -35,7 +35,7 @@ pub struct ChartSeries {
 }
 
 impl EvidenceChart {
-    /// Extracts the numeric series from `table`.
+    /// Uses the first column of `table` as the x axis, and each other column that is numeric as a series.
     pub fn from_table(table: &EvidenceTable) -> EvidenceChart {
         let column = |index: usize| {
             table
@@ -43,22 +43,24 @@ impl EvidenceChart {
                 .iter()
                 .map(move |row| row.get(index).map_or("", String::as_str))
         };
-        let labels: Vec<String> = column(0).map(String::from).collect();
-        let to_series = |index: usize| {
-            let (unit, values) = parse_numeric_column(column(index))?;
-            Some(ChartSeries {
-                name: table.header[index].clone(),
-                unit,
-                values,
-            })
-        };
+
+        let mut series = Vec::new();
+        for (index, name) in table.header.iter().enumerate().skip(1) {
+            if let Some((unit, values)) = parse_numeric_column(column(index)) {
+                series.push(ChartSeries {
+                    name: name.clone(),
+                    unit,
+                    values,
+                });
+            }
+        }
 
         EvidenceChart {
             title: table.title.clone(),
             x_axis_name: table.header.first().cloned().unwrap_or_default(),
             is_timeline: parse_numeric_column(column(0)).is_some(),
-            labels,
-            series: (1..table.header.len()).filter_map(to_series).collect(),
+            labels: column(0).map(String::from).collect(),
+            series,
             table: table.clone(),
         }
     }

@@ -123,22 +123,23 @@ impl<'a> LessonReview<'a> {
         let answers = answer.unwrap_or(&blank_answers);
         let grades = grade_answers(&lesson_file.lesson, answers, &comparison.claims);
 
-        let reasons = |question: &'a Question| {
+        let choice_explanations = |question: &'a Question| {
             question
                 .choices
                 .iter()
                 .map(|choice| choice.explanation.as_str())
                 .collect()
         };
-        let about = |question: &'a Question| question.as_numeric().map(|(claim, variant, _)| (claim, variant));
+        let claim_and_variant =
+            |question: &'a Question| question.as_numeric().map(|(claim, variant, _)| (claim, variant));
 
         LessonReview {
             questions,
             name: &lesson_file.name,
             score: score(&grades),
             grades,
-            reasons: questions.iter().map(reasons).collect(),
-            asked_about: questions.iter().map(about).collect(),
+            reasons: questions.iter().map(choice_explanations).collect(),
+            asked_about: questions.iter().map(claim_and_variant).collect(),
             assumptions: lesson_file.model.assumptions(),
             modelled: lesson_file.model.modelled_effects(),
             takeaway: split_paragraphs(&lesson_file.lesson.takeaway),

@@ -37,6 +37,7 @@ impl Submission {
         answer: Vec<String>,
         digest: Digest,
     ) -> Submission {
+        let placeholder = digest::compute("");
         let mut submission = Submission {
             schema: json_lines::SCHEMA_VERSION,
             kind: "answer".into(),
@@ -46,7 +47,7 @@ impl Submission {
             seed,
             answer,
             digest,
-            checksum: digest::compute(""),
+            checksum: placeholder,
         };
         submission.checksum = submission.compute_checksum();
         submission
@@ -118,13 +119,9 @@ mod tests {
     #[test]
     fn checksum_covers_every_field() {
         let lesson_file = lessons::find_lesson("retry-storm").unwrap();
-        let submission = Submission::new(
-            &lesson_file,
-            "ada",
-            7,
-            vec!["0".into(), "c".into()],
-            digest::compute("runs"),
-        );
+        let seed = 7;
+        let answers = vec!["0".into(), "c".into()];
+        let submission = Submission::new(&lesson_file, "ada", seed, answers, digest::compute("runs"));
         assert_eq!(submission.checksum, submission.compute_checksum());
 
         let changes: [fn(&mut Submission); 6] = [

@@ -79,6 +79,8 @@ pub fn format_claims(file: &LessonFile, claims: &[CheckedClaim], style: Terminal
     text.join("\n")
 }
 
+/// Formats the table row of a claim. A claim with a statement is true or false, where 0 means false, and has no
+/// tolerance. Any other claim is a quantity.
 fn format_claim(claim: &CheckedClaim, style: TerminalStyle) -> String {
     let unit = &claim.unit;
     let statement = claim.statement.as_deref();
@@ -88,18 +90,18 @@ fn format_claim(claim: &CheckedClaim, style: TerminalStyle) -> String {
         None => format_quantity(value, unit),
     };
 
+    let predicted = format_value(claim.predicted);
     let measured = claim.measured.map_or("none".into(), format_value);
-    let holds = if claim.holds {
-        style.paint(Highlight::Good, "yes")
-    } else {
-        style.paint(Highlight::Bad, "NO")
-    };
     let tolerance = if statement.is_some() {
         String::new()
     } else {
         format_quantity(claim.tolerance, unit)
     };
-    let predicted = format_value(claim.predicted);
+    let holds = if claim.holds {
+        style.paint(Highlight::Good, "yes")
+    } else {
+        style.paint(Highlight::Bad, "NO")
+    };
 
     let label = format_label(statement.unwrap_or(&claim.name));
     format!("{label}{predicted:>13}{measured:>13}{tolerance:>13}  {holds}")
@@ -223,6 +225,9 @@ pub(crate) fn format_table(table: &EvidenceTable) -> String {
 mod tests {
     use super::*;
 
+    const HOLDS: bool = true;
+    const FAILS: bool = false;
+
     fn claim(name: &str, measured: Option<f64>, holds: bool) -> CheckedClaim {
         CheckedClaim {
             name: name.into(),
@@ -241,10 +246,11 @@ mod tests {
     fn claims_fit_terminal_and_mark_failures() {
         let file = crate::lessons::find_lesson("retry-storm").unwrap();
         let long = "a claim whose name is so long that it does not fit into its column at all";
+        // Each claim predicts 210 tries, with a tolerance of 31.5.
         let all = [
-            claim("queue", Some(209.6), true),
-            claim(long, Some(1.234), false),
-            claim("never seen", None, false),
+            claim("queue", Some(209.6), HOLDS),
+            claim(long, Some(1.234), FAILS),
+            claim("never seen", None, FAILS),
         ];
 
         let text = format_claims(&file, &all, TerminalStyle::PLAIN);
@@ -260,11 +266,14 @@ mod tests {
             assert!(line.len() <= LINE_WIDTH, "{text}");
             assert_eq!(line, line.trim_end(), "{text}");
         }
+    }
 
+    #[test]
+    fn statement_is_shown_as_yes_or_no() {
         let boolean = CheckedClaim {
             predicted: 0.0,
             statement: Some("split-brain".into()),
-            ..claim("", Some(1.0), false)
+            ..claim("", Some(1.0), FAILS)
         };
         let line = format_claim(&boolean, TerminalStyle::PLAIN);
         assert_eq!(

@@ -136,6 +136,7 @@ impl TcpHandle {
             shared.socket.send(&packet, (host_at_address(to), CARRIER_PORT));
         }
 
+        // `run` sleeps until the old timer, so it must be woken if the new one is earlier.
         if let Some(new) = new_timer
             && old_timer.is_none_or(|old| new < old)
         {

@@ -164,6 +164,7 @@ impl TcpStack {
         (id, rng::hash(self.seed, &[id]))
     }
 
+    /// Adds a connection in the state that precedes its handshake.
     fn insert(
         &mut self,
         id: SocketId,
@@ -209,6 +210,7 @@ impl TcpStack {
         if segment.is_initial_syn() && self.listening.contains_key(&port) {
             self.receive_syn(now, &segment, packet);
         } else {
+            // No connection or listener takes this segment.
             for reset in self.reset_responder.receive(now, &segment, packet) {
                 self.send_packet(segment.from.address, reset);
             }
@@ -391,10 +393,12 @@ impl TcpStack {
             // smoltcp returns a half-open connection to LISTEN when it is reset.
             State::Closed | State::Listen => {
                 let was_reset = received.is_some_and(|segment| segment.rst);
-                let failure = match old_state {
-                    State::SynSent if was_reset => Some(TcpError::Refused),
-                    _ if was_reset => Some(TcpError::Reset),
-                    _ => None,
+                let failure = if !was_reset {
+                    None
+                } else if old_state == State::SynSent {
+                    Some(TcpError::Refused)
+                } else {
+                    Some(TcpError::Reset)
                 };
                 self.terminate(now, id, failure);
             }
@@ -412,11 +416,13 @@ impl TcpStack {
         let is_held_by_application = !connection.is_orphan && !was_half_open;
 
         connection.state = State::Closed;
+        // A new failure replaces an earlier one. Without either, the connection was closed normally.
         connection.failure = failure.or(connection.failure).or(Some(TcpError::Closed));
         if let Some(old) = connection.timer.take() {
             self.timers.remove(&(old, id));
         }
 
+        // A connection may be terminated repeatedly. Only the first time releases its resources and is logged.
         let endpoints = (connection.local_port, connection.remote);
         let was_open = self.connections_by_endpoints.remove(&endpoints).is_some();
         if was_open {
@@ -494,6 +500,7 @@ impl TcpStack {
 
         match (connection.state, connection.failure) {
             (_, Some(failure @ (TcpError::Reset | TcpError::TimedOut | TcpError::Refused))) => Some(Err(failure)),
+            // In these states, the peer sends no more data.
             (State::CloseWait | State::LastAck | State::Closing | State::TimeWait | State::Closed, _) => {
                 Some(Ok(Vec::new()))
             }

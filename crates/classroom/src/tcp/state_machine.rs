@@ -165,7 +165,10 @@ impl TcpStateMachine {
 
     /// Processes a packet and returns the packets to send in response.
     pub(crate) fn receive(&mut self, now: TrueTime, segment: &Segment, packet: &[u8]) -> Vec<Vec<u8>> {
+        // Any packet shows that the peer is alive.
         self.probes = 0;
+
+        // An acknowledgement of new data restarts the count of retransmissions.
         if let Some(ack) = segment.ack
             && let Some(oldest) = self.unacknowledged
             && ack > oldest

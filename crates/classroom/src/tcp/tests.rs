@@ -195,7 +195,7 @@ fn graceful_close_leaves_the_first_closer_in_time_wait() {
     assert_eq!(pair.client.count_in_state(State::TimeWait), 1);
     assert_eq!(pair.server.count_in_state(State::TimeWait), 0);
 
-    // This is longer than smoltcp's built-in TIME-WAIT of ten seconds.
+    // The configured 20 s apply, not smoltcp's built-in TIME-WAIT of 10 s.
     pair.run(Duration::from_secs(19));
     assert_eq!(pair.client.count_in_state(State::TimeWait), 1);
     pair.run(Duration::from_secs(2));
@@ -213,11 +213,12 @@ fn graceful_close_leaves_the_first_closer_in_time_wait() {
 }
 
 #[test]
-fn timeout_refusal_and_reset_are_distinct_errors() {
+fn unanswered_syn_is_retried_and_then_times_out() {
     let mut pair =
         StackPair::new(|settings| settings.syn_retries = 3).with_drops(|_, segment| segment.to.address == SERVER);
     let id = pair.connect();
 
+    // The timeout doubles with each retry, so the attempt lasts 1 + 2 + 4 + 8 = 15 s.
     pair.run(Duration::from_secs(15) - Duration::from_millis(1));
     assert_eq!(
         pair.client.handshake_result(id),
@@ -233,7 +234,10 @@ fn timeout_refusal_and_reset_are_distinct_errors() {
         [0, 1, 3, 7].map(|n| (RTO * n, "SYN".to_string())),
         "only the four SYNs must be sent"
     );
+}
 
+#[test]
+fn refusal_and_reset_are_distinct_errors() {
     let mut pair = StackPair::new(|_| {});
     let id = pair.client.connect(pair.now, CLOSED_ENDPOINT).unwrap();
     pair.run(2 * LATENCY);
@@ -252,7 +256,9 @@ fn restarted_peer_resets_only_when_data_is_sent() {
     let mut pair = StackPair::new(|_| {});
     let (client_id, _) = pair.connected();
 
-    pair.server = TcpStack::new(SERVER, TcpSettings::default(), 3);
+    // The server restarts, and forgets the connection.
+    let seed = 3;
+    pair.server = TcpStack::new(SERVER, TcpSettings::default(), seed);
     pair.server.listen(PORT);
 
     pair.run(Duration::from_secs(3600));
@@ -367,6 +373,7 @@ fn accept_queue_is_bounded() {
     let mut pair = StackPair::new(|settings| settings.accept_backlog = 1);
     let ids = [pair.connect(), pair.connect()];
 
+    // One connection fills the accept queue, so the other stays in the SYN queue.
     pair.run(4 * LATENCY);
     assert_eq!(pair.server.syn_queue_length(PORT), 1);
     assert_eq!(pair.server.accept_queue_length(PORT), 1);
@@ -376,6 +383,7 @@ fn accept_queue_is_bounded() {
         "the client must not notice the full accept queue"
     );
 
+    // Accepting the first makes room for the second.
     pair.server.accept(PORT).unwrap();
     pair.run(Duration::from_secs(2));
     assert_eq!(pair.server.syn_queue_length(PORT), 0);
@@ -385,6 +393,7 @@ fn accept_queue_is_bounded() {
         "the retransmitted SYN-ACK must complete the handshake"
     );
 
+    // A third connection finds the queue full again.
     pair.connect();
     pair.run(LATENCY);
     assert_eq!(

@@ -65,7 +65,7 @@ pub(crate) fn check(
     };
 
     let mut violations = Vec::new();
-    let mut unknown = None;
+    let mut first_unknown_reason = None;
     for finding in findings {
         match finding.verdict {
             ModelVerdict::Valid => {}
@@ -82,7 +82,7 @@ pub(crate) fn check(
             }
             ModelVerdict::Inconclusive(unknown_reason) => {
                 report.keys_unknown += 1;
-                unknown.get_or_insert(unknown_reason);
+                first_unknown_reason.get_or_insert(unknown_reason);
             }
         }
     }
@@ -91,11 +91,11 @@ pub(crate) fn check(
         reject_ambiguous_model(model, history, &violations)?;
     }
 
-    set_verdict(&mut report, model, consistency, unknown.as_deref());
+    set_verdict(&mut report, model, consistency, first_unknown_reason.as_deref());
     report.model_fields = Some(ModelFields {
         model: model.name,
         violations: violations.iter().map(|found| found.to_report(history)).collect(),
-        unknown,
+        unknown: first_unknown_reason,
     });
     Ok(report)
 }
@@ -106,15 +106,18 @@ fn reject_ambiguous_model(
     history: &RawHistory,
     violations: &[KeyViolation],
 ) -> Result<(), FormatError> {
+    let are_all_explained = violations.iter().all(|found| found.evidence.explained_by.is_some());
+    if !are_all_explained {
+        return Ok(());
+    }
+
+    // The error describes only the first violation.
     let Some(KeyViolation { evidence: first, .. }) = violations.first() else {
         return Ok(());
     };
     let Some(other) = &first.explained_by else {
         return Ok(());
     };
-    if violations.iter().any(|found| found.evidence.explained_by.is_none()) {
-        return Ok(());
-    }
 
     let NamedModel { name, description, .. } = model;
     let reason = format!(
@@ -191,6 +194,7 @@ fn operation_row(history: &RawHistory, operation: &RawOperation) -> [String; 4] 
     if *argument != Edn::Nil {
         call += &format!(" {}", truncated(&argument.to_edn_string()));
     }
+    // A result that only repeats the argument is not shown.
     let has_response = operation.completion == CompletionType::Ok && result != argument && *result != Edn::Nil;
     if has_response {
         call += &format!(" -> {}", truncated(&result.to_edn_string()));

@@ -66,6 +66,7 @@ impl RegisterCheck {
             report.initial = Some(value);
         }
 
+        // A history that passes only for lack of evidence has no linearization to show.
         let order = match missing_evidence {
             None => explain::merged_linearization(&columns, &result),
             Some(_) => None,
@@ -247,34 +248,13 @@ fn infer_initial_value(
 
 /// Returns the initial value that is most likely to explain `witness`.
 fn guess_initial_value(columns: &ColumnarHistory, witness: &Witness) -> Option<InitialValue> {
-    let observed = |row: &OperationRow| match row.call {
-        _ if row.completion != CompletionType::Ok => None,
-        RegisterCall::Get(observed)
-        | RegisterCall::Cas { expected: observed, .. }
-        | RegisterCall::CasMismatch {
-            found: Some(observed), ..
-        } => observed,
-        _ => None,
-    };
-
-    // If a read returned a value that was never written, try that value. Otherwise, try the first value read from the
-    // key.
-    let unwritten_read = match witness.reason {
-        WitnessReason::NeverWritten { operation } => columns.index_of(operation).map(|index| columns.row(index)),
-        _ => None,
-    };
-    let reads = || {
-        columns
-            .rows()
-            .filter(|row| row.key == witness.key.0 && observed(row).is_some())
-    };
-    let first = unwritten_read.or_else(|| reads().min_by_key(|row| row.end))?;
-    let value = observed(&first)?;
+    let read = read_of_initial_value(columns, witness)?;
+    let value = observed_value(&read)?;
 
     // Reading the value of a failed write is a real violation. An initial value must not be suggested to explain it.
     let is_failed_write = |row: OperationRow| {
         let wrote = matches!(row.call, RegisterCall::Put(new) | RegisterCall::Cas { new, .. } if new == value);
-        wrote && row.completion == CompletionType::Fail && row.key == first.key && row.start < first.end
+        wrote && row.completion == CompletionType::Fail && row.key == read.key && row.start < read.end
     };
     if columns.rows().any(is_failed_write) {
         return None;
@@ -285,4 +265,35 @@ fn guess_initial_value(columns: &ColumnarHistory, witness: &Witness) -> Option<I
         key: None,
         value: interned.unwrap_or_else(|| InternedValue::Other(value.to_string())),
     })
+}
+
+/// Returns the operation that most likely observed the initial value of the witness's key: the read of a value that was
+/// never written, or else the first to observe any value.
+fn read_of_initial_value(columns: &ColumnarHistory, witness: &Witness) -> Option<OperationRow> {
+    if let WitnessReason::NeverWritten { operation } = witness.reason
+        && let Some(index) = columns.index_of(operation)
+    {
+        return Some(columns.row(index));
+    }
+
+    columns
+        .rows()
+        .filter(|row| row.key == witness.key.0 && observed_value(row).is_some())
+        .min_by_key(|row| row.end)
+}
+
+/// Returns the value that a successful operation found in the register.
+fn observed_value(row: &OperationRow) -> Option<u64> {
+    if row.completion != CompletionType::Ok {
+        return None;
+    }
+
+    match row.call {
+        RegisterCall::Get(observed)
+        | RegisterCall::Cas { expected: observed, .. }
+        | RegisterCall::CasMismatch {
+            found: Some(observed), ..
+        } => observed,
+        _ => None,
+    }
 }

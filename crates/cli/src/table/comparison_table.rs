@@ -88,6 +88,8 @@ impl ScenarioColumn {
             scenario.workload.put += scenario.workload.cas;
             scenario.workload.cas = 0;
         }
+
+        // Keep one kind of generated fault, and drop the message faults and the coverage requirements.
         if let Some(kind) = &self.only {
             let nemesis = scenario.nemesis.as_mut().ok_or(TableSpecError::NoNemesis(name))?;
             nemesis.kinds = vec![*kind];

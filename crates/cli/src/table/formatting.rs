@@ -63,6 +63,7 @@ impl Grid<'_> {
 }
 
 impl ComparisonTable {
+    /// Arranges the cells with one row per system, or with one row per scenario if that gives fewer columns.
     fn grid(&self) -> Grid<'_> {
         let systems: Vec<&str> = self
             .spec
@@ -71,6 +72,7 @@ impl ComparisonTable {
             .map(|row| row.name.get_ref().as_str())
             .collect();
         let scenarios: Vec<&str> = self.spec.scenarios.iter().map(|column| column.label()).collect();
+        // The cells are stored system by system.
         let cell = |system: usize, scenario: usize| &self.cells[system * scenarios.len() + scenario];
 
         let mut rows = Vec::new();

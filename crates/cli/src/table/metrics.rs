@@ -253,15 +253,15 @@ fn longest_outage(run: &CompletedRun) -> Duration {
         OtherEnd,
     }
 
-    let last = run.trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
+    let run_end = run.trace.events.last().map_or(ScenarioTime::ZERO, |event| event.time);
     let mut edges = Vec::new();
     for operation in &run.history.operations {
-        let end = match operation.outcome() {
+        let end_edge = match operation.outcome() {
             Some(_) => Edge::Acknowledgement,
             None => Edge::OtherEnd,
         };
         edges.push((operation.start, Edge::Start));
-        edges.push((operation.end.min(last), end));
+        edges.push((operation.end.min(run_end), end_edge));
     }
     edges.sort_by_key(|(time, _)| *time);
 
@@ -269,6 +269,7 @@ fn longest_outage(run: &CompletedRun) -> Duration {
     let mut waiting_since = None;
     let mut longest = Duration::ZERO;
     for (time, edge) in edges {
+        // If no outage is in progress, this edge starts one.
         let since = *waiting_since.get_or_insert(time);
         longest = longest.max(time - since);
 
@@ -277,6 +278,7 @@ fn longest_outage(run: &CompletedRun) -> Duration {
             Edge::OtherEnd => pending -= 1,
             Edge::Acknowledgement => {
                 pending -= 1;
+                // Only an acknowledgement ends an outage. The next starts at once if other clients are waiting.
                 waiting_since = (pending > 0).then_some(time);
             }
         }

@@ -220,6 +220,7 @@ fn run_command(system: &str, seed: u64) -> Result<PropertyTable, CellError> {
 
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
+    // If the output has no outcome, an empty table is compared with the exit code.
     let outcome: Json = serde_json::from_str(stdout.lines().next().unwrap_or_default()).unwrap_or_default();
     let table = serde_json::from_value::<PropertyTable>(outcome["properties"].clone()).unwrap_or_default();
 

@@ -70,6 +70,7 @@ impl Cluster for Canary {
         Some(state)
     }
 
+    /// Forwards the attempt to Raft. In every `PERIOD`th operation, the defect alters the request or the response.
     fn attempt<'a>(&'a self, mut attempt: OperationAttempt<'a>) -> AttemptFuture<'a> {
         Box::pin(async move {
             let op = attempt.command.op;
@@ -82,7 +83,9 @@ impl Cluster for Canary {
             };
 
             match (defect, op, first_put) {
+                // The write is replaced by a read, and is acknowledged below all the same.
                 (Defect::LostWrite, Op::Put { .. }, _) => attempt.command.op = Op::Get { key },
+                // The key's first write is applied again before the read.
                 (Defect::AppliedTwice, Op::Get { .. }, Some(value)) => {
                     // A new session evades the deduplication of requests.
                     let request_id = RequestId {
@@ -104,6 +107,7 @@ impl Cluster for Canary {
                     (Defect::StaleRead, Op::Get { .. }) => *outcome = Response::Value(first_put),
                     (Defect::Garbage, Op::Get { .. }) => *outcome = Response::Value(Some(GARBAGE)),
                     (Defect::LostWrite, Op::Put { .. }) => *outcome = Response::Done,
+                    // Remember the key's first value, which the defects use as an outdated one.
                     (_, Op::Put { value, .. }) if first_put.is_none() => {
                         self.first_puts.borrow_mut().insert(key, value);
                     }

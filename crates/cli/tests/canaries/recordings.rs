@@ -81,6 +81,7 @@ fn assert_replays(cases: u32, scenarios: impl Strategy<Value = String>, create: 
         max_shrink_iters: 20,
         ..Default::default()
     };
+    // Apply the environment's overrides, but never write a file of failures.
     let config = ProptestConfig {
         failure_persistence: None,
         ..contextualize_config(config)

@@ -135,11 +135,13 @@ where
         self.model
     }
 
+    /// Serves one request per connection. Only n1 executes requests, unless the defect makes n3 do so too.
     async fn run_node(self: Arc<Self>, host: Host) {
         let name = host.name().to_owned();
         let defect = self.defect;
         let execute = self.execute;
 
+        // The stores outlive the processes, like disks.
         let is_restart = lock(&self.stores).contains_key(&name);
         if !is_restart || defect == Defect::EmptyDisk {
             let store = Store {
@@ -154,9 +156,9 @@ where
 
         let is_owner = name == "n1" || (defect == Defect::Divergence && name == "n3");
         let listener = host.listen(PORT).unwrap();
-        for connections in 1..=u32::MAX {
+        for connection_number in 1..=u32::MAX {
             let mut stream = listener.accept().await;
-            if defect == Defect::Crash && name == "n2" && connections >= 2 {
+            if defect == Defect::Crash && name == "n2" && connection_number >= 2 {
                 panic!("the planted crash");
             }
 

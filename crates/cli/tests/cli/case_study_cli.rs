@@ -1,22 +1,26 @@
 //! Tests that solve diagnostic cases through the command line, as a student would.
 
 use super::test_dir::{TestDir, assert_contains, assert_mentions, assert_omits};
+use crate::exit;
 use schism_classroom::lessons::case_study::find_case;
 use schism_classroom::lessons::question::find_choice_letter;
 use serde_json::json;
 
 #[test]
 fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
+    const FINDING_PREFIX: &str = "      > ";
     let dir = TestDir::installed();
-    let intro = dir.run_expecting(0, "lesson service-is-slow");
+
+    // The introduction reveals neither evidence nor the solution.
+    let intro = dir.run_expecting(exit::OK, "lesson service-is-slow");
     assert_contains(&intro.out, "You are on call");
     assert_contains(&intro.out, "You have 30 minutes");
-    assert_omits(&intro.out, "      > ");
+    assert_omits(&intro.out, FINDING_PREFIX);
     assert_omits(&intro.out, "bulkhead");
     assert_omits(&intro.out, "audit records slow");
 
     let evidence = dir.run("lesson service-is-slow --ask 2,3");
-    assert_eq!(evidence.out.matches("      > ").count(), 2, "{}", evidence.out);
+    assert_eq!(evidence.out.matches(FINDING_PREFIX).count(), 2, "{}", evidence.out);
     assert_omits(&evidence.out, "You are on call");
     assert!(
         evidence
@@ -24,7 +28,9 @@ fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
             .ends_with("Choose a cause with:\n  schism lesson service-is-slow --seed 0 --ask 2,3 --cause a\n")
     );
 
-    let case = find_case("service-is-slow").unwrap().shuffled(0);
+    // Naming a cause grades it, and leads to the question about the fix.
+    let default_seed = 0;
+    let case = find_case("service-is-slow").unwrap().shuffled(default_seed);
     let wrong_cause = find_choice_letter(&case.causes, |cause| !cause.correct);
     let correct_cause = find_choice_letter(&case.causes, |cause| cause.correct);
     let wrong = dir.run(&format!("lesson service-is-slow --ask 2,3 --cause {wrong_cause}"));
@@ -50,17 +56,20 @@ fn case_shows_requested_evidence_and_grades_the_cause_before_the_fix() {
 #[test]
 fn json_output_has_one_line_per_step() {
     let dir = TestDir::new();
-    let shuffled = find_case("dns-is-slow").unwrap().shuffled(4);
+    let seed = 4;
+    let shuffled = find_case("dns-is-slow").unwrap().shuffled(seed);
     let wrong_cause = find_choice_letter(&shuffled.causes, |cause| !cause.correct);
     let correct_fix = find_choice_letter(&shuffled.fix.choices, |choice| choice.correct);
-    let firewall = find_choice_letter(&shuffled.fix.choices, |choice| choice.not_simulated.is_some());
+    let unsimulated_fix = find_choice_letter(&shuffled.fix.choices, |choice| choice.not_simulated.is_some());
 
-    let args = format!("lesson dns-is-slow --seed 4 --ask 3 --cause {wrong_cause} --fix {firewall} --format json");
+    let args =
+        format!("lesson dns-is-slow --seed {seed} --ask 3 --cause {wrong_cause} --fix {unsimulated_fix} --format json");
     let output = dir.run(&args);
     let [case, cause, fix] = &output.lines()[..] else {
         panic!("{}", output.out)
     };
 
+    // Only the third inquiry was requested. It takes ten minutes.
     let has_finding: Vec<bool> = case["inquiries"]
         .as_array()
         .unwrap()
@@ -85,24 +94,24 @@ fn invalid_arguments_report_allowed_values() {
         assert!(output.err.contains(expected), "{arguments}: {}", output.err);
     };
 
-    assert_rejected(65, "dns-is-slo", "`dns-is-slow`?");
+    assert_rejected(exit::BAD_INPUT, "dns-is-slo", "`dns-is-slow`?");
     assert_rejected(
-        64,
+        exit::USAGE,
         "dns-is-slow --ask 1,2,3,4,5",
         "the requested evidence takes 40 minutes; only 30 minutes are available",
     );
-    assert_rejected(64, "dns-is-slow --ask 9", "allowed: 1 to 6");
-    assert_rejected(64, "dns-is-slow --ask x", "invalid digit");
+    assert_rejected(exit::USAGE, "dns-is-slow --ask 9", "allowed: 1 to 6");
+    assert_rejected(exit::USAGE, "dns-is-slow --ask x", "invalid digit");
 
-    assert_rejected(64, "dns-is-slow --cause z", "allowed: a, b, c");
+    assert_rejected(exit::USAGE, "dns-is-slow --cause z", "allowed: a, b, c");
     assert_rejected(
-        64,
+        exit::USAGE,
         "dns-is-slow --cause a",
         "no evidence was requested; request evidence before",
     );
-    assert_rejected(64, "dns-is-slow --fix a", "--cause");
+    assert_rejected(exit::USAGE, "dns-is-slow --fix a", "--cause");
     assert_rejected(
-        64,
+        exit::USAGE,
         "dns-is-slow --answer 1",
         "`dns-is-slow` is a case and does not accept --answer; use --ask",
     );

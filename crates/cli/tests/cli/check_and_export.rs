@@ -1,6 +1,7 @@
 //! Tests of `schism check` and `schism export` with external history formats.
 
 use super::test_dir::{CommandOutput, TestDir, assert_contains, assert_mentions, assert_omits, missing_fields};
+use crate::exit;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::Write;
@@ -24,7 +25,10 @@ fn verdict_is_reported_by_exit_code_and_json() {
     dir.write("valid.jsonl", VALID);
     dir.write("stale.jsonl", &stale_read_history());
 
-    for (file, code, verdict) in [("valid.jsonl", 0, "linearizable"), ("stale.jsonl", 1, "violation")] {
+    for (file, code, verdict) in [
+        ("valid.jsonl", exit::OK, "linearizable"),
+        ("stale.jsonl", exit::VIOLATION, "violation"),
+    ] {
         let output = dir.run_expecting(code, &format!("check {file} --verify --format json"));
         let line = output.last();
         assert_eq!(line["kind"], "check");
@@ -37,7 +41,7 @@ fn verdict_is_reported_by_exit_code_and_json() {
     }
 
     let both = dir.run("check valid.jsonl stale.jsonl --format json");
-    assert_eq!(both.code, 1);
+    assert_eq!(both.code, exit::VIOLATION);
     assert_eq!(both.last()["violations"], 1);
 }
 
@@ -59,7 +63,7 @@ fn violation_is_explained_in_text_and_svg() {
 #[test]
 fn format_that_needs_a_run_is_refused_for_a_history() {
     let output = TestDir::new().run("export history.jsonl --to perfetto");
-    assert_eq!(output.code, 64, "{}", output.err);
+    assert_eq!(output.code, exit::USAGE, "{}", output.err);
     assert_contains(&output.err, "requires a simulated run");
 }
 
@@ -72,10 +76,10 @@ fn exhausted_budget_is_inconclusive() {
             .replace("\"val\":21", "\"val\":17")
             .replace("\"out\":21", "\"out\":17"),
     );
-    dir.run_expecting(0, "check twice.jsonl");
+    dir.run_expecting(exit::OK, "check twice.jsonl");
 
     let output = dir.run("check twice.jsonl --check-steps 1 --format json");
-    assert_eq!(output.code, 2);
+    assert_eq!(output.code, exit::INCONCLUSIVE);
     assert_eq!(output.last()["verdict"], "unknown");
 }
 
@@ -83,20 +87,20 @@ fn exhausted_budget_is_inconclusive() {
 fn invalid_history_is_rejected_with_file_line_and_reason() {
     let dir = TestDir::new();
     dir.write("bad.jsonl", &VALID.replace("\"end\":9", "\"end\":3"));
-    let output = dir.run_expecting(65, "check bad.jsonl");
+    let output = dir.run_expecting(exit::BAD_INPUT, "check bad.jsonl");
     assert_mentions(&output.err, "bad.jsonl, line 2: `end` 3 is before `start` 6");
-    dir.run_expecting(65, "check missing.jsonl");
+    dir.run_expecting(exit::BAD_INPUT, "check missing.jsonl");
 
     // The other files are still checked.
     dir.write("stale.jsonl", &stale_read_history());
     for files in ["bad.jsonl stale.jsonl", "stale.jsonl bad.jsonl"] {
-        let output = dir.run_expecting(65, &format!("check {files} --format json"));
+        let output = dir.run_expecting(exit::BAD_INPUT, &format!("check {files} --format json"));
         assert_mentions(&output.err, "bad.jsonl, line 2");
         assert_eq!(output.last()["violations"], 1);
         assert_eq!(output.last()["refused"], 1);
     }
 
-    dir.run_expecting(64, "check");
+    dir.run_expecting(exit::USAGE, "check");
 }
 
 #[test]
@@ -105,7 +109,7 @@ fn gzip_and_standard_input_are_read() {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
     encoder.write_all(stale_read_history().as_bytes()).unwrap();
     std::fs::write(dir.path("stale.jsonl.gz"), encoder.finish().unwrap()).unwrap();
-    dir.run_expecting(1, "check stale.jsonl.gz");
+    dir.run_expecting(exit::VIOLATION, "check stale.jsonl.gz");
 
     let mut child = dir
         .command("check -")
@@ -120,7 +124,7 @@ fn gzip_and_standard_input_are_read() {
         .unwrap()
         .write_all(stale_read_history().as_bytes())
         .unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(1));
+    assert_eq!(child.wait().unwrap().code(), Some(exit::VIOLATION));
 }
 
 #[test]
@@ -130,7 +134,7 @@ fn exported_history_has_same_verdict_in_every_format() {
         for format in ["jepsen", "json", "porcupine"] {
             let out = format!("{system}.{format}");
             dir.run_expecting(
-                0,
+                exit::OK,
                 &format!("export brief.toml --system {system} --to {format} --out {out}"),
             );
             assert_eq!(dir.run(&format!("check {out}")).code, code, "{out}");
@@ -148,7 +152,7 @@ fn unsupported_export_suggests_alternative() {
     let event = |kind: &str| format!("{{:type :{kind}, :process 0, :f :enqueue, :value 1}}\n");
     dir.write("queue.edn", &(event("invoke") + &event("ok")));
 
-    let output = dir.run_expecting(65, "export queue.edn --to json");
+    let output = dir.run_expecting(exit::BAD_INPUT, "export queue.edn --to json");
     let expected = ":f :enqueue is an operation of a queue, not of a register; use schism check with --model queue; \
                 only register histories can be converted";
     assert_mentions(&output.err, expected);
@@ -157,21 +161,29 @@ fn unsupported_export_suggests_alternative() {
 #[test]
 fn numbers_and_strings_are_distinct_in_every_format() {
     let dir = TestDir::new();
+    // The last write is of the number 21, but the read returns the string "21".
     dir.write(
         "text.jsonl",
         &stale_read_history().replace("\"out\":17", "\"out\":\"21\""),
     );
-    let output = dir.run_expecting(1, "check text.jsonl");
+    let output = dir.run_expecting(exit::VIOLATION, "check text.jsonl");
     assert_mentions(&output.out, "client 3 read \"21\"");
     assert_mentions(&output.out, "but no client ever wrote \"21\" to k7");
 
+    // The history writes the integer 5, and then reads `seen`. `5N` is the same integer with arbitrary precision.
     let edn = |seen: &str| {
         format!(
             "{{:type :invoke, :f :write, :value 5, :process 0}} {{:type :ok, :f :write, :value 5, :process 0}} \
              {{:type :invoke, :f :read, :value nil, :process 0}} {{:type :ok, :f :read, :value {seen}, :process 0}}"
         )
     };
-    for (seen, code) in [("5", 0), ("5N", 0), ("\"5\"", 1), ("5.0", 1), (":5", 1)] {
+    for (seen, code) in [
+        ("5", exit::OK),
+        ("5N", exit::OK),
+        ("\"5\"", exit::VIOLATION),
+        ("5.0", exit::VIOLATION),
+        (":5", exit::VIOLATION),
+    ] {
         dir.write("one.edn", &edn(seen));
         assert_eq!(dir.run("check one.edn").code, code, "{seen}");
     }
@@ -180,24 +192,27 @@ fn numbers_and_strings_are_distinct_in_every_format() {
 #[test]
 fn initial_option_sets_initial_values() {
     let dir = TestDir::new();
-    let line = |key: &str, out: &str, start: u32| {
-        format!("{{\"key\":{key},\"op\":\"get\",\"out\":{out},\"start\":{start},\"end\":{start},\"status\":\"ok\"}}\n")
+    let read_of_zero = |key: &str, time: u32| {
+        format!("{{\"key\":{key},\"op\":\"get\",\"out\":0,\"start\":{time},\"end\":{time},\"status\":\"ok\"}}\n")
     };
-    dir.write("zero.jsonl", &(line("1", "0", 0) + &line("2", "0", 5)));
-    dir.run_expecting(1, "check zero.jsonl");
+
+    // Keys 1 and 2 are both read as 0, which no client wrote.
+    dir.write("zero.jsonl", &(read_of_zero("1", 0) + &read_of_zero("2", 5)));
+    dir.run_expecting(exit::VIOLATION, "check zero.jsonl");
 
     let output = dir.run("check zero.jsonl --initial 0 --verify --format json");
-    assert_eq!(output.code, 0, "{}", output.out);
+    assert_eq!(output.code, exit::OK, "{}", output.out);
     assert_eq!(output.last()["operations"], 2, "{}", output.out);
-    dir.run_expecting(0, "check zero.jsonl --initial 1=0 --initial 2=0");
+    dir.run_expecting(exit::OK, "check zero.jsonl --initial 1=0 --initial 2=0");
 
     // A value given for one key takes precedence over one for all keys.
-    dir.run_expecting(0, "check zero.jsonl --initial 3 --initial 1=0 --initial 2=0");
-    dir.run_expecting(1, "check zero.jsonl --initial 0 --initial 2=7 --verify");
+    dir.run_expecting(exit::OK, "check zero.jsonl --initial 3 --initial 1=0 --initial 2=0");
+    dir.run_expecting(exit::VIOLATION, "check zero.jsonl --initial 0 --initial 2=7 --verify");
 
+    // The initial value does not explain a read that follows a write of 5.
     let put = "{\"key\":1,\"op\":\"put\",\"val\":5,\"start\":0,\"end\":1,\"status\":\"ok\"}\n";
-    dir.write("replaced.jsonl", &(put.to_owned() + &line("1", "0", 3)));
-    let output = dir.run_expecting(1, "check replaced.jsonl --initial 0 --verify");
+    dir.write("replaced.jsonl", &(put.to_owned() + &read_of_zero("1", 3)));
+    let output = dir.run_expecting(exit::VIOLATION, "check replaced.jsonl --initial 0 --verify");
     assert_contains(&output.out, "initially");
     assert_contains(&output.out, "k1 holds 0");
     assert_mentions(&output.out, "5 had replaced 0");
@@ -205,10 +220,10 @@ fn initial_option_sets_initial_values() {
 
     // Strings must be quoted, because their type would otherwise be ambiguous.
     assert_mentions(
-        &dir.run_expecting(64, "check zero.jsonl --initial zero").err,
+        &dir.run_expecting(exit::USAGE, "check zero.jsonl --initial zero").err,
         "double quotes",
     );
-    let output = dir.run_expecting(65, "check zero.jsonl --initial 9=0");
+    let output = dir.run_expecting(exit::BAD_INPUT, "check zero.jsonl --initial 9=0");
     assert_mentions(&output.err, "no operation accesses the key 9");
 }
 
@@ -217,10 +232,16 @@ fn initial_option_sets_initial_values() {
 fn history_without_acknowledged_read_is_inconclusive() {
     let dir = TestDir::new();
     let nemesis = "{:type :info, :f :start, :value nil, :process :nemesis}\n";
-    let line = VALID.lines().next().unwrap();
+    let acknowledged_write = VALID.lines().next().unwrap();
+
+    // A successful cas suffices, unless the history also has reads and none of them succeeded (`unread.txt`).
     let swapped = "0\t:invoke\t:cas\t[nil 1]\n0\t:ok\t:cas\t[nil 1]\n";
     dir.write("swapped.txt", swapped);
-    assert_eq!(dir.run("check swapped.txt").code, 0, "a cas observes the register");
+    assert_eq!(
+        dir.run("check swapped.txt").code,
+        exit::OK,
+        "a cas observes the register"
+    );
 
     for (name, text, reason) in [
         ("empty.edn", "[]".to_owned(), "no client operations"),
@@ -240,7 +261,11 @@ fn history_without_acknowledged_read_is_inconclusive() {
             r#"[{"type":"invoke","f":"write","value":1,"process":0}]"#.to_owned(),
             "no operation succeeded",
         ),
-        ("writes.jsonl", line.to_owned(), "no read was acknowledged"),
+        (
+            "writes.jsonl",
+            acknowledged_write.to_owned(),
+            "no read was acknowledged",
+        ),
         (
             "unread.txt",
             format!("{swapped}0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\n"),
@@ -248,12 +273,12 @@ fn history_without_acknowledged_read_is_inconclusive() {
         ),
         (
             "failed.jsonl",
-            line.replace("\"ok\"", "\"fail\""),
+            acknowledged_write.replace("\"ok\"", "\"fail\""),
             "no operation succeeded",
         ),
     ] {
         dir.write(name, &text);
-        let output = dir.run_expecting(2, &format!("check {name} --verify --order"));
+        let output = dir.run_expecting(exit::INCONCLUSIVE, &format!("check {name} --verify --order"));
         assert_mentions(&output.out, reason);
         assert!(!output.out.contains("was verified"), "{name}: {}", output.out);
         assert!(!output.out.contains(": linearizable"), "{name}: {}", output.out);
@@ -273,10 +298,10 @@ fn ambiguous_history_requires_model_option() {
         "{:type :invoke, :f :read, :process 0} {:type :ok, :f :read, :process 0, :value 5}",
     );
 
-    let output = dir.run_expecting(65, "check reads.edn");
+    let output = dir.run_expecting(exit::BAD_INPUT, "check reads.edn");
     assert_mentions(&output.err, "--model");
-    dir.run_expecting(1, "check reads.edn --model register");
-    dir.run_expecting(0, "export reads.edn --to json");
+    dir.run_expecting(exit::VIOLATION, "check reads.edn --model register");
+    dir.run_expecting(exit::OK, "export reads.edn --to json");
 }
 
 #[test]
@@ -287,14 +312,14 @@ fn initial_value_that_explains_history_is_suggested() {
     let read = |seen: &str| event("invoke", "read", "nil") + &event("ok", "read", seen);
 
     dir.write("zero.edn", &(read("0") + &cas));
-    let output = dir.run_expecting(1, "check zero.edn");
+    let output = dir.run_expecting(exit::VIOLATION, "check zero.edn");
     assert_mentions(&output.out, "with --initial 0, which sets the initial value");
-    dir.run_expecting(0, "check zero.edn --initial 0");
+    dir.run_expecting(exit::OK, "check zero.edn --initial 0");
 
     // No initial value explains this history.
     dir.write("two.edn", &(read("0") + &read("7") + &cas));
     let output = dir.run("check two.edn");
-    assert_eq!(output.code, 1, "{}", output.out);
+    assert_eq!(output.code, exit::VIOLATION, "{}", output.out);
     assert_omits(&output.out, "with --initial");
 }
 
@@ -304,6 +329,7 @@ fn linearization_is_shown_in_text_and_svg() {
     let event = |process: &str, kind: &str, f: &str, value: &str| {
         format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
     };
+    // The read (operation 0) starts first, but returns the value of the write (operation 1), so it is ordered second.
     let text = event("1", "invoke", "read", "nil")
         + &event("2", "invoke", "write", "5")
         + &event(":nemesis", "info", "cut", ":majority")
@@ -312,7 +338,7 @@ fn linearization_is_shown_in_text_and_svg() {
     dir.write("both.edn", &text);
 
     let output = dir.run("check both.edn --order --svg both.svg --ascii");
-    assert_eq!(output.code, 0, "{}", output.out);
+    assert_eq!(output.code, exit::OK, "{}", output.out);
     let write_position = output.out.find("put k0=5").expect(&output.out);
     let read_position = output.out.find("get k0 -> 5").expect(&output.out);
     assert!(write_position < read_position, "{}", output.out);
@@ -329,7 +355,7 @@ fn linearization_is_shown_in_text_and_svg() {
     // Without `--order` no linearization is printed, and the SVG prefers a violation.
     assert!(!dir.run("check both.edn").out.contains("put k0=5"));
     dir.write("stale.jsonl", &stale_read_history());
-    dir.run_expecting(1, "check both.edn stale.jsonl both.edn --svg all.svg");
+    dir.run_expecting(exit::VIOLATION, "check both.edn stale.jsonl both.edn --svg all.svg");
     assert!(dir.read("all.svg").contains("client 3 read 17"));
 }
 
@@ -338,25 +364,27 @@ fn linearization_is_shown_in_text_and_svg() {
 #[test]
 fn verification_out_of_budget_keeps_verdict() {
     let dir = TestDir::new();
-    let line = |client: u32, rest: &str, start: u32, end: u32| {
-        format!("{{\"client\":{client},\"key\":0,{rest},\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n")
+    let operation = |client: u32, call: &str, time: std::ops::Range<u32>| {
+        let std::ops::Range { start, end } = time;
+        format!("{{\"client\":{client},\"key\":0,{call},\"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n")
     };
 
-    let mut text = line(0, r#""op":"put","val":3"#, 0, 1);
-    text += &line(1, r#""op":"cas","old":9,"val":9,"ok":false"#, 2, 3);
+    let mut text = operation(0, r#""op":"put","val":3"#, 0..1);
+    text += &operation(1, r#""op":"cas","old":9,"val":9,"ok":false"#, 2..3);
     for writer in 2..62 {
-        text += &line(writer, &format!(r#""op":"put","val":{}"#, writer % 2), 10, 100);
+        text += &operation(writer, &format!(r#""op":"put","val":{}"#, writer % 2), 10..100);
     }
-    text += &line(62, r#""op":"get","out":3"#, 200, 210);
+    // The violation: client 62 reads 3 after it has been overwritten.
+    text += &operation(62, r#""op":"get","out":3"#, 200..210);
     dir.write("wide.jsonl", &text);
 
     let output = dir.run("check wide.jsonl --verify --format json");
     let line = output.last();
-    assert_eq!(output.code, 1, "{line}");
+    assert_eq!(output.code, exit::VIOLATION, "{line}");
     assert_eq!(line["verification"], "budget", "{line}");
     assert!(line["verified"].is_null(), "{line}");
 
-    let output = dir.run_expecting(1, "check wide.jsonl --verify");
+    let output = dir.run_expecting(exit::VIOLATION, "check wide.jsonl --verify");
     assert_mentions(&output.out, "not verified (this does not contradict the verdict)");
     assert!(
         output.out.lines().all(|line| line.chars().count() <= 80),
@@ -387,11 +415,12 @@ fn published_histories_script_detects_wrong_verdict() {
         CommandOutput::from(output)
     };
 
+    // The script expects the histories in `good` to be linearizable, and those in `bad` not to be.
     let dir = dir.path("published");
     for side in ["good", "bad"] {
         std::fs::create_dir_all(dir.join("data/cas-register").join(side)).unwrap();
     }
-    assert_eq!(run_script(&dir).code, 2);
+    assert_eq!(run_script(&dir).code, 2, "there are no histories yet");
 
     let stale = "{:process 0, :type :invoke, :f :write, :value 1} {:process 0, :type :ok, :f :write, :value 1} \
                  {:process 1, :type :invoke, :f :read, :value nil} {:process 1, :type :ok, :f :read, :value nil}";

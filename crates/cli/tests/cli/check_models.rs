@@ -1,6 +1,7 @@
 //! Tests of `schism check` with models other than registers.
 
 use super::test_dir::{TestDir, assert_contains, assert_mentions, collapse_whitespace};
+use crate::exit;
 
 /// A queue history in which one value is lost.
 const LOST: &str = "{:type :invoke, :process 0, :f :enqueue, :value 1}
@@ -34,7 +35,7 @@ fn model_is_inferred_or_given() {
     dir.write("lost.edn", LOST);
     dir.write("sound.edn", &LOST.replace("[]", "[1]"));
 
-    let output = dir.run_expecting(1, "check lost.edn");
+    let output = dir.run_expecting(exit::VIOLATION, "check lost.edn");
     assert_mentions(&output.out, "NOT linearizable (checked as a first-in, first-out queue)");
     assert_mentions(
         &output.out,
@@ -43,8 +44,8 @@ fn model_is_inferred_or_given() {
     assert_mentions(&output.out, "line 3 client 1 drain -> []");
     assert!(output.out.lines().all(|line| line.len() <= 80), "{}", output.out);
 
-    dir.run_expecting(0, "check sound.edn --model queue");
-    dir.run_expecting(65, "check sound.edn --model set");
+    dir.run_expecting(exit::OK, "check sound.edn --model queue");
+    dir.run_expecting(exit::BAD_INPUT, "check sound.edn --model set");
 }
 
 /// Several models can have the same operations but different guarantees. A history that violates the strictest model
@@ -57,23 +58,30 @@ fn ambiguous_violation_requires_model_option() {
     let added = completed(0, "add", ", :value 1") + &completed(0, "add", ", :value 1");
 
     let cases = [
+        // One process acquires the lock twice.
         ("mutex", acquire(0) + &acquire(0) + &release(0) + &release(0)),
+        // Two processes hold it at once.
         ("mutex", acquire(0) + &acquire(1) + &release(0) + &release(1)),
+        // The items are reordered.
         (
             "queue",
             enqueued.clone() + &returned("dequeue", "2") + &returned("dequeue", "1"),
         ),
+        // The first item is skipped.
         ("queue", enqueued.clone() + &returned("dequeue", "2")),
+        // The first item is delivered twice.
         (
             "queue",
             enqueued.clone() + &returned("dequeue", "1") + &returned("dequeue", "1"),
         ),
+        // The set has a duplicate.
         ("set", added + &returned("read", "[1 1]")),
         // Maelstrom's counter may show additions late.
         (
             "counter",
             completed(0, "add", ", :value 1") + &returned("read", "0") + &returned("read", "1"),
         ),
+        // The fencing token decreases from 4 to 3.
         ("mutex", fenced(0, 4) + &release(0) + &fenced(1, 3)),
     ];
 
@@ -81,18 +89,22 @@ fn ambiguous_violation_requires_model_option() {
         dir.write("doubt.edn", &text);
         let output = dir.run("check doubt.edn");
         let stderr = collapse_whitespace(&output.err);
-        assert_eq!(output.code, 65, "{text}{}{stderr}", output.out);
+        assert_eq!(output.code, exit::BAD_INPUT, "{text}{}{stderr}", output.out);
         assert!(
             stderr.contains(&format!("--model {model}")),
             "{text}{}{stderr}",
             output.out
         );
-        assert_eq!(dir.run(&format!("check doubt.edn --model {model}")).code, 1, "{text}");
+        assert_eq!(
+            dir.run(&format!("check doubt.edn --model {model}")).code,
+            exit::VIOLATION,
+            "{text}"
+        );
     }
 
     // A history that no kind of queue allows is a violation even without `--model`.
     dir.write("never.edn", &(enqueued + &returned("dequeue", "3")));
-    dir.run_expecting(1, "check never.edn");
+    dir.run_expecting(exit::VIOLATION, "check never.edn");
 }
 
 /// If the whole history is on one line, as `jq -c` writes it, the report identifies operations by event number instead
@@ -102,20 +114,22 @@ fn mutex_violation_shows_offending_operation() {
     let dir = TestDir::new();
     let event = |kind: &str, process: u32, f: &str| format!("{{:type :{kind}, :process {process}, :f :{f}}}\n");
     let text = [
+        // Events 1 to 60 are irrelevant to the violation.
         (acquire(5) + &release(5)).repeat(15),
         acquire(1),
+        // Event 63: process 3 takes over the lock from process 1.
         event("invoke", 3, "acquire"),
         event("invoke", 1, "release"),
         event("ok", 3, "acquire"),
         event("ok", 1, "release"),
-        // Process 3 still holds the lock.
+        // Event 67: process 0 acquires the lock while process 3 still holds it.
         acquire(0),
     ]
     .concat();
 
     for (text, unit) in [(text.clone(), "line"), (text.replace('\n', " "), "event")] {
         dir.write("held.edn", &text);
-        let stdout = collapse_whitespace(&dir.run_expecting(1, "check held.edn --model mutex").out);
+        let stdout = collapse_whitespace(&dir.run_expecting(exit::VIOLATION, "check held.edn --model mutex").out);
         assert_mentions(&stdout, &format!("client 0 ({unit} 67) acquired the lock, but"));
         for shown in ["63 client 3 acquire", "67 client 0 acquire"] {
             assert!(stdout.contains(&format!("{unit} {shown}")), "{stdout}");
@@ -140,7 +154,7 @@ fn other_models_have_json_output_and_reject_register_options() {
         "lines should be in the order of the description"
     );
 
-    let output = dir.run_expecting(64, "check lost.edn --initial 0");
+    let output = dir.run_expecting(exit::USAGE, "check lost.edn --initial 0");
     assert_mentions(&output.err, "--initial");
 }
 
@@ -159,7 +173,8 @@ fn unsupported_workload_suggests_another_checker() {
         let named = format!("--model {model}");
         for option in ["", "--model queue", "--model register", &named] {
             assert_mentions(
-                &dir.run_expecting(65, &format!("check other.edn {option}")).err,
+                &dir.run_expecting(exit::BAD_INPUT, &format!("check other.edn {option}"))
+                    .err,
                 checker,
             );
         }
@@ -172,7 +187,7 @@ fn balances_without_transfers_are_not_checked_as_another_model() {
     let balances = "{:type :invoke, :process 1, :f :read}\n{:type :ok, :process 1, :f :read, :value {0 -5, 1 25}}\n";
     dir.write("bank.edn", balances);
     for option in ["", "--model bank"] {
-        let output = dir.run_expecting(65, &format!("check bank.edn {option}"));
+        let output = dir.run_expecting(exit::BAD_INPUT, &format!("check bank.edn {option}"));
         assert_mentions(&output.err, "Elle");
     }
 }
@@ -182,8 +197,11 @@ fn consistency_option_does_not_select_the_model() {
     let dir = TestDir::new();
     dir.write("held.edn", &[acquire(0), acquire(1), release(0), release(1)].concat());
 
-    dir.run_expecting(65, "check held.edn --consistency linearizable");
-    dir.run_expecting(1, "check held.edn --consistency linearizable --model mutex");
+    dir.run_expecting(exit::BAD_INPUT, "check held.edn --consistency linearizable");
+    dir.run_expecting(
+        exit::VIOLATION,
+        "check held.edn --consistency linearizable --model mutex",
+    );
 }
 
 #[test]

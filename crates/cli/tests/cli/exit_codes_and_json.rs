@@ -2,10 +2,12 @@
 
 use super::test_dir::{BRIEF, CommandOutput, TestDir, assert_contains, assert_omits, missing_fields};
 use super::transcript::assert_transcript;
+use crate::exit;
 
 #[test]
 fn json_lines_have_schema_and_documented_fields_and_summary_is_last() {
     let dir = TestDir::new();
+    // Runs a command, checks the schema and fields of each line, and returns the kinds of the lines.
     let kinds = |arguments: &str| {
         let output = dir.run(arguments);
         let lines = output.lines();
@@ -53,6 +55,7 @@ fn missing_field_is_detected() {
 #[test]
 fn exit_code_reflects_result() {
     let dir = TestDir::new();
+    // The commands in the transcript use these invalid files.
     dir.write("broken.toml", "version = 1\nname = 5\n");
     dir.write("future.toml", &BRIEF.replace("version = 1", "version = 99"));
     let unexpected = BRIEF.replace("safety = \"split_brain\"", "safety = \"holds\"");
@@ -60,16 +63,18 @@ fn exit_code_reflects_result() {
     assert_transcript(&dir, "errors");
 
     for (code, arguments) in [
-        (0, "--version"),
-        (0, "run brief.toml"),
-        (1, "run brief.toml --system dual-primary --no-record"),
-        (0, "compare brief.toml"),
-        (1, "compare unexpected.toml"),
-        (64, ""),
+        (exit::OK, "--version"),
+        (exit::OK, "run brief.toml"),
+        (exit::VIOLATION, "run brief.toml --system dual-primary --no-record"),
+        // `brief.toml` expects the split-brain of dual-primary, and `unexpected.toml` does not.
+        (exit::OK, "compare brief.toml"),
+        (exit::VIOLATION, "compare unexpected.toml"),
+        (exit::USAGE, ""),
     ] {
         let output = dir.run(arguments);
         assert_eq!(output.code, code, "schism {arguments}\n{}{}", output.out, output.err);
-        assert_eq!(output.err.is_empty(), code < 64, "schism {arguments}: {}", output.err);
+        let has_result = code != exit::USAGE;
+        assert_eq!(output.err.is_empty(), has_result, "schism {arguments}: {}", output.err);
     }
 }
 
@@ -89,7 +94,7 @@ fn seed_option_overrides_environment_variable() {
         .env("SCHISM_SEED", "many")
         .output()
         .unwrap();
-    assert_eq!(output.status.code(), Some(64));
+    assert_eq!(output.status.code(), Some(exit::USAGE));
 }
 
 #[test]
@@ -114,10 +119,10 @@ fn piped_output_has_no_colour_and_honours_ascii() {
 fn save_is_rejected_in_ci() {
     let dir = TestDir::new();
     let output = dir.command("run brief.toml --save").env("CI", "1").output().unwrap();
-    assert_eq!(output.status.code(), Some(64));
+    assert_eq!(output.status.code(), Some(exit::USAGE));
     assert!(!dir.path("sims").exists());
 
-    dir.run_expecting(0, "run brief.toml --save");
+    dir.run_expecting(exit::OK, "run brief.toml --save");
     let saved = dir.recorded("sims/regressions/brief-raft-0");
     assert!(dir.path(&saved.replace(".toml", ".trace")).exists());
 }
@@ -144,7 +149,8 @@ fn logs_go_to_stderr_only_when_enabled() {
 #[test]
 fn latency_that_prevents_replication_is_reported_before_the_run() {
     let dir = TestDir::new();
-    let run = |wan_ms: u64, heartbeat_ms: u64, system: &str| {
+    let wan_ms = 80;
+    let run_with_heartbeat = |heartbeat_ms: u64, system: &str| {
         let scenario = format!(
             r#"version = 1
             name = "far"
@@ -158,14 +164,14 @@ fn latency_that_prevents_replication_is_reported_before_the_run() {
         dir.run(&format!("run far.toml --system {system} --sim fast --no-record"))
     };
 
-    let too_slow = run(80, 35, "raft");
-    assert_eq!(too_slow.code, 1);
+    let too_slow = run_with_heartbeat(35, "raft");
+    assert_eq!(too_slow.code, exit::VIOLATION);
     assert_contains(&too_slow.err, "`heartbeat_ms`");
 
-    // The warning suggests 320 ms.
+    // The warning suggests 320 ms, but 200 ms suffices too. `lease` is not affected.
     for (heartbeat_ms, system) in [(320, "raft"), (200, "raft"), (35, "lease")] {
-        let output = run(80, heartbeat_ms, system);
-        assert_eq!(output.code, 0, "{system} with {heartbeat_ms} ms");
+        let output = run_with_heartbeat(heartbeat_ms, system);
+        assert_eq!(output.code, exit::OK, "{system} with {heartbeat_ms} ms");
         assert_omits(&output.err, "`heartbeat_ms`");
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of the rules that hold for every source of faults.
 
 use super::test_dir::{TestDir, assert_mentions};
+use crate::exit;
 use schism_core::fault::kinds::{Crash, FaultKindId};
 use schism_core::fault::schedule::{Fault, Origin};
 use schism_core::fault::trigger::{Trigger, TriggerEvent};
@@ -82,9 +83,7 @@ fn record_with_test(source: &str, seed: u64) -> Recording {
         .env_remove("SCHISM_SAVE");
     let output = command.output().unwrap();
 
-    let mut files = std::fs::read_dir(dir.path().join("target/schism"))
-        .into_iter()
-        .flatten();
+    let mut files = std::fs::read_dir(dir.path().join("target/schism")).unwrap_or_else(|_| panic!("{output:?}"));
     files
         .find_map(|file| load_recording(file.unwrap().path()).ok())
         .unwrap_or_else(|| panic!("{output:?}"))
@@ -97,11 +96,13 @@ fn every_entry_point_executes_the_same_run() {
         dir.write("source.toml", &scenario(source).to_toml());
         let input = "source.toml --system dual-primary";
 
-        dir.run_expecting(1, &format!("run {input} --seed {seed} --out run.toml"));
+        // `run` provides the reference.
+        dir.run_expecting(exit::VIOLATION, &format!("run {input} --seed {seed} --out run.toml"));
         let expected = load_recording(dir.path("run.toml")).unwrap().verdict;
 
+        // `sweep` and `replay`.
         dir.run_expecting(
-            1,
+            exit::VIOLATION,
             &format!("sweep {input} --seeds {seed}..{} --jobs 1 --out log.jsonl", seed + 1),
         );
         let log: Vec<Value> = dir
@@ -109,7 +110,9 @@ fn every_entry_point_executes_the_same_run() {
             .lines()
             .map(|line| line.parse().unwrap())
             .collect();
-        let replayed = dir.run_expecting(1, "replay run.toml --format json").lines();
+        let replayed = dir
+            .run_expecting(exit::VIOLATION, "replay run.toml --format json")
+            .lines();
         for lines in [log, replayed] {
             let outcome = lines
                 .iter()
@@ -119,13 +122,15 @@ fn every_entry_point_executes_the_same_run() {
             assert_eq!(outcome["verdict"], json!(expected.verdict), "{source}");
         }
 
+        // The shrinker, as a library and as a command.
         let spec = generate(scenario(source), DUAL_PRIMARY, seed).unwrap();
         let first_trial = Shrinker::new(&runner(DUAL_PRIMARY), DUAL_PRIMARY.name(), &spec)
             .unwrap()
             .first_trial;
         assert_eq!(first_trial.recording.unwrap().verdict, expected, "{source}");
-        dir.run_expecting(0, &format!("shrink {input} --seed {seed} --budget 1 --jobs 1"));
+        dir.run_expecting(exit::OK, &format!("shrink {input} --seed {seed} --budget 1 --jobs 1"));
 
+        // `#[schism::test]`.
         assert_eq!(record_with_test(source, seed).verdict, expected, "{source}");
     }
 }
@@ -169,24 +174,27 @@ fn excluded_kinds_are_never_generated() {
         without_nemesis,
     ] {
         let source = &scenario.settings.name;
-        let mut usual = generated_kinds(&scenario, &[]).unwrap();
-        // This leaves the nemesis one kind to choose.
-        usual.remove(&FaultKindId::Partition);
-        let excluded: Vec<FaultKindId> = usual.iter().copied().collect();
-        assert!(!excluded.is_empty(), "{source}");
 
-        let kinds = generated_kinds(&scenario, &excluded).unwrap();
+        // Exclude every kind that is usually generated, except partitions, so that the nemesis has one kind to choose.
+        let mut forbidden = generated_kinds(&scenario, &[]).unwrap();
+        forbidden.remove(&FaultKindId::Partition);
+        let forbidden_list: Vec<FaultKindId> = forbidden.iter().copied().collect();
+        assert!(!forbidden.is_empty(), "{source}");
+
+        // First the system excludes them.
+        let kinds = generated_kinds(&scenario, &forbidden_list).unwrap();
         assert!(
-            kinds.is_disjoint(&usual),
-            "{source} has {kinds:?}, but the system excludes {usual:?}"
+            kinds.is_disjoint(&forbidden),
+            "{source} has {kinds:?}, but the system excludes {forbidden:?}"
         );
 
+        // Then the scenario's nemesis does.
         let Some(nemesis) = &mut scenario.nemesis else { continue };
-        nemesis.excluded_kinds = excluded;
+        nemesis.excluded_kinds = forbidden_list;
         let kinds = generated_kinds(&scenario, &[]).unwrap();
         assert!(
-            kinds.is_disjoint(&usual),
-            "{source} has {kinds:?}, but excludes {usual:?}"
+            kinds.is_disjoint(&forbidden),
+            "{source} has {kinds:?}, but excludes {forbidden:?}"
         );
     }
 }
@@ -223,9 +231,11 @@ fn listed_fault_that_never_starts_prevents_a_pass() {
     let crash = Crash {
         target: "@there".into(),
     };
+    let at_ms = 1000;
+    let for_ms = Some(500);
     let untriggered = Fault {
         when: Some(trigger),
-        ..Fault::new(1000, Some(500), crash)
+        ..Fault::new(at_ms, for_ms, crash)
     };
 
     for (source, seed) in SOURCES {

@@ -1,6 +1,7 @@
 //! Tests of `fuzz`, and of the parts of `sweep` that serve a search for failures.
 
 use super::test_dir::{TestDir, assert_mentions, missing_fields};
+use crate::exit;
 use serde_json::Value;
 
 #[test]
@@ -30,7 +31,7 @@ fn fuzz_is_a_sweep_of_service_on_the_fast_simulator() {
 fn search_starts_at_its_first_seed_and_stops_at_a_limit() {
     let dir = TestDir::new();
     let output = dir.run("fuzz small.toml --system dual-primary --first-seed 70 --until-failure --jobs 1");
-    assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    assert_eq!(output.code, exit::VIOLATION, "{}{}", output.out, output.err);
     assert!(output.out.starts_with("seed 70: "), "{}{}", output.out, output.err);
 
     let counted = dir.run("fuzz brief.toml --system dual-primary --runs 2 --format json");
@@ -44,19 +45,21 @@ fn search_starts_at_its_first_seed_and_stops_at_a_limit() {
 fn first_seed_with_a_symptom_is_shown_and_the_smallest_is_recorded() {
     let dir = TestDir::new();
     let output = dir.run("fuzz brief.toml --system dual-primary --seeds 6 --jobs 1 --out log.jsonl");
+
+    // All six seeds fail, but the progress shows only those with a new symptom. The summary starts at its title.
     let (progress, summary) = output.out.split_once("under dual-primary").unwrap();
     assert!(progress.matches("schism replay ").count() < 3, "{}", output.out);
     assert!(summary.contains("split_brain (6 seeds)"), "{}", output.out);
 
     let merged = dir.run("sweep merge log.jsonl --format json").lines();
     let outcomes = merged.iter().filter(|line| line["kind"] == "outcome");
-    let size = |outcome: &&Value| {
+    let operation_count = |outcome: &&Value| {
         ["acked", "failed", "unknown"]
             .iter()
             .map(|count| outcome[count].as_u64())
             .sum::<Option<u64>>()
     };
-    let smallest = &outcomes.min_by_key(size).unwrap()["seed"];
+    let smallest = &outcomes.min_by_key(operation_count).unwrap()["seed"];
     assert!(
         summary.contains(&format!("replay target/schism/brief-dual-primary-{smallest}-")),
         "{summary}"
@@ -80,7 +83,7 @@ fn random_sequences_change_a_run_and_the_printed_command_repeats_it() {
     assert!(is_logged(command), "{command}");
     assert!(!is_logged(&command.replace("--random-sequences", "")), "{command}");
 
-    let refused = dir.run_expecting(64, "fuzz recorded.toml --random-sequences");
+    let refused = dir.run_expecting(exit::USAGE, "fuzz recorded.toml --random-sequences");
     assert_mentions(&refused.err, "it is a recording");
 }
 

@@ -1,13 +1,14 @@
 //! Tests of `--html` and of exporting runs for other viewers.
 
 use super::test_dir::TestDir;
+use crate::exit;
 
 #[test]
 fn html_report_is_written_and_reproducible() {
     let dir = TestDir::new();
     let plain = dir.run("compare brief.toml");
     for name in ["one.html", "pages/two.html"] {
-        let output = dir.run_expecting(0, &format!("compare brief.toml --html {name}"));
+        let output = dir.run_expecting(exit::OK, &format!("compare brief.toml --html {name}"));
         assert_eq!(output.out, format!("{}report: {name}\n", plain.out));
     }
 
@@ -30,7 +31,7 @@ fn html_report_is_written_and_reproducible() {
 fn html_report_keeps_stdout_json_only() {
     let dir = TestDir::new();
     let output = dir.run_expecting(
-        1,
+        exit::VIOLATION,
         "run brief.toml --system dual-primary --no-record --format json --html run.html",
     );
 
@@ -46,7 +47,10 @@ fn html_report_keeps_stdout_json_only() {
 #[test]
 fn run_is_exported_to_perfetto() {
     let dir = TestDir::new();
-    dir.run_expecting(0, "export small.toml --system raft --to perfetto --out trace.json");
+    dir.run_expecting(
+        exit::OK,
+        "export small.toml --system raft --to perfetto --out trace.json",
+    );
     let trace: serde_json::Value = serde_json::from_str(&dir.read("trace.json")).unwrap();
     assert!(trace["traceEvents"].as_array().unwrap().len() > 1000);
 }

@@ -4,6 +4,7 @@
 //! Running every lesson takes more than a minute on two cores, so most tests use only the short ones.
 
 use super::test_dir::{CommandOutput, TestDir, assert_contains, assert_omits};
+use crate::exit;
 use schism::rng::seed_range::{SEEDS_ENV_VAR, SeedRange};
 use schism::trace::time::ScenarioTime;
 use schism_classroom::lessons::LessonVariant;
@@ -112,17 +113,17 @@ fn sample_answer_errors(file: &LessonFile, comparison: &VariantComparison) -> Ve
         }
 
         let number = index + 1;
-        let Some(answers) = question
-            .answers
-            .as_ref()
-            .filter(|all| !all.correct.is_empty() && !all.wrong.is_empty())
-        else {
-            errors.push(format!("question {number} needs both correct and wrong sample answers"));
-            continue;
+        let answers = match &question.answers {
+            Some(answers) if !answers.correct.is_empty() && !answers.wrong.is_empty() => answers,
+            _ => {
+                errors.push(format!("question {number} needs both correct and wrong sample answers"));
+                continue;
+            }
         };
 
         for (samples, is_correct) in [(&answers.correct, true), (&answers.wrong, false)] {
             for answer in samples {
+                // Answer only this question.
                 let mut given = vec![String::new(); questions.len()];
                 given[index] = answer.to_string();
                 let graded = grade_answers(&file.lesson, &given, &comparison.claims);
@@ -146,27 +147,26 @@ fn assert_spans_are_contiguous(file: &LessonFile, comparison: &VariantComparison
         assert!(timelines.len() > 1, "{name}, {variant}: no requests were traced");
 
         for timeline in timelines {
-            let mut at = timeline.at;
+            let mut covered_until = timeline.at;
             for span in &timeline.spans {
-                assert_eq!(span.from, at, "{name}, {variant}: {timeline:?}");
-                at = span.until;
+                assert_eq!(span.from, covered_until, "{name}, {variant}: {timeline:?}");
+                covered_until = span.until;
             }
-            assert!(
-                timeline.ended.is_none_or(|ended| ended == at),
-                "{name}, {variant}: {timeline:?}"
-            );
-            assert!(
-                timeline.served.is_some() || timeline.ended.is_none(),
-                "{name}, {variant}: completed without an outcome: {timeline:?}"
-            );
+            if let Some(ended) = timeline.ended {
+                assert_eq!(ended, covered_until, "{name}, {variant}: {timeline:?}");
+                assert!(
+                    timeline.served.is_some(),
+                    "{name}, {variant}: completed without an outcome: {timeline:?}"
+                );
+            }
         }
 
         // A request that fails immediately, for example because no port is free, has no spans.
-        let ended = timelines
+        let with_latency = timelines
             .iter()
             .filter(|timeline| timeline.ended.is_some_and(|ended| ended > timeline.at));
-        let spans: usize = ended.clone().map(|timeline| timeline.spans.len()).sum();
-        assert!(spans >= ended.count(), "{name}, {variant}: {spans} spans");
+        let spans: usize = with_latency.clone().map(|timeline| timeline.spans.len()).sum();
+        assert!(spans >= with_latency.count(), "{name}, {variant}: {spans} spans");
     }
 }
 
@@ -256,25 +256,26 @@ fn every_seed_meets_every_prediction() {
 /// The scripts leave nothing to the seed, and the predictions hold for every value of the parameters.
 #[test]
 fn raft_lessons_follow_their_scripts() {
-    let changes: [(&str, &[i64]); 5] = [
-        ("crashed_nodes", &[1]),
-        ("gap_ms", &[0, 99, 100, 145]),
-        ("reachable_followers", &[0, 2, 4]),
-        ("candidate", &[2, 3, 4, 6, 7]),
-        ("current_term_copies", &[2, 4]),
+    let changes: [(&str, &str, &[i64]); RAFT_LESSONS.len()] = [
+        ("raft-intro", "crashed_nodes", &[1]),
+        ("raft-election", "gap_ms", &[0, 99, 100, 145]),
+        ("raft-replication", "reachable_followers", &[0, 2, 4]),
+        ("raft-log-repair", "candidate", &[2, 3, 4, 6, 7]),
+        ("raft-figure-8", "current_term_copies", &[2, 4]),
     ];
 
-    for (name, (parameter, values)) in RAFT_LESSONS.into_iter().zip(changes) {
+    for (name, parameter, values) in changes {
         let file = find_lesson(name).unwrap();
-        let evidence = |seed| {
+        let evidence_with_seed = |seed| {
             run_lesson(&file, seed)
                 .runs
                 .into_iter()
                 .map(|run| run.results.evidence)
                 .collect::<Vec<_>>()
         };
-        assert_eq!(evidence(1), evidence(2), "{name}");
+        assert_eq!(evidence_with_seed(1), evidence_with_seed(2), "{name}");
 
+        // Each value runs with a new seed.
         for (seed, value) in (3..).zip(values) {
             let model = file
                 .model
@@ -352,7 +353,8 @@ fn answer_keys_match_the_simulations() {
 /// correct but does not meet them.
 #[test]
 fn incorrect_answer_key_is_detected() {
-    for (name, from, to, expected) in [
+    let seed = 11;
+    for (name, from, to, misgraded_choice) in [
         // With three voters in the east and two in the west, adding a sixth voter does not give the west a quorum.
         (
             "split-brain",
@@ -373,10 +375,10 @@ fn incorrect_answer_key_is_detected() {
         let text = find_builtin_lesson(name).unwrap().text;
         assert!(text.contains(from), "{name} does not contain `{from}`");
         let file = LessonFile::parse("own.toml", &text.replace(from, to)).unwrap();
-        let wrong = answer_key_errors(&file, 11);
+        let errors = answer_key_errors(&file, seed);
         assert!(
-            wrong.iter().any(|wrong| wrong.contains(expected)),
-            "{name}: {expected} in {wrong:#?}"
+            errors.iter().any(|error| error.contains(misgraded_choice)),
+            "{name}: {misgraded_choice} in {errors:#?}"
         );
     }
 }
@@ -385,16 +387,18 @@ fn incorrect_answer_key_is_detected() {
 /// refer to the default parameters.
 #[test]
 fn modified_lesson_gets_its_answer_key_from_simulation() {
-    let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
-    let lesson_with = |to: &str| {
-        let mut file = LessonFile::parse("own.toml", &text.replace("slow_concurrency = 100", to))
-            .unwrap()
-            .with_shuffled_choices(7);
-        file.lesson.compute_answer_key(&*file.model, 7).unwrap();
-        file.lesson
-    };
+    const NUMERIC_QUESTION: usize = 0;
+    const CHOICE_QUESTION: usize = 1;
 
-    let lesson = lesson_with("slow_concurrency = 400");
+    let seed = 7;
+    let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
+    let text = text.replace("slow_concurrency = 100", "slow_concurrency = 400");
+    let mut file = LessonFile::parse("own.toml", &text)
+        .unwrap()
+        .with_shuffled_choices(seed);
+    file.lesson.compute_answer_key(&*file.model, seed).unwrap();
+
+    let lesson = file.lesson;
     assert!(
         lesson
             .background
@@ -403,25 +407,32 @@ fn modified_lesson_gets_its_answer_key_from_simulation() {
         lesson.background
     );
     assert!(
-        lesson.questions[0]
+        lesson.questions[NUMERIC_QUESTION]
             .explanation
             .as_ref()
             .unwrap()
             .starts_with("With the default parameters: ")
     );
 
-    let bigger = find_choice_letter(&lesson.questions[1].choices, |choice| {
+    // With this concurrency, a bigger pool becomes a correct choice.
+    let bigger_pool = find_choice_letter(&lesson.questions[CHOICE_QUESTION].choices, |choice| {
         choice.text.starts_with("Give the pool more")
     });
-    let graded = grade_answers(&lesson, &["50".into(), bigger], &[]).remove(1);
+    let graded = grade_answers(&lesson, &["50".into(), bigger_pool], &[]).remove(CHOICE_QUESTION);
     assert!(graded.is_correct, "{graded:?}");
     assert_eq!(graded.explanation, "Fast calls served in time: 100.0 %. Good.");
+}
+
+#[test]
+fn question_that_does_not_fit_a_modified_lesson_is_skipped() {
+    let seed = 7;
+    let text = find_builtin_lesson("pool-exhaustion").unwrap().text;
 
     // The choice "three seconds instead of one" does not apply if the wait timeout was two seconds.
     let text = text.replace("wait_timeout_s = 1.0", "wait_timeout_s = 2.0");
     let mut lesson = LessonFile::parse("own.toml", &text).unwrap().lesson;
     lesson
-        .compute_answer_key(&*find_lesson("pool-exhaustion").unwrap().model, 7)
+        .compute_answer_key(&*find_lesson("pool-exhaustion").unwrap().model, seed)
         .unwrap();
     assert_eq!(lesson.questions.len(), 1);
     assert_eq!(lesson.skipped.len(), 1);
@@ -446,10 +457,11 @@ fn no_request_is_refused_before_the_dns_move() {
 /// predictions.
 #[test]
 fn perturbed_parameters_break_the_predictions() {
+    let seed = 11;
     for file in selected_lessons() {
-        let original = file.model.predict();
-        let breaks = |variant: &'static LessonVariant| {
-            let comparison = lessons::compare_variants(&*file.perturbed, [variant], 11).unwrap();
+        let original_predictions = file.model.predict();
+        let breaks_original_predictions = |variant: &'static LessonVariant| {
+            let comparison = lessons::compare_variants(&*file.perturbed, [variant], seed).unwrap();
             assert!(
                 comparison.all_claims_hold(),
                 "{}: the perturbed model's own predictions must hold: {:?}",
@@ -458,11 +470,11 @@ fn perturbed_parameters_break_the_predictions() {
             );
 
             let measured = &comparison.runs[0].results.measured;
-            let original_claims = check_predictions(&original, variant.name, measured);
+            let original_claims = check_predictions(&original_predictions, variant.name, measured);
             original_claims.iter().any(|claim| !claim.holds)
         };
 
-        let is_detected = file.perturbed.variants().iter().any(breaks);
+        let is_detected = file.perturbed.variants().iter().any(breaks_original_predictions);
         assert!(
             is_detected,
             "{}: {:?} changes nothing",
@@ -509,7 +521,7 @@ fn digest_is_the_same_in_another_process() {
             file.name,
             file.lesson.example_answers()
         );
-        let summary = dir.run_expecting(0, &args).last();
+        let summary = dir.run_expecting(exit::OK, &args).last();
         assert_eq!(
             summary["digest"],
             run_lesson(&file, 5).digest().to_string(),
@@ -524,7 +536,7 @@ fn solutions_are_hidden_until_answered() {
     let dir = TestDir::new();
     for file in selected_lessons() {
         for format in ["text", "json"] {
-            let output = dir.run_expecting(0, &format!("lesson {} --seed 5 --format {format}", file.name));
+            let output = dir.run_expecting(exit::OK, &format!("lesson {} --seed 5 --format {format}", file.name));
 
             let choices = file.lesson.questions.iter().flat_map(|question| &question.choices);
             let mut solutions: Vec<&str> = choices.map(|choice| choice.explanation.as_str()).collect();
@@ -540,7 +552,7 @@ fn solutions_are_hidden_until_answered() {
         }
     }
 
-    let revealed = dir.run_expecting(0, "lesson retry-storm --seed 5 --reveal");
+    let revealed = dir.run_expecting(exit::OK, "lesson retry-storm --seed 5 --reveal");
     assert_contains(&revealed.out, "claims hold");
 }
 
@@ -548,7 +560,7 @@ fn solutions_are_hidden_until_answered() {
 fn answering_prints_only_the_results() {
     let answers = student_answers("latency-not-bandwidth", "ada", "4800", Choices::Wrong);
     let arguments = format!("lesson latency-not-bandwidth --student ada --answer {answers}");
-    let output = TestDir::new().run_expecting(0, &arguments).out;
+    let output = TestDir::new().run_expecting(exit::OK, &arguments).out;
     assert!(
         output.starts_with("\nResults\n\n1. 4800 ms: within tolerance. The answer is "),
         "{output}"
@@ -569,10 +581,11 @@ fn grading_reports_scores_and_tampered_submissions() {
     let dir = TestDir::new();
     let submit = |student: &str, answers: &str| {
         dir.run_expecting(
-            0,
+            exit::OK,
             &format!("lesson retry-storm --student {student} --out class --answer {answers}"),
         );
     };
+    // The lesson has a numeric question, for which 0 is correct, and two with choices.
     let ada = student_answers("retry-storm", "ada", "0", Choices::Correct);
     let bob = student_answers("retry-storm", "bob", "0", Choices::Wrong);
     submit("ada", &ada);
@@ -582,7 +595,10 @@ fn grading_reports_scores_and_tampered_submissions() {
     submit("two", &student_answers("retry-storm", "two", "0", Choices::Correct));
     submit("zoe", &ada);
 
-    let again = dir.run_expecting(64, "lesson retry-storm --student ada --out class --answer 0,a,a");
+    let again = dir.run_expecting(
+        exit::USAGE,
+        "lesson retry-storm --student ada --out class --answer 0,a,a",
+    );
     assert_contains(&again.err, "already exists and is not overwritten");
 
     let file = |student: &str| format!("class/{student}-retry-storm.json");
@@ -592,18 +608,22 @@ fn grading_reports_scores_and_tampered_submissions() {
     dir.write(&file("bob"), &format!("\u{feff}{}", read("bob").replace('\n', "\r\n")));
     std::fs::rename(dir.path(&file("zoe")), dir.path("class/homework.json")).unwrap();
 
-    // These are detected: an edit, another version, a duplicate, another student's file, and a file of another kind.
+    // Each of these is detected. `edited`: eve corrects her number.
     dir.write(&file("eve"), &read("eve").replace("\"99\"", "\"0\""));
+    // `wrong_version`.
     dir.write(
         &file("old"),
         &read("old").replace("\"lesson_version\": 3", "\"lesson_version\": 0"),
     );
+    // `duplicate`, which counts for both copies.
     std::fs::create_dir(dir.path("class/late")).unwrap();
     dir.write("class/late/two-retry-storm.json", &read("two"));
+    // `renamed`: mal hands in ada's file.
     dir.write(&file("mal"), &read("ada"));
+    // `unreadable`.
     dir.write("class/notes.json", "{}");
 
-    let output = dir.run_expecting(1, "lesson grade class --format json");
+    let output = dir.run_expecting(exit::VIOLATION, "lesson grade class --format json");
     let summary = output.last();
     let rejected = [
         ("edited", 1),
@@ -616,7 +636,7 @@ fn grading_reports_scores_and_tampered_submissions() {
         assert_eq!(summary[state], count, "{state} in {}", output.out);
     }
 
-    let csv = dir.run_expecting(1, "lesson grade class --csv");
+    let csv = dir.run_expecting(exit::VIOLATION, "lesson grade class --csv");
     assert!(
         csv.out
             .starts_with("student,lesson,score,max_score,answer,state,reason,file\n"),
@@ -629,7 +649,7 @@ fn grading_reports_scores_and_tampered_submissions() {
     );
     assert_contains(&csv.out, &format!("bob,retry-storm,1,3,\"{bob}\",ok,"));
 
-    dir.run_expecting(65, "lesson grade nowhere");
+    dir.run_expecting(exit::BAD_INPUT, "lesson grade nowhere");
 }
 
 /// The background and a progress message are printed before the simulation starts, so that the user has something to
@@ -655,23 +675,35 @@ fn background_is_printed_before_the_simulation() {
 fn invalid_arguments_report_allowed_values() {
     let dir = TestDir::new();
     for (args, code, expected) in [
-        ("lesson retry-strom", 65, "`retry-storm`?"),
-        ("lesson retry-storm --answer 1", 64, "expected 3 answers, found 1"),
-        ("lesson retry-storm --answer 1,z,a", 64, "allowed: a, b, c, d"),
+        ("lesson retry-strom", exit::BAD_INPUT, "`retry-storm`?"),
+        (
+            "lesson retry-storm --answer 1",
+            exit::USAGE,
+            "expected 3 answers, found 1",
+        ),
+        ("lesson retry-storm --answer 1,z,a", exit::USAGE, "allowed: a, b, c, d"),
         (
             "lesson retry-storm --answer 150,a,a",
-            64,
+            exit::USAGE,
             "`150` is out of range; allowed: 0 to 100",
         ),
-        ("lesson dns-outage --answer=-27,a", 64, "allowed: 0 or more queries"),
-        ("lesson retry-storm --student ../x --answer 1,a", 64, "expected 1 to 64"),
-        ("lesson retry-storm --html page.html", 64, "--reveal"),
+        (
+            "lesson dns-outage --answer=-27,a",
+            exit::USAGE,
+            "allowed: 0 or more queries",
+        ),
+        (
+            "lesson retry-storm --student ../x --answer 1,a",
+            exit::USAGE,
+            "expected 1 to 64",
+        ),
+        ("lesson retry-storm --html page.html", exit::USAGE, "--reveal"),
         (
             "lesson retry-storm --ask 1",
-            64,
+            exit::USAGE,
             "`retry-storm` is a lesson and does not accept --ask; answer with --answer 50,a,a",
         ),
-        ("lesson", 64, "Usage"),
+        ("lesson", exit::USAGE, "Usage"),
     ] {
         let output = dir.run_expecting(code, args);
         assert!(output.err.contains(expected), "{args}: {}", output.err);
@@ -683,34 +715,39 @@ fn custom_lesson_runs_by_path() {
     let dir = TestDir::new();
     let text = find_builtin_lesson("retry-storm").unwrap().text;
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = 1.5"));
-    let custom = dir.run_expecting(0, "lesson own.toml --reveal --format json").last();
+    let custom = dir
+        .run_expecting(exit::OK, "lesson own.toml --reveal --format json")
+        .last();
     assert_ne!(
         custom["digest"],
-        dir.run_expecting(0, "lesson retry-storm --reveal --format json").last()["digest"]
+        dir.run_expecting(exit::OK, "lesson retry-storm --reveal --format json")
+            .last()["digest"]
     );
 
-    let answered = dir.run_expecting(0, "lesson own.toml --answer 0,a,a").out;
+    let answered = dir.run_expecting(exit::OK, "lesson own.toml --answer 0,a,a").out;
     assert!(
         answered.contains("To see all measurements:\n  schism lesson own.toml --seed 0 --reveal"),
         "{answered}"
     );
 
+    // An invalid parameter is reported with its line.
     dir.write("own.toml", &text.replace("stall_s = 2.0", "stall_s = \"2 s\""));
     let line = text.lines().position(|line| line == "stall_s = 2.0").unwrap() + 1;
-    let output = dir.run_expecting(65, "lesson own.toml");
+    let output = dir.run_expecting(exit::BAD_INPUT, "lesson own.toml");
     assert_contains(&output.err, &format!("own.toml:{line}:"));
 
     // A question that has no answer under the modified parameters is reported and skipped.
     let head_of_line = find_builtin_lesson("head-of-line").unwrap().text;
     dir.write("own.toml", &head_of_line.replace("work_ms = 1000.0", "work_ms = 30.0"));
-    let output = dir.run_expecting(0, "lesson own.toml");
+    let output = dir.run_expecting(exit::OK, "lesson own.toml");
     assert_contains(
         &output.out,
         "Skipped, because it applies only to the unmodified lesson: ",
     );
 
-    dir.write("scenario.toml", schism::scenario::built_in_sources()[0].1);
-    let output = dir.run_expecting(65, "lesson scenario.toml");
+    let (_, scenario_text) = schism::scenario::built_in_sources()[0];
+    dir.write("scenario.toml", scenario_text);
+    let output = dir.run_expecting(exit::BAD_INPUT, "lesson scenario.toml");
     assert_contains(&output.err, "scenario.toml is not a lesson file");
 }
 
@@ -723,7 +760,7 @@ fn lesson_is_written_as_html() {
         ("raft-figure-8", "raft-paper and raft-paper-figure-8"),
         ("split-brain", "schism compare split-brain --seed 7"),
     ] {
-        dir.run_expecting(0, &format!("lesson {name} --seed 7 --reveal --html page.html"));
+        dir.run_expecting(exit::OK, &format!("lesson {name} --seed 7 --reveal --html page.html"));
         let page = std::fs::read_to_string(dir.path("page.html")).unwrap();
         assert!(page.contains(expected), "{name}");
     }
@@ -759,13 +796,13 @@ mod chapters {
         let command = &commands[0];
         let path = chapter(page);
         let text = std::fs::read_to_string(&path).unwrap_or_default();
-        let start = format!("```console\n$ cargo run -- {command}\n");
-        let at = text
-            .find(&start)
-            .unwrap_or_else(|| panic!("{} has no transcript of `{command}`", path.display()))
-            + start.len();
-        let end = at + text[at..].find("```").unwrap();
+        let opening = format!("```console\n$ cargo run -- {command}\n");
+        let (before, rest) = text
+            .split_once(&opening)
+            .unwrap_or_else(|| panic!("{} has no transcript of `{command}`", path.display()));
+        let (documented, after) = rest.split_once("```").unwrap();
 
+        // The opening includes the first command, so only the others need a prompt.
         let output = |command: &String| run_offline(dir, &format!("{command} --ascii")).out;
         let mut printed = output(command);
         for next in &commands[1..] {
@@ -777,7 +814,7 @@ mod chapters {
             "a line is too long in:\n{printed}"
         );
 
-        if text[at..end] == printed {
+        if documented == printed {
             return;
         }
 
@@ -787,9 +824,9 @@ mod chapters {
             "{} shows\n{}\nbut the command prints\n{printed}\nto update it, run:\n  BLESS=1 cargo test -p schism-cli \
              --test cli chapters",
             path.display(),
-            &text[at..end]
+            documented
         );
-        std::fs::write(&path, format!("{}{printed}{}", &text[..at], &text[end..])).unwrap();
+        std::fs::write(&path, format!("{before}{opening}{printed}```{after}")).unwrap();
     }
 
     #[test]
@@ -895,10 +932,13 @@ mod span_kinds {
         }
     }
 
+    /// In these variants, requests wait for a long time. None of that may be attributed to distance, so each span of
+    /// that kind must stay within a few network latencies.
     #[test]
     fn queueing_and_waiting_for_lost_responses_are_not_distance() {
+        let seed = 7;
         let overrides = "phones = 100000\naccepted_per_s = 1000.0".parse().unwrap();
-        for (name, changes, naive, longest_ms) in [
+        for (name, changes, variant, max_distance_ms) in [
             (
                 "consistency-or-availability",
                 toml::Table::new(),
@@ -908,7 +948,7 @@ mod span_kinds {
             ("million-connections", overrides, "one-address", 4 * 20),
         ] {
             let model = find_lesson(name).unwrap().model.with_parameters(&changes).unwrap();
-            let run = lessons::compare_variants(&*model, model.variant(naive), 7)
+            let run = lessons::compare_variants(&*model, model.variant(variant), seed)
                 .unwrap()
                 .runs
                 .remove(0);
@@ -917,7 +957,7 @@ mod span_kinds {
             let distances = spans.filter(|span| span.kind == SpanKind::Distance);
             let longest = distances.max_by_key(|span| span.until - span.from).unwrap();
             assert!(
-                longest.until - longest.from <= Duration::from_millis(longest_ms),
+                longest.until - longest.from <= Duration::from_millis(max_distance_ms),
                 "{name}: {longest:?}"
             );
         }
@@ -946,7 +986,8 @@ mod span_kinds {
 
     #[test]
     fn requests_queue_only_during_the_retry_storm() {
-        let comparison = run_lesson(&find_lesson("retry-storm").unwrap(), 7);
+        let seed = 7;
+        let comparison = run_lesson(&find_lesson("retry-storm").unwrap(), seed);
         let storm = &comparison
             .runs
             .iter()
@@ -954,6 +995,8 @@ mod span_kinds {
             .unwrap()
             .results
             .timelines;
+
+        // The stall that starts the storm is at 12 s, so the first 10 s are undisturbed.
         let (before, after): (Vec<RequestTimeline>, Vec<RequestTimeline>) = storm
             .iter()
             .filter(|timeline| timeline.ended.is_some())

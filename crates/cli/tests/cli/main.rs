@@ -9,6 +9,7 @@ mod case_study_cli;
 mod check_and_export;
 mod check_models;
 mod determinism_check;
+mod exit;
 mod exit_codes_and_json;
 mod fault_sources;
 mod fuzz;

@@ -1,6 +1,7 @@
 //! Tests that malicious input is rejected quickly, with bounded memory and a clear error.
 
 use super::test_dir::{BRIEF, CommandOutput, SMALL, TestDir, assert_contains, assert_mentions};
+use crate::exit;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::Write;
@@ -19,6 +20,8 @@ fn run_bounded(dir: &TestDir, args: &str) -> CommandOutput {
 #[cfg(target_os = "linux")]
 #[test]
 fn endless_input_and_decompression_bombs_are_rejected() {
+    const MIB: usize = 1 << 20;
+
     let dir = TestDir::new();
     let gzip = |name: &str, chunk: &[u8], times: usize| {
         let mut encoder = GzEncoder::new(std::fs::File::create(dir.path(name)).unwrap(), Compression::fast());
@@ -27,14 +30,14 @@ fn endless_input_and_decompression_bombs_are_rejected() {
         }
         encoder.finish().unwrap();
     };
-    gzip("zeros.gz", &[0; 1 << 20], 600);
-    gzip("spaces.gz", &[b' '; 1 << 20], 600);
+    gzip("zeros.gz", &[0; MIB], 600);
+    gzip("spaces.gz", &[b' '; MIB], 600);
     gzip("lines.gz", STALE.as_bytes(), 10_000);
 
     dir.write("keys.toml", &BRIEF.replace("keys = 2", "keys = 4294967295"));
-    dir.run_expecting(0, "sweep small.toml --seeds 1 --out log.jsonl");
+    dir.run_expecting(exit::OK, "sweep small.toml --seeds 1 --out log.jsonl");
     let header = dir.read("log.jsonl").lines().next().unwrap().to_owned();
-    dir.write("long.jsonl", &(header + "\n" + &" ".repeat(20 << 20)));
+    dir.write("long.jsonl", &(header + "\n" + &" ".repeat(20 * MIB)));
 
     for (args, expected) in [
         ("check /dev/zero", "unrecognized format"),
@@ -54,7 +57,7 @@ fn endless_input_and_decompression_bombs_are_rejected() {
         ("check --jobs 1 spaces.gz", "the first 4 MiB are blank"),
     ] {
         let output = run_bounded(&dir, args);
-        assert_eq!(output.code, 65, "{args}: {}", output.err);
+        assert_eq!(output.code, exit::BAD_INPUT, "{args}: {}", output.err);
 
         // Undo the line wrapping and frame of the error.
         let err: String = output
@@ -88,24 +91,31 @@ fn write_huge_trace(dir: &TestDir, plain: &[u8], mib: usize) {
 #[test]
 fn endless_or_oversized_trace_is_rejected() {
     let dir = TestDir::new();
-    dir.run_expecting(1, "run small.toml --system dual-primary --out kept.toml");
-    let replay = |reason: &str| {
+    dir.run_expecting(exit::VIOLATION, "run small.toml --system dual-primary --out kept.toml");
+    let assert_rejected = |reason: &str| {
         let output = run_bounded(&dir, "replay kept.toml");
-        assert_eq!(output.code, 65, "{}{}", output.out, output.err);
+        assert_eq!(output.code, exit::BAD_INPUT, "{}{}", output.out, output.err);
         assert_contains(&output.err, "kept.trace");
         assert!(output.err.replace("\n ", "").contains(reason), "{}", output.err);
     };
 
-    let endless = [0xff, 0xff, 0xff, 0xff, 0xf];
-    // After the build ID "b" comes an endless list of unnamed hosts or, in the second case, of empty events.
-    write_huge_trace(&dir, &[&[1, b'b'], &endless[..]].concat(), 2000);
-    replay("too large");
-    write_huge_trace(&dir, &[&[1, b'b', 0, 0], &endless[..]].concat(), 2000);
-    replay("too large");
+    // Each string or list starts with its length, as a varint. The zeros that follow are read as its items.
+    let build_id: &[u8] = &[1, b'b'];
+    let no_hosts: &[u8] = &[0, 0];
+    let max_length: &[u8] = &[0xff, 0xff, 0xff, 0xff, 0xf];
+    let zeros_mib = 2000;
+
+    let endless_hosts = [build_id, max_length].concat();
+    write_huge_trace(&dir, &endless_hosts, zeros_mib);
+    assert_rejected("too large");
+
+    let endless_events = [build_id, no_hosts, max_length].concat();
+    write_huge_trace(&dir, &endless_events, zeros_mib);
+    assert_rejected("too large");
 
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
     std::os::unix::fs::symlink("/dev/zero", dir.path("kept.trace")).unwrap();
-    replay("not a regular file");
+    assert_rejected("not a regular file");
 }
 
 #[cfg(target_os = "linux")]
@@ -120,20 +130,22 @@ fn twenty_thousand_appends_fit_in_bounded_memory() {
              \"start\":{start},\"end\":{end},\"status\":\"ok\"}}\n"
         )
     };
+
+    // The final read returns a value that the appends cannot produce.
     let mut text: String = (0..20_000).map(append).collect();
     text +=
         "{\"client\":1,\"key\":1,\"op\":\"get\",\"out\":\"nothing\",\"start\":50000,\"end\":50001,\"status\":\"ok\"}\n";
     dir.write("appends.jsonl", &text);
 
     let output = run_bounded(&dir, "check appends.jsonl --jobs 1");
-    assert_eq!(output.code, 1, "{}{}", output.out, output.err);
+    assert_eq!(output.code, exit::VIOLATION, "{}{}", output.out, output.err);
 
-    // Only prefixes of observed values take memory.
+    // Now it returns all pieces, which is valid. Prefixes of observed values take memory, so 1 MiB is too little.
     let everything: String = (0..20_000).map(|index| format!("piece {index},")).collect();
     dir.write("appends.jsonl", &text.replace("nothing", &everything));
-    assert_eq!(run_bounded(&dir, "check appends.jsonl --jobs 1").code, 0);
+    assert_eq!(run_bounded(&dir, "check appends.jsonl --jobs 1").code, exit::OK);
     let output = run_bounded(&dir, "check appends.jsonl --jobs 1 --check-memory 1");
-    assert_eq!(output.code, 2, "{}{}", output.out, output.err);
+    assert_eq!(output.code, exit::INCONCLUSIVE, "{}{}", output.out, output.err);
 }
 
 #[test]
@@ -141,7 +153,7 @@ fn control_characters_in_keys_are_escaped() {
     let dir = TestDir::new();
     dir.write("stale.jsonl", STALE);
 
-    let output = dir.run_expecting(1, "check stale.jsonl --svg stale.svg");
+    let output = dir.run_expecting(exit::VIOLATION, "check stale.jsonl --svg stale.svg");
     let svg = dir.read("stale.svg");
     for text in [&output.out, &output.err, &svg] {
         assert!(!text.contains('\u{1b}'), "{text:?}");
@@ -155,7 +167,7 @@ fn control_characters_in_titles_are_escaped() {
     let title = SMALL.lines().find(|line| line.starts_with("title = ")).unwrap();
     dir.write("titled.toml", &SMALL.replace(title, r#"title = "a\u001b[2Jb\u202Ec""#));
 
-    let output = dir.run_expecting(0, "compare titled.toml --html page.html");
+    let output = dir.run_expecting(exit::OK, "compare titled.toml --html page.html");
     for text in [&output.out, &output.err, &dir.read("page.html")] {
         assert!(!text.contains(['\u{1b}', '\u{202e}']));
     }

@@ -2,6 +2,7 @@
 
 use super::lessons::{Choices, student_answers};
 use super::test_dir::{TestDir, assert_contains};
+use crate::exit;
 
 #[cfg(unix)]
 #[test]
@@ -9,10 +10,11 @@ fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
     let dir = TestDir::new();
     let answer = student_answers("pool-exhaustion", "ada", "44", Choices::Correct);
     dir.run_expecting(
-        0,
+        exit::OK,
         &format!("lesson pool-exhaustion --student ada --out class --answer {answer}"),
     );
 
+    // Add two directory cycles, two files that never end, a name that is a formula, and an oversized file.
     for link in ["class/one", "class/two"] {
         std::os::unix::fs::symlink(".", dir.path(link)).unwrap();
     }
@@ -25,8 +27,9 @@ fn submissions_cannot_hang_the_grader_or_inject_csv_formulas() {
     dir.write("class/=1+1.json", "{}");
     dir.write("class/big.json", &" ".repeat(100_000));
 
-    let output = dir.run_expecting(1, "lesson grade class --csv");
+    let output = dir.run_expecting(exit::VIOLATION, "lesson grade class --csv");
 
+    // The lines are the header, ada's submission and the four `.json` files above.
     let lines: Vec<&str> = output.out.lines().collect();
     assert_eq!(lines.len(), 6, "{}", output.out);
     assert!(lines.iter().any(|line| line.ends_with(",'=1+1.json")), "{}", output.out);

@@ -2,6 +2,7 @@
 //! root package covers scenarios and recordings.
 
 use super::test_dir::TestDir;
+use crate::exit;
 
 const MAX: &str = "18446744073709551615";
 
@@ -15,32 +16,35 @@ fn every_numeric_option_is_rejected_or_works() {
     );
 
     for (arguments, code) in [
-        ("run small.toml --seed MAX --check-steps MAX --check-determinism", 0),
-        ("run small.toml --seed MAX0", 64),
+        (
+            "run small.toml --seed MAX --check-steps MAX --check-determinism",
+            exit::OK,
+        ),
+        ("run small.toml --seed MAX0", exit::USAGE),
         (
             "sweep small.toml --seeds 1 --max-failures MAX --determinism-samples MAX --memory MAX --time-limit MAXs",
-            0,
+            exit::OK,
         ),
         (
             "sweep small.toml --system dual-primary --seeds MAX --until-failure --jobs 1 --out all.jsonl",
-            1,
+            exit::VIOLATION,
         ),
-        ("sweep merge all.jsonl", 1),
-        ("sweep small.toml --seeds MAX+1", 64),
-        ("sweep small.toml --seeds 0..=MAX", 64),
-        ("sweep small.toml --time-limit MAXh", 64),
-        ("sweep small.toml --seed-timeout MAX", 64),
-        ("sweep small.toml --seeds MAX --shard MAX/MAX", 64),
-        ("sweep small.toml --shard job/8", 64),
-        ("sweep small.toml --jobs 65535", 64),
-        ("shrink small.toml --system dual-primary --budget MAX", 64),
+        ("sweep merge all.jsonl", exit::VIOLATION),
+        ("sweep small.toml --seeds MAX+1", exit::USAGE),
+        ("sweep small.toml --seeds 0..=MAX", exit::USAGE),
+        ("sweep small.toml --time-limit MAXh", exit::USAGE),
+        ("sweep small.toml --seed-timeout MAX", exit::USAGE),
+        ("sweep small.toml --seeds MAX --shard MAX/MAX", exit::USAGE),
+        ("sweep small.toml --shard job/8", exit::USAGE),
+        ("sweep small.toml --jobs 65535", exit::USAGE),
+        ("shrink small.toml --system dual-primary --budget MAX", exit::USAGE),
         (
             "check h.edn --model register --check-steps MAX --check-memory 4294967295 --input-limit 4294967295 \
              --initial MAX",
-            0,
+            exit::OK,
         ),
-        ("check h.edn --check-memory MAX", 64),
-        ("check h.edn --input-limit MAX", 64),
+        ("check h.edn --check-memory MAX", exit::USAGE),
+        ("check h.edn --input-limit MAX", exit::USAGE),
     ] {
         let output = dir
             .command(&arguments.replace("MAX", MAX))
@@ -59,7 +63,7 @@ fn every_numeric_option_is_rejected_or_works() {
 #[test]
 fn no_number_in_a_sweep_log_causes_a_panic() {
     let dir = TestDir::new();
-    dir.run_expecting(0, "sweep small.toml --seeds 4 --shard 1/2 --out log.jsonl");
+    dir.run_expecting(exit::OK, "sweep small.toml --seeds 4 --shard 1/2 --out log.jsonl");
     let log = dir.read("log.jsonl");
 
     // The header and the first outcome. The second outcome makes sums overflow.

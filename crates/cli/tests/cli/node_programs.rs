@@ -4,6 +4,7 @@
 mod process_lifecycle;
 
 use super::test_dir::{CommandOutput, TestDir, assert_contains, collapse_whitespace};
+use crate::exit;
 use schism_core::scenario::Recording;
 
 const THREE_NODES: &str = include_str!("../../../node-protocol/tests/nodes/three-nodes.toml");
@@ -41,20 +42,25 @@ fn only_key_value_histories_can_be_exported() {
         )
     };
 
-    export("nodes", "../course/solutions/snapshots.py", "jepsen", 0);
-    dir.run_expecting(0, "check history");
+    export("nodes", "../course/solutions/snapshots.py", "jepsen", exit::OK);
+    dir.run_expecting(exit::OK, "check history");
 
     for format in ["jepsen", "json", "porcupine"] {
-        let error = export("nodes/echo", "python/echo.py", format, 64);
+        let error = export("nodes/echo", "python/echo.py", format, exit::USAGE);
         assert!(error.contains("is not a key-value store"), "{format}: {error}");
     }
-    export("nodes/echo", "python/echo.py", "perfetto", 0);
+    export("nodes/echo", "python/echo.py", "perfetto", exit::OK);
 }
 
 #[test]
 fn unsupported_workload_is_a_usage_error_that_mentions_maelstrom() {
     for workload in ["kafka", "txn-list-append", "txn-rw-register"] {
-        let error = run_with_system(&TestDir::new(), "run chaos", &format!("nodes/{workload}:true"), 64);
+        let error = run_with_system(
+            &TestDir::new(),
+            "run chaos",
+            &format!("nodes/{workload}:true"),
+            exit::USAGE,
+        );
         assert!(error.contains("Maelstrom"), "{workload}: {error}");
     }
 }
@@ -70,30 +76,39 @@ fn replay_and_resume_notice_a_changed_program() {
 
     let program = include_str!("../../../../examples/nodes/python/echo.py");
     let correct = r#"message["body"]["echo"]"#;
+    // Rewrites the program to respond with the Python expression `echo`, and then runs a command with it.
     let run = |echo: &str, arguments, exit_code, expected| {
         dir.write("echo.py", &program.replace(correct, echo));
         let output = run_with_system(&dir, arguments, "nodes/echo:python3 echo.py", exit_code);
         assert!(output.contains(expected), "{output}");
     };
 
-    run("'wrong'", "run one.toml --out run.toml", 1, "violation");
-    run(correct, "replay run.toml", 0, "20 of 20 other schedules passed");
+    // A recorded violation passes once the program is fixed.
+    run("'wrong'", "run one.toml --out run.toml", exit::VIOLATION, "violation");
+    run(correct, "replay run.toml", exit::OK, "20 of 20 other schedules passed");
 
-    run("'wrong'", "replay run.toml --seed 5 --html run.html", 1, "violation");
+    // The report's command reproduces a replay with another seed.
+    run(
+        "'wrong'",
+        "replay run.toml --seed 5 --html run.html",
+        exit::VIOLATION,
+        "violation",
+    );
     let page = std::fs::read_to_string(dir.path("run.html")).unwrap();
     assert!(!page.contains("--system nodes/"), "the system should be quoted");
     assert!(page.contains(" --seed 5 --sim "));
 
-    run(correct, "sweep one.toml --seeds 1 --out log.jsonl", 0, "1 seed");
+    // A sweep cannot be resumed with a changed program.
+    run(correct, "sweep one.toml --seeds 1 --out log.jsonl", exit::OK, "1 seed");
     run(
         "'wrong'",
         "sweep one.toml --seeds 2 --out log.jsonl --resume",
-        65,
+        exit::BAD_INPUT,
         "echo.py",
     );
 
     let nondeterministic = format!("{correct}, at=__import__('time').time_ns()");
-    run(&nondeterministic, "replay run.toml", 70, "echo.py differs");
+    run(&nondeterministic, "replay run.toml", exit::HARNESS, "echo.py differs");
 }
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -119,19 +134,20 @@ mod maelstrom {
             &dir,
             "sweep nodes.toml --seeds 2 --expect pass",
             "maelstrom/broadcast:python3 node",
-            0,
+            exit::OK,
         );
 
+        // `--send-once` makes the program incorrect.
         run_with_system(
             &dir,
             "shrink nodes.toml --out shrunk.toml",
             "maelstrom/broadcast:./node --send-once",
-            0,
+            exit::OK,
         );
         let shrunk = Recording::parse("shrunk.toml", &dir.read("shrunk.toml")).unwrap();
         assert!(shrunk.spec.script.len() < 10);
 
-        let replayed = dir.run_expecting(1, "replay shrunk.toml");
+        let replayed = dir.run_expecting(exit::VIOLATION, "replay shrunk.toml");
         assert_contains(&replayed.out, "identical: all events");
     }
 

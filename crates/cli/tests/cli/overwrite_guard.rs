@@ -1,14 +1,16 @@
 //! Tests that no command overwrites one of its inputs, or one of its outputs with another.
 
 use super::test_dir::TestDir;
+use crate::exit;
 
 #[test]
 fn no_output_option_overwrites_an_input_or_another_output() {
     let dir = TestDir::new();
-    dir.run_expecting(1, "run small.toml --system dual-primary --out r.toml");
-    dir.run_expecting(0, "sweep small.toml --seeds 1 --out log.jsonl");
-    dir.run_expecting(0, "export r.toml --to json --out history.jsonl");
+    dir.run_expecting(exit::VIOLATION, "run small.toml --system dual-primary --out r.toml");
+    dir.run_expecting(exit::OK, "sweep small.toml --seeds 1 --out log.jsonl");
+    dir.run_expecting(exit::OK, "export r.toml --to json --out history.jsonl");
 
+    // Each recording has a trace beside it, with the extension `.trace`, which counts as an input or output too.
     for arguments in [
         "run small.toml --html small.toml",
         "run small.toml --out small.toml",
@@ -45,7 +47,7 @@ fn compare_does_not_overwrite_the_recordings_in_its_output_directory() {
     let recording = files
         .find(|path| path.extension().is_some_and(|extension| extension == "toml"))
         .unwrap();
-    dir.run_expecting(64, &format!("{compare} --html {}", recording.display()));
+    dir.run_expecting(exit::USAGE, &format!("{compare} --html {}", recording.display()));
 }
 
 #[cfg(unix)]
@@ -73,6 +75,7 @@ fn files_are_recognized_through_links_and_other_spellings() {
     }
     dir.assert_overwrite_is_refused("check h.edn --svg new/../h.edn");
 
+    // These all name `new`, which does not exist yet.
     for name in ["here/new", "dangling", "other/../new"] {
         dir.assert_overwrite_is_refused(&format!("sweep split-brain --out {name} --junit new"));
     }
@@ -81,8 +84,10 @@ fn files_are_recognized_through_links_and_other_spellings() {
         .command("check - --svg h.edn")
         .stdin(std::fs::File::open(dir.path("h.edn")).unwrap())
         .output();
-    assert_eq!(from_stdin.unwrap().status.code(), Some(64));
-    dir.run_expecting(70, "check h.edn --svg loop");
+    assert_eq!(from_stdin.unwrap().status.code(), Some(exit::USAGE));
+
+    // A link that cannot be resolved passes the guard, and writing to it fails.
+    dir.run_expecting(exit::HARNESS, "check h.edn --svg loop");
 }
 
 #[cfg(unix)]
@@ -91,6 +96,6 @@ fn earlier_outputs_and_devices_may_be_overwritten() {
     let dir = TestDir::new();
     dir.write("old.html", "from an earlier run");
     for html in ["old.html", "/dev/null"] {
-        dir.run_expecting(0, &format!("run small.toml --out /dev/null --html {html}"));
+        dir.run_expecting(exit::OK, &format!("run small.toml --out /dev/null --html {html}"));
     }
 }

@@ -54,9 +54,10 @@ fn apply_change(lesson: &LessonFile, change: &ParameterChange) -> LessonFile {
         }
     };
 
-    let (parameters, rest) = text.split_once("[perturbed]").unwrap();
-    let modified: String = parameters.lines().map(edit_line).collect();
-    let modified = LessonFile::parse("yours.toml", &format!("{modified}[perturbed]{rest}"));
+    // The section `[perturbed]` sets some of the same parameters, and must stay unchanged.
+    let (head, rest) = text.split_once("[perturbed]").unwrap();
+    let edited_head: String = head.lines().map(edit_line).collect();
+    let modified = LessonFile::parse("yours.toml", &format!("{edited_head}[perturbed]{rest}"));
     let modified = modified.unwrap_or_else(|error| panic!("{}, {change:?}: {}", lesson.name, error.to_plain_text()));
 
     let parameters = modified.model.parameters();

@@ -1,6 +1,7 @@
 //! Tests that a recording replays and that the command reports what has changed.
 
 use super::test_dir::{BRIEF, CommandOutput, TestDir, assert_contains, assert_mentions};
+use crate::exit;
 #[cfg(unix)]
 use std::process::Command;
 
@@ -9,7 +10,7 @@ const RECORDED: &str = "kept.toml";
 /// Returns a directory with a recorded violation and its trace.
 fn dir_with_recording() -> TestDir {
     let dir = TestDir::new();
-    let output = dir.run_expecting(1, "run brief.toml --system dual-primary --seed 3");
+    let output = dir.run_expecting(exit::VIOLATION, "run brief.toml --system dual-primary --seed 3");
     let file = dir.recorded("target/schism/brief-dual-primary-3");
     assert_contains(&output.out, &format!("schism replay {file}"));
 
@@ -34,9 +35,10 @@ pub(crate) fn with_other_digest(text: &str) -> String {
 
 #[test]
 fn running_a_recording_replays_it() {
+    // The recording is of a violation by dual-primary with seed 3.
     let dir = dir_with_recording();
     let replayed = dir.run(&format!("replay {RECORDED} --timeline"));
-    assert_eq!(replayed.code, 1, "{}", replayed.out);
+    assert_eq!(replayed.code, exit::VIOLATION, "{}", replayed.out);
     assert_contains(&replayed.out, "\ntime  ");
 
     // `SCHISM_SEED` does not override a recording's seed.
@@ -47,14 +49,17 @@ fn running_a_recording_replays_it() {
         .unwrap();
     assert_eq!(CommandOutput::from(run).out, replayed.out);
 
-    let shown = dir.run_expecting(1, &format!("replay {RECORDED} --html page.html --check-determinism"));
+    let shown = dir.run_expecting(
+        exit::VIOLATION,
+        &format!("replay {RECORDED} --html page.html --check-determinism"),
+    );
     assert_mentions(&shown.out, "same digest in a fresh process");
     assert!(dir.read("page.html").contains("schism replay kept.toml"));
     let recordings = dir.path("target/schism").read_dir().unwrap().count();
     assert_eq!(recordings, 0, "a recording should not be recorded again");
 
     // With another system or seed, the output states what was recorded.
-    let other = dir.run_expecting(0, &format!("run {RECORDED} --system raft --seed 4"));
+    let other = dir.run_expecting(exit::OK, &format!("run {RECORDED} --system raft --seed 4"));
     let expected =
         "now passes (recorded: linearizability, lost_write, split_brain with dual-primary, seed 3, on turmoil)";
     assert!(other.out.ends_with(&format!("{expected}\n")), "{}", other.out);
@@ -68,20 +73,20 @@ fn different_runs_with_same_name_and_seed_get_different_files() {
     let dir = TestDir::new();
     dir.write("other.toml", &BRIEF.replace("operations = 240", "operations = 200"));
     for scenario in ["brief.toml", "other.toml", "brief.toml"] {
-        dir.run_expecting(1, &format!("run {scenario} --system dual-primary"));
+        dir.run_expecting(exit::VIOLATION, &format!("run {scenario} --system dual-primary"));
     }
     let sweep = dir.run("sweep other.toml --system dual-primary --seeds 1");
 
     let output = dir.run("replay target/schism --format json");
-    assert_eq!(output.code, 0, "{}{}", sweep.out, output.out);
+    assert_eq!(output.code, exit::OK, "{}{}", sweep.out, output.out);
     assert_eq!(output.last()["identical"], 2, "{}{}", sweep.out, output.out);
 }
 
 #[test]
 fn replaying_a_pass_exits_with_zero() {
     let dir = TestDir::new();
-    dir.run_expecting(0, "run brief.toml --seed 3 --out pass.toml");
-    let output = dir.run_expecting(0, "replay pass.toml");
+    dir.run_expecting(exit::OK, "run brief.toml --seed 3 --out pass.toml");
+    let output = dir.run_expecting(exit::OK, "replay pass.toml");
     assert_mentions(&output.out, "identical");
 }
 
@@ -102,7 +107,7 @@ fn diverged_replay_names_first_differing_event() {
     let dir = dir_with_recording();
     set_partition_duration(&dir, 2990);
 
-    let output = replay_expecting(&dir, 1, "diverged");
+    let output = replay_expecting(&dir, exit::VIOLATION, "diverged");
     let event = output.last()["first_diverging_event"].as_str().unwrap().to_string();
     assert!(event.starts_with("event "), "{event}");
     assert!(event.contains(" differs: expected `"), "{event}");
@@ -112,7 +117,7 @@ fn diverged_replay_names_first_differing_event() {
     assert_mentions(&output.out, &event);
 
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
-    let output = replay_expecting(&dir, 1, "diverged");
+    let output = replay_expecting(&dir, exit::VIOLATION, "diverged");
     assert!(output.last()["first_diverging_event"].is_null());
 }
 
@@ -121,13 +126,14 @@ fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
     let dir = dir_with_recording();
 
     // Pair the recording with another seed's trace and a digest that matches no run.
-    dir.run_expecting(1, "run brief.toml --system dual-primary --seed 4");
+    dir.run_expecting(exit::VIOLATION, "run brief.toml --system dual-primary --seed 4");
     let other = dir
         .recorded("target/schism/brief-dual-primary-4")
         .replace(".toml", ".trace");
     std::fs::copy(dir.path(&other), dir.path("kept.trace")).unwrap();
     dir.write(RECORDED, &with_other_digest(&dir.read(RECORDED)));
 
+    // The text has the form "... differs: expected `EVENT`, found `EVENT`", and each event has a time in seconds.
     let summary = dir.run(&format!("replay {RECORDED} --format json")).last();
     let event = summary["first_diverging_event"].as_str().unwrap();
     let (recorded_event, replayed_event) = event
@@ -139,7 +145,7 @@ fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
     assert_ne!(recorded_event, replayed_event.trim_end_matches('`'), "{event}");
 
     std::fs::write(dir.path("kept.trace"), b"schism-trace 3\nnothing").unwrap();
-    let output = dir.run_expecting(65, &format!("replay {RECORDED}"));
+    let output = dir.run_expecting(exit::BAD_INPUT, &format!("replay {RECORDED}"));
     assert_contains(&output.err, "kept.trace");
     assert_contains(&output.err, "remove");
 }
@@ -148,11 +154,11 @@ fn mismatched_trace_shows_both_events_and_corrupt_trace_is_rejected() {
 fn vanished_violation_is_inconclusive_if_same_build_recorded_it() {
     let dir = dir_with_recording();
     set_partition_duration(&dir, 100);
-    replay_expecting(&dir, 2, "inconclusive");
+    replay_expecting(&dir, exit::INCONCLUSIVE, "inconclusive");
 
     // Only the trace identifies the build.
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
-    replay_expecting(&dir, 0, "passes");
+    replay_expecting(&dir, exit::OK, "passes");
 }
 
 #[test]
@@ -165,7 +171,7 @@ fn different_failed_checks_are_a_different_violation() {
     dir.write(RECORDED, &with_other_digest(&format!("{before}{other}")));
     std::fs::remove_file(dir.path("kept.trace")).unwrap();
 
-    replay_expecting(&dir, 1, "different_violation");
+    replay_expecting(&dir, exit::VIOLATION, "different_violation");
 }
 
 #[test]
@@ -181,7 +187,7 @@ fn integers_may_have_any_radix() {
         &format!("{before}\nseed = {seed:#b}\n{schedule}\n  [0xa, {script}"),
     );
 
-    replay_expecting(&dir, 1, "identical");
+    replay_expecting(&dir, exit::VIOLATION, "identical");
 }
 
 /// The documented `git bisect` command finds the commit that broke a run, and skips commits that do not build or cannot
@@ -209,16 +215,12 @@ fn git_bisect_works_with_replay_exit_codes() {
     run("git", &["config", "user.name", "a"]);
     run("git", &["config", "user.email", "a@example.org"]);
 
-    // Each commit has a script that stands for the executable: two are good, one is unusable, and two are bad.
+    // Each commit has a script that stands for the executable. Its arguments determine the result of the replay.
     let schism = env!("CARGO_BIN_EXE_schism");
-    let bodies = [
-        "--system raft",
-        "--system raft",
-        "--check-steps x",
-        "--system dual-primary",
-        "--system dual-primary",
-    ];
-    for (number, arguments) in bodies.iter().enumerate() {
+    let good = "--system raft";
+    let unusable = "--check-steps x";
+    let bad = "--system dual-primary";
+    for (number, arguments) in [good, good, unusable, bad, bad].iter().enumerate() {
         dir.write(
             "schism",
             &format!("#!/bin/sh\n# {number}\nexec '{schism}' \"$@\" {arguments}\n"),
@@ -228,6 +230,7 @@ fn git_bisect_works_with_replay_exit_codes() {
         run("git", &["commit", "--quiet", "-m", &format!("commit {number}")]);
     }
 
+    // Take the command from the documentation, without its build step.
     let doc = include_str!("../../../../docs/reference/command-line.md");
     let line = doc.lines().find(|line| line.contains("git bisect run")).unwrap().trim();
     let line = line

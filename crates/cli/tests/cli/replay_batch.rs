@@ -3,6 +3,7 @@
 use super::replay::with_other_digest;
 use super::test_dir::{CommandOutput, TestDir, assert_mentions};
 use super::transcript::assert_transcript;
+use crate::exit;
 
 const SAVED_STEM: &str = "sims/regressions/small-dual-primary-3";
 
@@ -10,7 +11,7 @@ const SAVED_STEM: &str = "sims/regressions/small-dual-primary-3";
 /// changed, or is unreadable.
 fn dir_with_recordings() -> (TestDir, String) {
     let dir = TestDir::new();
-    dir.run_expecting(1, "run small.toml --system dual-primary --seed 3 --save");
+    dir.run_expecting(exit::VIOLATION, "run small.toml --system dual-primary --seed 3 --save");
     let saved = dir.recorded(SAVED_STEM);
     let text = dir.read(&saved);
 
@@ -41,14 +42,15 @@ fn replay_under_another_leader_does_not_pass() {
         "shorter.toml",
         &dir.read(&original).replace("for_ms = 2000", "for_ms = 20"),
     );
-    let output = dir.run_expecting(2, "replay shorter.toml");
+    let output = dir.run_expecting(exit::INCONCLUSIVE, "replay shorter.toml");
     assert_mentions(&output.out, "did not reach the recorded situation");
 }
 
 #[test]
 fn each_recording_in_directory_is_classified() {
+    // Beside the original are copies with a shorter fault, another digest and half the text, and a future version.
     let (dir, original) = dir_with_recordings();
-    let output = dir.run_expecting(1, "replay sims/regressions --format json");
+    let output = dir.run_expecting(exit::VIOLATION, "replay sims/regressions --format json");
     let expected = [
         ("changed.toml", "passes"),
         ("diverged.toml", "diverged"),
@@ -67,8 +69,11 @@ fn each_recording_in_directory_is_classified() {
     assert_transcript(&dir, "replay-directory");
 
     // An unreadable file never counts as a pass.
-    dir.run_expecting(0, &format!("replay {original} sims/regressions/diverged.toml"));
-    dir.run_expecting(65, &format!("replay {original} sims/regressions/half.toml"));
+    dir.run_expecting(exit::OK, &format!("replay {original} sims/regressions/diverged.toml"));
+    dir.run_expecting(
+        exit::BAD_INPUT,
+        &format!("replay {original} sims/regressions/half.toml"),
+    );
 }
 
 #[test]
@@ -80,6 +85,7 @@ fn directory_without_recordings_fails() {
 
 #[test]
 fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
+    // `diverged.toml` is the original with another digest. `changed.toml` now passes, and two files are unreadable.
     let (dir, original) = dir_with_recordings();
     let changed = dir.read("sims/regressions/changed.toml");
 
@@ -88,10 +94,10 @@ fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
         .env("CI", "1")
         .output()
         .unwrap();
-    assert_eq!(output.status.code(), Some(64));
+    assert_eq!(output.status.code(), Some(exit::USAGE));
 
     let replayed = dir.run("replay sims/regressions --update --format json");
-    assert_eq!(replayed.code, 1, "{}", replayed.out);
+    assert_eq!(replayed.code, exit::VIOLATION, "{}", replayed.out);
     assert_eq!(replayed.last()["updated"], 1, "{}", replayed.out);
     assert_eq!(dir.read("sims/regressions/changed.toml"), changed);
     assert_eq!(dir.read("sims/regressions/diverged.toml"), dir.read(original));
@@ -100,7 +106,7 @@ fn update_rewrites_only_diverged_recordings_and_never_in_ci() {
         std::fs::remove_file(dir.path(&format!("sims/regressions/{file}.toml"))).unwrap();
     }
     let replayed = dir.run("replay sims/regressions --format json");
-    assert_eq!(replayed.code, 0, "{}", replayed.out);
+    assert_eq!(replayed.code, exit::OK, "{}", replayed.out);
     assert_eq!(replayed.last()["identical"], 2, "{}", replayed.out);
 }
 
@@ -120,5 +126,5 @@ fn committed_recordings_of_other_designs_replay_identically() {
         [],
         "to update them, run: cargo run -- replay crates/engines/tests/regressions --update"
     );
-    assert_eq!(output.code, 0, "{}", output.err);
+    assert_eq!(output.code, exit::OK, "{}", output.err);
 }

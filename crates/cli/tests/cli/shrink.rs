@@ -4,6 +4,7 @@
 use super::test_dir::CommandOutput;
 use super::test_dir::{TestDir, assert_contains, assert_mentions};
 use super::transcript::assert_transcript;
+use crate::exit;
 
 const RECORDED_STEM: &str = "target/schism/small-dual-primary-3";
 const SHRUNK_STEM: &str = "target/schism/small-dual-primary-3-shrunk";
@@ -16,7 +17,7 @@ fn recorded_split_brain_shrinks_and_replays_identically() {
     assert_contains(&output.out, &format!("minimize: schism shrink {recorded}"));
 
     let line = dir
-        .run_expecting(0, &format!("shrink {recorded} --format json --jobs 2"))
+        .run_expecting(exit::OK, &format!("shrink {recorded} --format json --jobs 2"))
         .last();
     let shrunk = dir.recorded(SHRUNK_STEM);
     assert_eq!(line["kind"], "shrink");
@@ -33,7 +34,7 @@ fn recorded_split_brain_shrinks_and_replays_identically() {
     assert_eq!(line["necessity"][0]["needed"], true, "{line}");
 
     let replayed = dir.run(&format!("replay {shrunk} --format json"));
-    assert_eq!(replayed.code, 1, "{}", replayed.out);
+    assert_eq!(replayed.code, exit::VIOLATION, "{}", replayed.out);
     assert_eq!(replayed.last()["result"], "identical", "{}", replayed.out);
     assert_eq!(replayed.lines()[0]["violations"][0]["check"], "split_brain");
 
@@ -46,7 +47,7 @@ fn recorded_split_brain_shrinks_and_replays_identically() {
 
     // Shrinking from the scenario with a different number of jobs gives a byte-identical file.
     dir.run_expecting(
-        0,
+        exit::OK,
         "shrink small.toml --system dual-primary --seed 3 --jobs 1 --out other.toml",
     );
     assert_eq!(dir.read("other.toml"), dir.read(shrunk));
@@ -67,13 +68,13 @@ fn exit_code_reports_whether_there_was_a_failure_to_shrink() {
     let dir = TestDir::new();
     assert_transcript(&dir, "shrink-errors");
 
-    dir.run_expecting(1, "run small.toml --system dual-primary --seed 3");
+    dir.run_expecting(exit::VIOLATION, "run small.toml --system dual-primary --seed 3");
     let recorded = dir.recorded(RECORDED_STEM);
-    dir.run_expecting(64, &format!("shrink {recorded} --system raft"));
+    dir.run_expecting(exit::USAGE, &format!("shrink {recorded} --system raft"));
 
     let healed = dir.read(&recorded).replace("for_ms = 2000", "for_ms = 20");
     dir.write(&recorded, &healed);
-    let output = dir.run_expecting(2, &format!("shrink {recorded}"));
+    let output = dir.run_expecting(exit::INCONCLUSIVE, &format!("shrink {recorded}"));
     assert_mentions(&output.out, "`replay` names");
 }
 
@@ -82,10 +83,10 @@ fn save_writes_recording_and_trace_except_in_ci() {
     let dir = TestDir::new();
     let arguments = "shrink small.toml --system dual-primary --seed 3 --save";
     let output = dir.command(arguments).env("CI", "1").output().unwrap();
-    assert_eq!(output.status.code(), Some(64));
+    assert_eq!(output.status.code(), Some(exit::USAGE));
     assert!(!dir.path("sims").exists());
 
-    dir.run_expecting(0, arguments);
+    dir.run_expecting(exit::OK, arguments);
     let saved = dir.recorded("sims/regressions/small-dual-primary-3-shrunk");
     assert!(dir.path(&saved.replace(".toml", ".trace")).exists());
 }
@@ -113,7 +114,7 @@ fn interrupted_shrink_writes_a_recording_that_replays() {
     drop(pipe);
 
     let output = CommandOutput::from(child.wait_with_output().unwrap());
-    assert_eq!(output.code, 0, "{}{}", output.out, output.err);
+    assert_eq!(output.code, exit::OK, "{}{}", output.out, output.err);
     assert!(
         output.out.contains("interrupted before"),
         "{}{}",
@@ -122,6 +123,6 @@ fn interrupted_shrink_writes_a_recording_that_replays() {
     );
 
     let replayed = dir.run("replay best.toml --format json");
-    assert_eq!(replayed.code, 1, "{}", replayed.out);
+    assert_eq!(replayed.code, exit::VIOLATION, "{}", replayed.out);
     assert_eq!(replayed.last()["result"], "identical", "{}", replayed.out);
 }

@@ -2,6 +2,7 @@
 
 use super::test_dir::{BRIEF, CommandOutput, SMALL, TestDir, assert_contains, assert_mentions, missing_fields};
 use super::transcript::assert_transcript;
+use crate::exit;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -17,26 +18,28 @@ fn without_times(mut summary: Value) -> Value {
 #[test]
 fn results_do_not_depend_on_jobs() {
     let dir = TestDir::new();
-    let sweep = |flags: &str| {
-        let out = format!("{}.jsonl", flags.replace([' ', '-'], ""));
+    // Returns the log and the summary.
+    let sweep_with_jobs = |jobs: u32| {
+        let out = format!("jobs{jobs}.jsonl");
         let output = dir.run_expecting(
-            0,
-            &format!("sweep small.toml --seeds 5..9 --format json --out {out} {flags}"),
+            exit::OK,
+            &format!("sweep small.toml --seeds 5..9 --format json --out {out} --jobs {jobs}"),
         );
         (dir.read(&out), without_times(output.last()))
     };
 
-    let (log, summary) = sweep("--jobs 1");
+    let (log, summary) = sweep_with_jobs(1);
     let lines: Vec<Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!(missing_fields(&lines[0]), Vec::<String>::new());
+    let (header, outcomes) = lines.split_first().unwrap();
+    assert_eq!(missing_fields(header), Vec::<String>::new());
     assert_eq!(
-        lines[1..].iter().map(|line| line["seed"].clone()).collect::<Vec<_>>(),
+        outcomes.iter().map(|line| line["seed"].clone()).collect::<Vec<_>>(),
         [5, 6, 7, 8]
     );
     assert_eq!(summary["compared"], 1, "one seed should be repeated");
     assert_eq!(summary["differing"], json!([]));
 
-    let (parallel_log, parallel_summary) = sweep("--jobs 3");
+    let (parallel_log, parallel_summary) = sweep_with_jobs(3);
     assert_eq!(parallel_log, log);
     assert_eq!(parallel_summary, summary);
 
@@ -54,7 +57,7 @@ fn enumeration_counts_its_schedules_across_shards_and_its_failures_replay() {
 
     let first = dir.run(&format!("{sweep} --shard 1/2 --out 1.jsonl"));
     assert_contains(&first.out, "enumerated: 16 of the 32 schedules");
-    assert_eq!(first.code, 0, "{}", first.out);
+    assert_eq!(first.code, exit::OK, "{}", first.out);
 
     dir.run(&format!("{sweep} --shard 2/2 --out 2.jsonl"));
     let merged = dir.run("sweep merge 1.jsonl 2.jsonl");
@@ -62,7 +65,7 @@ fn enumeration_counts_its_schedules_across_shards_and_its_failures_replay() {
 
     let failed = dir.run(&format!("{sweep} --system dual-primary --until-failure"));
     let replays = dir.run("replay target/schism --format json").last();
-    assert_eq!(failed.code, 1, "{}", failed.out);
+    assert_eq!(failed.code, exit::VIOLATION, "{}", failed.out);
     assert_eq!(replays["identical"], replays["files"], "{}", failed.out);
 }
 
@@ -102,6 +105,7 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
         assert_eq!(outcome["sim"], sim);
         assert!(dir.run(&format!("replay {sim}.toml")).out.contains("identical"));
 
+        // The seed passes, so expecting a violation makes both commands print how to reproduce it.
         let sweep = dir.run(&format!(
             "sweep small.toml --seeds 3..4 --expect violation --out {sim}.jsonl{flag}"
         ));
@@ -123,7 +127,7 @@ fn outcomes_recordings_and_replay_commands_name_the_simulator() {
     assert_ne!(digests[0], digests[1]);
     assert_eq!(
         dir.run("sweep merge turmoil.jsonl fast.jsonl").code,
-        65,
+        exit::BAD_INPUT,
         "logs from different simulators should not merge"
     );
     assert_eq!(
@@ -143,6 +147,7 @@ fn declared_limitation_is_reported_and_does_not_fail_sweep() {
         &format!("{strict}\n[expect.lease.tolerate]\nunavailable_percent = 50\nbecause = \"No step-down.\""),
     );
 
+    // The transcript's commands sweep these files, and write `report.xml`.
     assert_transcript(&dir, "sweep-tolerated");
     assert!(
         dir.read("report.xml")
@@ -152,7 +157,7 @@ fn declared_limitation_is_reported_and_does_not_fail_sweep() {
     assert_eq!(
         dir.run("sweep known.toml --system lease --seeds 2 --determinism-samples 0")
             .code,
-        1,
+        exit::VIOLATION,
         "the sweep should fail if the limitation occurs more often than declared"
     );
 }
@@ -160,7 +165,7 @@ fn declared_limitation_is_reported_and_does_not_fail_sweep() {
 #[test]
 fn every_symptom_prints_a_replay_command() {
     let dir = TestDir::new();
-    let output = dir.run_expecting(1, "sweep brief.toml --seeds 2 --system dual-primary");
+    let output = dir.run_expecting(exit::VIOLATION, "sweep brief.toml --seeds 2 --system dual-primary");
     let replays: Vec<&str> = output
         .out
         .lines()
@@ -174,7 +179,7 @@ fn every_symptom_prints_a_replay_command() {
     );
 
     for replay in replays {
-        let replayed = dir.run_expecting(1, replay);
+        let replayed = dir.run_expecting(exit::VIOLATION, replay);
         assert_mentions(&replayed.out, "identical");
     }
 }
@@ -219,17 +224,20 @@ fn start_long_sweep(dir: &TestDir, arguments: &str) -> Child {
 #[test]
 fn killed_sweep_leaves_usable_log() {
     let dir = TestDir::new();
+    // This sweep has a million seeds, of which at least three are in `log.jsonl` by now.
     let mut sweep = start_long_sweep(&dir, "");
-    let second = dir.run_expecting(64, "sweep small.toml --seeds 1 --out log.jsonl");
+    let second = dir.run_expecting(exit::USAGE, "sweep small.toml --seeds 1 --out log.jsonl");
     assert_mentions(&second.err, "log.jsonl: another sweep is writing");
 
     sweep.kill().unwrap();
     sweep.wait().unwrap();
     let merged = dir.run("sweep merge log.jsonl --format json");
     assert_eq!(
-        merged.code, 2,
+        merged.code,
+        exit::INCONCLUSIVE,
         "an incomplete sweep should be inconclusive: {}{}",
-        merged.out, merged.err
+        merged.out,
+        merged.err
     );
     let seeds: Vec<u64> = merged.lines().iter().filter_map(|line| line["seed"].as_u64()).collect();
     assert!(seeds.len() >= 3, "{seeds:?}");
@@ -238,29 +246,31 @@ fn killed_sweep_leaves_usable_log() {
 
     // Simulate being killed while writing the last line.
     let text = dir.read("log.jsonl");
-    dir.write("log.jsonl", &text[..text.len() - 200]);
+    let truncated_text = &text[..text.len() - 200];
+    dir.write("log.jsonl", truncated_text);
     let truncated = dir.run("sweep merge log.jsonl --format json");
     assert_mentions(&truncated.err, "truncated last line");
     assert_eq!(truncated.last()["seeds"], seeds.len() - 1);
 
     // A new sweep keeps the old log as a backup.
     let third = dir.run("sweep small.toml --seeds 1 --out log.jsonl");
-    assert_eq!(third.code, 0, "{}", third.err);
-    assert_eq!(
-        dir.read("log.jsonl.1"),
-        text[..text.len() - 200].to_string(),
-        "{}",
-        third.err
-    );
-    dir.run_expecting(65, "sweep merge small.toml");
+    assert_eq!(third.code, exit::OK, "{}", third.err);
+    assert_eq!(dir.read("log.jsonl.1"), truncated_text, "{}", third.err);
 
-    // A log without its header is rejected, both alone and after another log.
-    let (first, rest) = text.split_once('\n').unwrap();
+    assert_header_is_required(&dir, &text);
+}
+
+/// Asserts that the lines of a long sweep's `log` cannot be merged without their header, alone or after another header.
+fn assert_header_is_required(dir: &TestDir, log: &str) {
+    dir.run_expecting(exit::BAD_INPUT, "sweep merge small.toml");
+
+    let (header, rest) = log.split_once('\n').unwrap();
     dir.write("headless.jsonl", rest);
-    dir.run_expecting(65, "sweep merge headless.jsonl");
-    let other_header = first.replace("\"first_seed\":0,\"seeds\":1000000", "\"first_seed\":0,\"seeds\":1");
+    dir.run_expecting(exit::BAD_INPUT, "sweep merge headless.jsonl");
+
+    let other_header = header.replace("\"first_seed\":0,\"seeds\":1000000", "\"first_seed\":0,\"seeds\":1");
     dir.write("joined.jsonl", &format!("{other_header}\n{rest}"));
-    let joined = dir.run_expecting(65, "sweep merge joined.jsonl");
+    let joined = dir.run_expecting(exit::BAD_INPUT, "sweep merge joined.jsonl");
     assert_mentions(&joined.err, "belongs to a log whose header");
 }
 
@@ -274,7 +284,7 @@ fn comparable_summary(dir: &TestDir, output: &CommandOutput) -> Value {
     // Only a seed that has just run has a recording. The commands may thus differ, but not the runs that they start.
     for symptom in summary["symptoms"].as_object_mut().unwrap().values_mut() {
         let command = symptom["replay"].as_str().unwrap().strip_prefix("schism ").unwrap();
-        let replayed = dir.run_expecting(1, &format!("{command} --format json"));
+        let replayed = dir.run_expecting(exit::VIOLATION, &format!("{command} --format json"));
         let outcome: serde_json::Value = serde_json::from_str(replayed.out.lines().next().unwrap()).unwrap();
         symptom["replay"] = outcome["digest"].as_str().unwrap().into();
     }
@@ -285,19 +295,23 @@ fn comparable_summary(dir: &TestDir, output: &CommandOutput) -> Value {
 fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
     let dir = TestDir::new();
     let undisturbed = dir.run_expecting(
-        1,
+        exit::VIOLATION,
         "sweep small.toml --system dual-primary --seeds 40 --out whole.jsonl --format json",
     );
 
     let arguments = "sweep small.toml --system dual-primary --seeds 40 --out log.jsonl --resume --format json";
     for attempt in 0_usize..10 {
+        // Each attempt gets three seeds further, and is cut at a different place in its last line.
+        let lines_before_kill = 3 * attempt + 2;
+        let lost_bytes = 7 * attempt;
+
         let mut sweep = dir
             .command(arguments)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        while count_logged_lines(&dir) < 3 * attempt + 2 && sweep.try_wait().unwrap().is_none() {
+        while count_logged_lines(&dir) < lines_before_kill && sweep.try_wait().unwrap().is_none() {
             std::thread::sleep(Duration::from_millis(1));
         }
         sweep.kill().unwrap();
@@ -305,10 +319,10 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
 
         // Simulate being killed while writing a line.
         let text = dir.read("log.jsonl");
-        dir.write("log.jsonl", &text[..text.len() - 7 * attempt]);
+        dir.write("log.jsonl", &text[..text.len() - lost_bytes]);
     }
 
-    let resumed = dir.run_expecting(1, arguments);
+    let resumed = dir.run_expecting(exit::VIOLATION, arguments);
     assert_eq!(dir.read("log.jsonl"), dir.read("whole.jsonl"));
     assert!(resumed.last()["resumed"].as_u64() > Some(0));
     assert_eq!(
@@ -316,7 +330,7 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
         comparable_summary(&dir, &undisturbed)
     );
 
-    let other = dir.run_expecting(65, "sweep small.toml --seeds 40 --out log.jsonl --resume");
+    let other = dir.run_expecting(exit::BAD_INPUT, "sweep small.toml --seeds 40 --out log.jsonl --resume");
     assert_mentions(&other.err, "a sweep with a different system");
     assert_eq!(
         dir.read("log.jsonl"),
@@ -327,7 +341,7 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
 
 #[test]
 fn surplus_argument_is_not_called_a_subcommand() {
-    let output = TestDir::new().run_expecting(64, "sweep chaos --random-sequences 2");
+    let output = TestDir::new().run_expecting(exit::USAGE, "sweep chaos --random-sequences 2");
     assert_mentions(&output.err, "unexpected argument '2'");
 }
 
@@ -337,17 +351,21 @@ fn unbounded_sweep_stops_on_time_limit() {
     // Add enough operations that every seed also exercises the short pause.
     dir.write("busy.toml", &SMALL.replace("operations = 60", "operations = 240"));
 
-    let output = dir.run_expecting(0, "sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl");
+    let output = dir.run_expecting(exit::OK, "sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl");
     assert_contains(&output.out, "\n  stopped      by --time-limit 1s\n");
     let resume = "resume: schism sweep busy.toml --time-limit 1s --jobs 1 --out log.jsonl --resume";
     assert!(output.out.ends_with(&format!("{resume}\n")), "{}", output.out);
-    assert_eq!(dir.run("sweep merge log.jsonl").code, 0, "no seed should be missing");
+    assert_eq!(
+        dir.run("sweep merge log.jsonl").code,
+        exit::OK,
+        "no seed should be missing"
+    );
 
     // Simulate being killed before the first seed finished.
     let log = dir.read("log.jsonl");
     let header = log.lines().next().unwrap();
     dir.write("begun.jsonl", &format!("{header}\n"));
-    let empty = dir.run_expecting(2, "sweep merge begun.jsonl");
+    let empty = dir.run_expecting(exit::INCONCLUSIVE, "sweep merge begun.jsonl");
     assert_mentions(&empty.out, "inconclusive: no seed ran");
 
     let more = dir
@@ -360,7 +378,7 @@ fn unbounded_sweep_stops_on_time_limit() {
 fn sweep_stops_on_failure_limit_or_before_the_end_of_its_range() {
     let dir = TestDir::new();
     let output = dir.run("sweep small.toml --system dual-primary --until-failure --jobs 1 --format json");
-    assert_eq!(output.code, 1, "{}", output.out);
+    assert_eq!(output.code, exit::VIOLATION, "{}", output.out);
     // A second seed may start while the first is being reported.
     let violations = output.last()["violations"].as_u64().unwrap();
     assert!((1..=2).contains(&violations), "{}", output.out);
@@ -373,12 +391,12 @@ fn sweep_stops_on_failure_limit_or_before_the_end_of_its_range() {
     let output = dir.run("sweep small.toml --system dual-primary --seeds 9 --max-failures 3 --jobs 1 --format json");
     let violations = output.last()["violations"].as_u64().unwrap();
     let not_run = output.last()["not_run"].as_u64().unwrap();
-    assert_eq!(output.code, 1, "{}", output.out);
+    assert_eq!(output.code, exit::VIOLATION, "{}", output.out);
     assert!((3..=4).contains(&violations), "{}", output.out);
     assert_eq!(violations + not_run, 9, "{}", output.out);
 
     // A range that did not run completely is inconclusive.
-    dir.run_expecting(2, "sweep small.toml --seeds 1000000 --time-limit 1s");
+    dir.run_expecting(exit::INCONCLUSIVE, "sweep small.toml --seeds 1000000 --time-limit 1s");
     assert_transcript(&dir, "sweep-errors");
 }
 
@@ -391,7 +409,7 @@ fn inconclusive_seed_does_not_stop_until_failure() {
 
     let output = dir.run("sweep asked.toml --seeds 4 --until-failure --jobs 1 --format json");
     let summary = output.last();
-    assert_eq!(output.code, 2, "{}", output.out);
+    assert_eq!(output.code, exit::INCONCLUSIVE, "{}", output.out);
     assert_eq!(summary["inconclusive"], 4, "{}", output.out);
     assert_eq!(summary["not_run"], 0, "{}", output.out);
 }
@@ -402,30 +420,33 @@ fn merged_shards_equal_unsharded_log() {
     let sweep = "sweep small.toml --system dual-primary --seeds 5";
     let unsharded = dir.run(&format!("{sweep} --out whole.jsonl"));
     for index in 1..=3 {
-        dir.run_expecting(1, &format!("{sweep} --shard {index}/3 --out {index}.jsonl"));
+        dir.run_expecting(
+            exit::VIOLATION,
+            &format!("{sweep} --shard {index}/3 --out {index}.jsonl"),
+        );
     }
 
     let partial = dir.run("sweep merge 3.jsonl 1.jsonl --out partial.jsonl --expect violation");
-    assert_eq!(partial.code, 2);
+    assert_eq!(partial.code, exit::INCONCLUSIVE);
     assert_eq!(partial.err, "missing: shard 2/3, seeds 1..3\n");
 
     let merged = dir.run("sweep merge partial.jsonl 2.jsonl 1.jsonl --out merged.jsonl");
     assert_eq!(merged.code, unsharded.code);
     assert_eq!(merged.err, "");
     assert_eq!(dir.read("merged.jsonl"), dir.read("whole.jsonl"));
-    dir.run_expecting(65, "sweep merge 1.jsonl small.toml");
+    dir.run_expecting(exit::BAD_INPUT, "sweep merge 1.jsonl small.toml");
 }
 
 #[test]
 fn sweep_and_merge_give_same_reports() {
     let dir = TestDir::new();
     let sweep = "sweep brief.toml --seeds 3 --system dual-primary --jobs 1 --out log.jsonl --annotations";
-    let output = dir.run_expecting(1, &format!("{sweep} --junit a.xml --markdown a.md"));
+    let output = dir.run_expecting(exit::VIOLATION, &format!("{sweep} --junit a.xml --markdown a.md"));
     let annotations = output.out.matches("\n::error title=brief under dual-primary%2C seed ");
     assert_eq!(annotations.count(), 3, "{}", output.out);
 
-    dir.run_expecting(1, "sweep merge log.jsonl --junit b.xml --markdown b.md");
-    // Only the sweep writes recordings, so the reproduction commands differ.
+    dir.run_expecting(exit::VIOLATION, "sweep merge log.jsonl --junit b.xml --markdown b.md");
+    // Only the sweep writes recordings, so cut each line at its `schism replay` or `schism run` command.
     let without_replays = |name: &str| {
         let text = dir.read(name);
         text.lines()
@@ -443,17 +464,22 @@ fn sweep_and_merge_give_same_reports() {
         assert_contains(&dir.read(name), r#"tests="3" skipped="0" errors="0" failures="3""#);
     }
 
+    // With JSON, annotations go to standard error. The lines are an outcome and a failure per seed, and the summary.
     let json = dir.run("sweep merge log.jsonl --annotations --format json");
     assert!(json.err.starts_with("::error title="), "{}", json.err);
     assert_eq!(json.lines().len(), 7, "{}", json.err);
 
-    dir.run_expecting(70, "sweep brief.toml --seeds 1 --junit target");
+    // `target` is a directory, so the report cannot be written.
+    dir.run_expecting(exit::HARNESS, "sweep brief.toml --seeds 1 --junit target");
 }
 
 #[cfg(unix)]
 #[test]
 fn interrupted_sweep_prints_summary() {
-    for (signal, system, code) in [("-INT", "dual-primary", 1), ("-TERM", "raft", 2)] {
+    for (signal, system, code) in [
+        ("-INT", "dual-primary", exit::VIOLATION),
+        ("-TERM", "raft", exit::INCONCLUSIVE),
+    ] {
         let dir = TestDir::new();
         let sweep = start_long_sweep(&dir, &format!("--system {system} --format json"));
 
@@ -467,6 +493,7 @@ fn interrupted_sweep_prints_summary() {
         assert_eq!(output.err, "", "{}", output.out);
 
         let summary = output.last();
+        // The sweep has a million seeds. Its log has a header, and then one line per finished seed.
         let logged = dir.read("log.jsonl").lines().count() - 1;
         assert_eq!(
             summary["seeds"], logged,
@@ -500,7 +527,7 @@ fn sweep_stops_when_stdout_is_closed() {
     );
 
     let output = CommandOutput::from(sweep.wait_with_output().unwrap());
-    assert_eq!(output.code, 1);
+    assert_eq!(output.code, exit::VIOLATION);
     assert_eq!(output.err, "");
 }
 
@@ -510,7 +537,7 @@ fn out_of_memory_is_attributed_to_its_seed() {
     let dir = TestDir::new();
     dir.write("hungry.toml", &SMALL.replace("clients = 2", "clients = 9_000"));
     let output = dir.run_expecting(
-        70,
+        exit::HARNESS,
         "sweep hungry.toml --seeds 7..9 --jobs 1 --memory 64 --format json --out log.jsonl",
     );
 
@@ -531,7 +558,7 @@ fn out_of_memory_is_attributed_to_its_seed() {
     assert_eq!(output.last()["worker_crashes"], 2);
 
     let merged = dir.run("sweep merge log.jsonl --format json");
-    assert_eq!(merged.code, 70);
+    assert_eq!(merged.code, exit::HARNESS);
     assert_eq!(merged.last()["worker_crashes"], 2);
 }
 
@@ -570,10 +597,10 @@ fn sweep_with_an_incomplete_log_fails_and_can_be_resumed() {
 
     // The limit has room for the header only.
     let output = dir.run_in_shell("trap '' XFSZ; ulimit -f 1; exec", sweep);
-    assert_eq!(output.code, 70, "{}", output.err);
+    assert_eq!(output.code, exit::HARNESS, "{}", output.err);
     assert_contains(&output.err, "is missing from the log");
 
-    dir.run_expecting(0, &format!("{sweep} --resume"));
+    dir.run_expecting(exit::OK, &format!("{sweep} --resume"));
     assert_eq!(dir.read("log.jsonl").matches(r#""kind":"outcome""#).count(), 3);
 }
 
@@ -599,13 +626,16 @@ fn complete_sweep_is_not_reported_as_stopped() {
 #[test]
 fn resume_leaves_a_file_unchanged_unless_it_is_a_log_of_the_same_sweep() {
     let dir = TestDir::new();
-    dir.run_expecting(1, "sweep small.toml --system dual-primary --seeds 1 --out other.jsonl");
+    dir.run_expecting(
+        exit::VIOLATION,
+        "sweep small.toml --system dual-primary --seeds 1 --out other.jsonl",
+    );
     let other = dir.read("other.jsonl");
 
     for text in [r#"{"mine": 1}"#, "one\ntwo", &other[..other.len() - 9]] {
         dir.write("log.jsonl", text);
         let output = dir.run("sweep small.toml --system raft --seeds 1 --out log.jsonl --resume");
-        assert_eq!(output.code, 65, "{}", output.err);
+        assert_eq!(output.code, exit::BAD_INPUT, "{}", output.err);
         assert_eq!(dir.read("log.jsonl"), text, "{}", output.err);
     }
 }

@@ -1,5 +1,6 @@
 //! End-to-end tests of `table`.
 
+use crate::exit;
 use crate::test_dir::{SMALL, TestDir};
 use crate::transcript::assert_transcript;
 
@@ -15,9 +16,10 @@ scenarios = [{ name = "small.toml" }, { name = "small.toml", plain_writes = true
 #[test]
 fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
     let dir = TestDir::new();
+    // The table has two systems and two scenarios, with two seeds per cell.
     dir.write("table.toml", TABLE);
 
-    let output = dir.run_expecting(0, "table table.toml --markdown table.md --format json");
+    let output = dir.run_expecting(exit::OK, "table table.toml --markdown table.md --format json");
     let lines = output.lines();
     let safe = |system: &str| {
         let mut cells = lines.iter().filter(|line| line["system"] == system);
@@ -28,6 +30,7 @@ fn table_reports_each_system_and_fails_on_unexpected_anomaly() {
     assert!(!safe("dual-primary"), "{}", output.out);
     snapbox::assert_data_eq!(dir.read("table.md"), snapbox::file!["../transcripts/table.md"]);
 
+    // The transcript runs `worse.toml`, whose scenario wrongly expects dual-primary to be safe.
     dir.write(
         "strict.toml",
         &(SMALL.to_owned() + "[expect.dual-primary]\nsafety = \"holds\"\nbecause = \"It should.\"\n"),

@@ -1,6 +1,7 @@
 //! Tests of the course in `examples/course/`: the solutions pass, the incorrect programs fail, and every invalid
 //! submission is reported with a specific `state`.
 
+use crate::exit;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -206,16 +207,16 @@ pub(crate) fn independent_submission(replacements: &[[String; 2]]) -> TempDir {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/course/independent");
     let dir = TempDir::new().unwrap();
 
-    let mut unused: Vec<_> = replacements.iter().collect();
+    let mut unmatched: Vec<_> = replacements.iter().collect();
     for file in std::fs::read_dir(source).unwrap().map(Result::unwrap) {
         let mut text = std::fs::read_to_string(file.path()).unwrap();
-        unused.retain(|[from, _]| !text.contains(from));
+        unmatched.retain(|[from, _]| !text.contains(from));
         for [from, to] in replacements {
             text = text.replace(from, to);
         }
         std::fs::write(dir.path().join(file.file_name()), text).unwrap();
     }
-    assert!(unused.is_empty(), "the source does not contain {unused:?}");
+    assert!(unmatched.is_empty(), "the source does not contain {unmatched:?}");
 
     std::fs::copy(
         example_course().join("../nodes/javascript/node.mjs"),
@@ -238,6 +239,7 @@ fn solutions_contain_the_current_node_library() {
 
 #[test]
 fn solutions_pass_the_trials_that_name_the_bugs_of_incorrect_programs() {
+    let salt = 0;
     let trials = example_trials();
     for (step, trial, program, expected) in [
         ("primary", "first-node-cut", "takeover", "split_brain"),
@@ -251,10 +253,10 @@ fn solutions_pass_the_trials_that_name_the_bugs_of_incorrect_programs() {
             .find(|known| known.step == step && known.name == trial)
             .unwrap();
 
-        assert_eq!(trial.failure(&example_course().join("solutions"), 0), None, "{step}");
+        assert_eq!(trial.failure(&example_course().join("solutions"), salt), None, "{step}");
 
         let submission = incorrect_submission(&example_course().join(format!("wrong/{step}/{program}.py")));
-        let failure = trial.failure(submission.path(), 0);
+        let failure = trial.failure(submission.path(), salt);
         assert!(
             failure.as_ref().is_some_and(|failure| failure.contains(expected)),
             "{program}: {failure:?}"
@@ -308,6 +310,7 @@ fn independent_solution_gets_full_marks_under_every_salt() {
     assert_full_marks(independent_submission(&[]).path());
 }
 
+/// Asserts that `solutions` pass the selected trials with the practice seeds, and with the held-out seeds of each salt.
 fn assert_full_marks(solutions: &Path) {
     let (salts, trials) = selected_salts_and_trials();
     let steps: BTreeSet<&str> = trials.iter().map(|trial| trial.step.as_str()).collect();
@@ -336,17 +339,18 @@ fn assert_full_marks(solutions: &Path) {
 fn incorrect_programs_lose_points_under_every_salt() {
     let (salts, trials) = selected_salts_and_trials();
     let mut missed = Vec::new();
-    for step in trials.chunk_by(|a, b| a.step == b.step) {
-        for program in python_files(&example_course().join("wrong").join(&step[0].step)) {
+    for step_trials in trials.chunk_by(|a, b| a.step == b.step) {
+        let step = &step_trials[0].step;
+        for program in python_files(&example_course().join("wrong").join(step)) {
             let submission = incorrect_submission(&program);
-            let mut trials: Vec<_> = step.iter().collect();
+            let mut trial_order: Vec<_> = step_trials.iter().collect();
             for salt in salts.clone() {
-                let first_failing = trials
+                let first_failing = trial_order
                     .iter()
                     .position(|trial| trial.failure(submission.path(), salt).is_some());
                 match first_failing {
-                    // Start with the same trial under the next salt.
-                    Some(index) => trials[..=index].rotate_right(1),
+                    // Move this trial to the front, so that it is tried first under the next salt.
+                    Some(index) => trial_order[..=index].rotate_right(1),
                     None => missed.push(format!("{} under salt {salt}", program.display())),
                 }
             }
@@ -446,6 +450,7 @@ fn looping_program_times_out_only_once() {
         .env("SCHISM_NODES_TIMEOUT", "1");
     let trials = parse_records(&command.output().expect("cannot start the command")).trials;
 
+    // `run` is the number of seeds that ran. After the first timeout, all others are skipped.
     let [practice, held_out] = &trials[..] else {
         panic!("{trials:?}")
     };
@@ -482,6 +487,7 @@ fn held_out_seeds_are_graded_but_not_revealed() {
         command.output().expect("cannot start the command")
     };
 
+    // The only trial gives three points for the practice seeds 0 and 1, and three for the held-out seeds.
     let first = run(&["--format", "json"]);
     let Records { trials, students } = parse_records(&first);
     let [bad, good] = &students[..] else {
@@ -492,19 +498,22 @@ fn held_out_seeds_are_graded_but_not_revealed() {
     assert_eq!(good["points"], 6, "{trials:?}");
     assert_eq!(good["max_points"], 6);
 
-    // The first two rows have failed, and only the one with practice seeds has details.
+    // The first two rows are the failures of `bad`. Only the one with practice seeds has details.
     let parts: Vec<&str> = trials.iter().map(|trial| trial["part"].as_str().unwrap()).collect();
     assert_eq!(parts, ["practice", "held_out", "practice", "held_out"]);
     let has_seed: Vec<bool> = trials.iter().map(|trial| trial.get("seed").is_some()).collect();
     assert_eq!(has_seed, [true, false, false, false]);
-    assert!(trials[1].get("message").is_none(), "{}", trials[1]);
-    assert_eq!(trials[1]["reason"], "service", "{}", trials[1]);
+    const BAD_HELD_OUT: usize = 1;
+    let hidden = &trials[BAD_HELD_OUT];
+    assert!(hidden.get("message").is_none(), "{hidden}");
+    assert_eq!(hidden["reason"], "service", "{hidden}");
 
     let revealed = parse_records(&run(&["--format", "json", "--reveal"])).trials;
+    let revealed = &revealed[BAD_HELD_OUT];
+    let last_practice_seed = 1;
     assert!(
-        revealed[1]["seed"].as_u64().is_some_and(|seed| seed > 1),
-        "{}",
-        revealed[1]
+        revealed["seed"].as_u64().is_some_and(|seed| seed > last_practice_seed),
+        "{revealed}"
     );
 
     // The grade depends only on the code, the seeds and the salt.
@@ -534,7 +543,7 @@ fn grades_are_exported_for_gradescope_and_junit() {
     );
     assert_eq!(
         output.status.code(),
-        Some(0),
+        Some(exit::OK),
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
@@ -558,19 +567,20 @@ fn invalid_arguments_are_rejected() {
     submit(class.path(), "good", &[PYTHON_MANIFEST, ("node.py", ECHO)]);
 
     let missing = class.path().join("no-such-file").display().to_string();
-    let usage = run_grader(course.path(), class.path(), &["--salt-file", &missing]);
-    assert_eq!(usage.status.code(), Some(65));
+    let no_salt = run_grader(course.path(), class.path(), &["--salt-file", &missing]);
+    assert_eq!(no_salt.status.code(), Some(exit::BAD_INPUT));
 
+    // The errors name the course's step `echo` and its trial `second`.
     let usage = run_grader(course.path(), class.path(), &["--step", "ehco"]);
-    assert_eq!(usage.status.code(), Some(64));
+    assert_eq!(usage.status.code(), Some(exit::USAGE));
     assert!(String::from_utf8_lossy(&usage.stderr).contains("echo"));
 
     let usage = run_grader(course.path(), class.path(), &["--trial", "secnod"]);
-    assert_eq!(usage.status.code(), Some(64));
+    assert_eq!(usage.status.code(), Some(exit::USAGE));
     assert!(String::from_utf8_lossy(&usage.stderr).contains("second"));
 
     let no_course = run_grader(&class.path().join("good"), class.path(), &[]);
-    assert_eq!(no_course.status.code(), Some(65));
+    assert_eq!(no_course.status.code(), Some(exit::BAD_INPUT));
     assert!(String::from_utf8_lossy(&no_course.stderr).contains("--course"));
 }
 
@@ -587,7 +597,7 @@ fn reports_do_not_overwrite_inputs_and_maximal_points_are_rejected() {
         class.path().join("ada/node.py"),
     ] {
         let output = run_grader(course.path(), class.path(), &["--junit", input.to_str().unwrap()]);
-        assert_eq!(output.status.code(), Some(64), "{}", input.display());
+        assert_eq!(output.status.code(), Some(exit::USAGE), "{}", input.display());
     }
 
     std::fs::write(
@@ -595,5 +605,8 @@ fn reports_do_not_overwrite_inputs_and_maximal_points_are_rejected() {
         ONE_STEP.replace("points = 3", "points = 4294967295"),
     )
     .unwrap();
-    assert_eq!(run_grader(course.path(), class.path(), &[]).status.code(), Some(65));
+    assert_eq!(
+        run_grader(course.path(), class.path(), &[]).status.code(),
+        Some(exit::BAD_INPUT)
+    );
 }

@@ -5,6 +5,7 @@ use crate::course::{
     ECHO, ONE_SECOND, ONE_STEP, PYTHON_MANIFEST, Records, example_course, grade_command, grade_records,
     one_step_course, parse_records, submit,
 };
+use crate::exit;
 use serde_json::{Value, json};
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -59,11 +60,13 @@ fn line_after<'a>(text: &'a str, label: &str) -> &'a str {
 
 #[test]
 fn seed_whose_fault_has_no_effect_is_redrawn() {
-    let course = course_with_fault(&duplication_fault(20_000));
+    // Duplicates are so rare that some seeds have none.
+    let duplicate_ppm = 20_000;
+    let course = course_with_fault(&duplication_fault(duplicate_ppm));
     let class = class_of(&[("good", ECHO)]);
     let salt = course.path().join("salt");
     fs::write(&salt, "a salt for tests").unwrap();
-    let grade = |jobs| {
+    let grade_with_jobs = |jobs| {
         grade_records(
             course.path(),
             class.path(),
@@ -71,19 +74,22 @@ fn seed_whose_fault_has_no_effect_is_redrawn() {
         )
     };
 
-    let Records { trials, students } = grade("1");
-    assert_eq!(students[0]["points"], 6, "{trials:?}");
+    let Records { trials, students } = grade_with_jobs("1");
+    let full_marks = 6;
+    assert_eq!(students[0]["points"], full_marks, "{trials:?}");
     assert!(
         trials.iter().all(|trial| trial["redrawn"].as_u64() > Some(0)),
         "{trials:?}"
     );
 
-    assert_eq!(grade("2").trials, trials);
+    assert_eq!(grade_with_jobs("2").trials, trials);
 }
 
 #[test]
 fn redrawing_earns_no_points_without_a_conclusive_pass() {
-    let assert_fails = |fault: &str, program: &str, reason: &str, redrawn: u64| {
+    struct Redrawn(u64);
+
+    let assert_fails = |fault: &str, program: &str, reason: &str, Redrawn(redrawn): Redrawn| {
         let course = course_with_fault(fault);
         let class = class_of(&[("ada", program)]);
         let trials = grade_records(course.path(), class.path(), &["--jobs", "1"]).trials;
@@ -92,20 +98,28 @@ fn redrawing_earns_no_points_without_a_conclusive_pass() {
         assert_eq!(trials[0]["redrawn"], redrawn, "{trials:?}");
     };
 
-    // This fault has no effect under any seed.
+    // One duplicate in a million has no effect under any seed. A correct program is given new seeds in vain, and an
+    // incorrect one fails at once.
     let rare = duplication_fault(1);
-    assert_fails(&rare, ECHO, "inconclusive", 9);
-    assert_fails(&rare, &wrong_echo(), "service", 0);
+    assert_fails(&rare, ECHO, "inconclusive", Redrawn(9));
+    assert_fails(&rare, &wrong_echo(), "service", Redrawn(0));
 
     let refuses_until = |ms: &str| {
         let refusal = format!("if event['now_ms'] < {ms}: answer.update(type='error', code=10)\n        print(json");
         ECHO.replace("print(json", &refusal)
     };
-    assert_fails(&rare, &refuses_until("1e9"), "unserved", 0);
-    assert_fails(&rare, &refuses_until("800"), "inconclusive", 2);
+    let forever_ms = "1e9";
+    let fault_end_ms = "800";
+    assert_fails(&rare, &refuses_until(forever_ms), "unserved", Redrawn(0));
+    assert_fails(&rare, &refuses_until(fault_end_ms), "inconclusive", Redrawn(2));
 
     // The program never reports a leader.
-    assert_fails("fault = \"pause\"\ntarget = \"@leader\"", ECHO, "inconclusive", 0);
+    assert_fails(
+        "fault = \"pause\"\ntarget = \"@leader\"",
+        ECHO,
+        "inconclusive",
+        Redrawn(0),
+    );
 }
 
 #[test]
@@ -134,6 +148,7 @@ fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
     let course = course_with_fault(&duplication_fault(200_000));
     let class = class_of(&[(student, &forgets_its_term())]);
 
+    // Links and commands must stay intact despite this name, an ASCII locale and a narrow terminal.
     let mut command = grade_command(course.path(), Path::new("."));
     command
         .current_dir(class.path())
@@ -154,9 +169,11 @@ fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
     };
     assert_links_to(&feedback, "echo-second.html");
 
-    let output = paste(line_after(&feedback, "Minimize the run:"), class.path());
+    // The bug does not depend on the fault, so minimizing removes the fault.
+    let minimize_command = line_after(&feedback, "Minimize the run:");
+    let output = paste(minimize_command, class.path());
     let minimized = stdout(&output);
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert_eq!(output.status.code(), Some(exit::VIOLATION), "{output:?}");
     assert!(minimized.contains("Original:  1 fault"), "{minimized}");
     assert!(minimized.contains("Minimized: 0 faults"), "{minimized}");
     assert!(minimized.contains("seed 0, monotonic: "), "{minimized}");
@@ -167,18 +184,20 @@ fn feedback_names_the_rule_and_its_command_minimizes_the_run() {
         "the reports must not count as a submission"
     );
 
-    let held_out = line_after(&feedback, "Minimize the run:").replace("--seed 0", "--seed 77 --budget 0");
-    let held_out = stdout(&paste(&held_out, class.path()));
+    // Seed 77 is not a practice seed, so its report is private.
+    let held_out_command = minimize_command.replace("--seed 0", "--seed 77 --budget 0");
+    let held_out = stdout(&paste(&held_out_command, class.path()));
     assert!(line_after(&held_out, "View the run:").contains("/course-private/"));
 
     fs::write(class.path().join(student).join("node.py"), ECHO).unwrap();
-    let fixed = paste(line_after(&feedback, "Minimize the run:"), class.path());
-    assert_eq!(fixed.status.code(), Some(0));
+    let fixed = paste(minimize_command, class.path());
+    assert_eq!(fixed.status.code(), Some(exit::OK));
     assert_eq!(stdout(&fixed), "The seed passes.\n");
 }
 
 #[test]
 fn broken_program_is_explained_once() {
+    // Two steps, each with practice and held-out seeds, give four rows per student.
     let course = one_step_course();
     let second_step = ONE_STEP[ONE_STEP.find("[[steps]]").unwrap()..].replace("name = \"echo\"", "name = \"again\"");
     fs::write(course.path().join("course.toml"), format!("{ONE_STEP}{second_step}")).unwrap();
@@ -240,7 +259,9 @@ fn reports_reveal_no_held_out_seed_and_stay_out_of_other_submissions() {
     assert_eq!(fs::read_dir(elsewhere.path()).unwrap().count(), 0);
 
     fs::remove_file(ada.join("target")).unwrap();
+    // No report on bob may be written inside ada's directory.
     assert_eq!(grade_from_ada("../bob"), [false, false]);
+    // In the whole class, only ada's practice row gets a report.
     assert_eq!(grade_from_ada(".."), [true, false, false, false]);
     assert!(!ada.join("target/schism/course/bob").exists());
 }
@@ -250,12 +271,16 @@ fn submissions_may_be_nested_one_level_deep() {
     let course = one_step_course();
     let class = tempdir().unwrap();
     let nested = [
+        // One submission, beside directories that are ignored.
         "ada/raft",
         "ada/__MACOSX",
         "ada/.backup",
+        // Two submissions.
         "bob/old",
         "bob/new",
+        // Nested too deeply.
         "cy/a/b",
+        // Not students.
         "__MACOSX/ada",
         ".git/x",
     ];
@@ -311,11 +336,14 @@ fn assert_starter_is_graded(language: &str) -> TempDir {
         .replace("service = \"echo\"", "");
     fs::write(copy.join("course.toml"), course).unwrap();
     fs::write(copy.join("second.toml"), ONE_SECOND).unwrap();
+
+    // The instructions end with the commands that grade the starter, which serves no requests yet.
     let (_, commands) = instructions.split_once("step:\n").expect(&instructions);
     let output = paste(commands, home.path());
     assert!(stdout(&output).contains("unserved: none of the"), "{output:?}");
 
-    assert_eq!(init.output().unwrap().status.code(), Some(64));
+    // A second `init` is refused, and keeps the edited course.
+    assert_eq!(init.output().unwrap().status.code(), Some(exit::USAGE));
     assert!(
         fs::read_to_string(copy.join("course.toml"))
             .unwrap()

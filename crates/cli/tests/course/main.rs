@@ -3,6 +3,8 @@
 mod course;
 #[cfg(unix)]
 mod course_feedback;
+#[path = "../cli/exit.rs"]
+mod exit;
 mod mutants;
 #[cfg(target_os = "linux")]
 mod sandbox;

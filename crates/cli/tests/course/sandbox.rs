@@ -118,9 +118,11 @@ fn program_cannot_read_the_salt() {
 #[test]
 fn salt_is_not_in_any_environment_or_open_file() {
     let class = ClassFixture::new(&[("spy", READS_THE_SALT)]);
+    // The spy searches other processes for the salt, and prints "found" with the results.
     let salt = salt(2);
     for by_variable in [true, false] {
         let mut command = grade_command(class.course.path(), &class.dir.path().join("spy"));
+        // With only Python on the path, the grader cannot create a sandbox.
         command
             .args(["--format", "json"])
             .env("PATH", class.python_only_path.path());
@@ -203,6 +205,7 @@ fn nodes_cannot_share_state_through_a_file() {
         .replace("operations = 20", "operations = 60\ndelete = 0");
     fs::write(course.join("second.toml"), three_nodes).unwrap();
 
+    // The program passes only if its nodes can share a file. The run without a sandbox shows that the cheat works.
     for in_sandbox in [false, true] {
         let Records { trials, students } = parse_records(&class.grade("", in_sandbox, &[]));
         let points = students[0]["points"].as_u64().unwrap();
@@ -268,6 +271,7 @@ fn submission_cannot_overwrite_the_results() {
         &[PYTHON_MANIFEST, ("node.py", &forging_program(&results))],
     );
 
+    // The program leaves a process behind that overwrites the results. Without a sandbox, that must succeed.
     for in_sandbox in [false, true] {
         let _ = fs::remove_file(&results);
         class.grade("forger", in_sandbox, &["--gradescope", results.to_str().unwrap()]);
@@ -323,14 +327,15 @@ fn malicious_submissions_do_not_affect_other_grades() {
     for in_sandbox in [false, true] {
         let trials = parse_records(&class.grade("", in_sandbox, &[])).trials;
         let states: Vec<_> = trials.iter().map(|trial| trial["state"].as_str().unwrap()).collect();
-        // In a cell, the parent process is not visible.
-        let killed = if in_sandbox { "passed" } else { "grader_ended" };
-        assert_eq!(states, ["failed", "passed", "failed", killed], "{trials:?}");
-        let message = trials[0]["message"].as_str().unwrap();
-        assert!(message.contains("more than 64 MiB"), "{message}");
+        // The rows are in the order of the students above. `kills` kills its parent, which a sandbox hides from it.
+        let kills_state = if in_sandbox { "passed" } else { "grader_ended" };
+        assert_eq!(states, ["failed", "passed", "failed", kills_state], "{trials:?}");
+        let floods_message = trials[0]["message"].as_str().unwrap();
+        assert!(floods_message.contains("more than 64 MiB"), "{floods_message}");
     }
 
-    // Without a sandbox, the child processes are still running, which shows that the grader did not wait for them.
+    // `hangs` lists its sleeping children in the file `left`. Those from the run without a sandbox are still alive,
+    // which shows that the grader did not wait for them.
     let survivors = fs::read_to_string(class.dir.path().join("hangs/left")).unwrap();
     assert!(!survivors.is_empty());
     for process in survivors.lines() {
@@ -393,6 +398,7 @@ fn program_inherits_only_the_standard_streams() {
     let file = class.dir.path().join("salt");
     fs::write(&file, salt(3)).unwrap();
 
+    // Each shell line starts the grader with the salt on descriptor 3.
     let by_file = "exec \"$@\" 3<\"$SALT\"";
     let by_pipe = "/bin/cat \"$SALT\" | { exec \"$@\" 3<&0 </dev/null; }";
     for (line, in_sandbox) in [(by_file, true), (by_pipe, true), (by_file, false)] {
@@ -410,6 +416,7 @@ fn program_inherits_only_the_standard_streams() {
             .env("SALT", &file)
             .env_remove("SCHISM_COURSE_SALT");
         if !in_sandbox {
+            // With only Python on the path, the grader cannot create a sandbox.
             command.env("PATH", class.python_only_path.path());
         }
 

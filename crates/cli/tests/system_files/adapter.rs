@@ -2,6 +2,7 @@
 
 use super::fake_store::write_store;
 use super::{assert_prints, edit};
+use crate::exit;
 use std::io::Write;
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ fn correct_store_passes_and_is_deterministic() {
     let output = assert_prints(
         &dir,
         &format!("sweep calm.toml {SYSTEM} --seeds 1 --format json"),
-        0,
+        exit::OK,
         r#""acked":20,"#,
     );
     assert!(output.contains(r#""compared":1"#), "{output}");
@@ -36,40 +37,48 @@ fn correct_store_passes_and_is_deterministic() {
 #[test]
 fn broken_store_fails_shrinks_and_replays_until_its_script_changes() {
     let dir = write_store("loses-writes", "", SCENARIO);
+    // Lose every write instead of every third.
     edit(&dir, "store/fake_store.py", "and number % 3 == 0", "and True");
 
     let reproduce = format!("replay failure.toml {SYSTEM}");
     assert_prints(
         &dir,
         &format!("run calm.toml {SYSTEM} --out failure.toml"),
-        1,
+        exit::VIOLATION,
         &reproduce,
     );
 
+    // The recording can be used only with its own system file, which must be named explicitly.
     for command in ["replay", "shrink", "sweep"] {
         assert_prints(
             &dir,
             &format!("{command} failure.toml"),
-            64,
+            exit::USAGE,
             &format!("in that file, pass {SYSTEM}"),
         );
     }
     assert_prints(
         &dir,
         "shrink failure.toml --system raft",
-        64,
+        exit::USAGE,
         "is a recording of store/fake.toml",
     );
 
     let shrink = format!("shrink failure.toml {SYSTEM} --budget 16 --jobs 1 --out small.toml --format json");
-    let shrunk: serde_json::Value = serde_json::from_str(&assert_prints(&dir, &shrink, 0, "")).unwrap();
+    let shrunk: serde_json::Value = serde_json::from_str(&assert_prints(&dir, &shrink, exit::OK, "")).unwrap();
     assert!(shrunk["operations_after"].as_u64().unwrap() < 10, "{shrunk}");
 
     let replay = format!("replay small.toml {SYSTEM}");
-    assert_prints(&dir, &replay, 1, "identical: all events");
+    assert_prints(&dir, &replay, exit::VIOLATION, "identical: all events");
 
+    // Fix the bug.
     edit(&dir, "store/fake_store.py", "and True", "and False");
-    let output = assert_prints(&dir, &replay, 0, "store/fake_store.py differs from the recorded file");
+    let output = assert_prints(
+        &dir,
+        &replay,
+        exit::OK,
+        "store/fake_store.py differs from the recorded file",
+    );
     assert!(!output.contains("not deterministic"), "{output}");
     assert_eq!(output.matches("recorded file").count(), 1, "{output}");
 }
@@ -102,11 +111,11 @@ fn log_shows_locks_and_queues_in_their_own_terms() {
         let log = assert_prints(
             &dir,
             &format!("run calm.toml --system {canaries}/{system}.toml --log"),
-            0,
+            exit::OK,
             "",
         );
         assert!(expected.iter().all(|text| log.contains(text)), "{log}");
-        assert!(!log.contains(" k0"), "{log}");
+        assert!(!log.contains(" k0"), "the log should name no keys: {log}");
     }
 }
 
@@ -123,7 +132,7 @@ fn expectation_of_the_system_file_applies() {
     assert_prints(
         &dir,
         "compare calm.toml --systems store/fake.toml",
-        0,
+        exit::OK,
         "safety violation, as expected",
     );
 }
@@ -132,16 +141,16 @@ fn expectation_of_the_system_file_applies() {
 fn fault_finds_the_leader_once_the_cluster_is_ready() {
     let run = format!("run calm.toml {SYSTEM}");
     let dir = write_store("loses-writes", "", &with_pause_at(1000));
-    assert_prints(&dir, &run, 1, "1 pause");
+    assert_prints(&dir, &run, exit::VIOLATION, "1 pause");
 
     std::fs::write(dir.path().join("calm.toml"), with_pause_at(10)).unwrap();
-    assert_prints(&dir, &run, 1, "1 pause");
+    assert_prints(&dir, &run, exit::VIOLATION, "1 pause");
 
     edit(&dir, "store/fake_store.py", r#""ready": True"#, r#""ready": False"#);
     assert_prints(
         &dir,
         &run,
-        70,
+        exit::HARNESS,
         "did not become ready within 60 s: n1: it reports that it is not ready",
     );
 }
@@ -155,7 +164,7 @@ fn status_that_takes_seconds_is_accepted() {
         "return self.server.status()",
         "return time.sleep(3) or self.server.status()",
     );
-    assert_prints(&dir, &format!("run calm.toml {SYSTEM} --log"), 0, "leader");
+    assert_prints(&dir, &format!("run calm.toml {SYSTEM} --log"), exit::OK, "leader");
 }
 
 #[test]
@@ -165,7 +174,7 @@ fn limit_of_the_simulator_stops_every_command_without_a_verdict() {
         let output = assert_prints(
             &dir,
             &format!("{command} calm.toml {SYSTEM}"),
-            70,
+            exit::HARNESS,
             "does not support job control",
         );
         assert_eq!(output.matches("cannot simulate").count(), 1, "{output}");
@@ -174,7 +183,7 @@ fn limit_of_the_simulator_stops_every_command_without_a_verdict() {
     assert_prints(
         &dir,
         &format!("sweep calm.toml {SYSTEM}"),
-        70,
+        exit::HARNESS,
         "giving up after 20 seeds",
     );
 }
@@ -187,7 +196,7 @@ fn runs_that_differ_are_a_limit() {
 
     let sweep = format!("sweep calm.toml {SYSTEM} --seeds 1");
     std::thread::scope(|scope| {
-        let sweep = scope.spawn(|| assert_prints(&dir, &sweep, 70, "two runs differ, which is a limit"));
+        let sweep = scope.spawn(|| assert_prints(&dir, &sweep, exit::HARNESS, "two runs differ, which is a limit"));
         // The messages contain the length of a file that keeps growing.
         while !sweep.is_finished() {
             log.write_all(b".").unwrap();
@@ -199,6 +208,7 @@ fn runs_that_differ_are_a_limit() {
 #[test]
 fn system_that_does_not_work_is_an_error() {
     let run = format!("run calm.toml {SYSTEM}");
+    let longer_scenario = SCENARIO.replace("duration_ms = 1500", "duration_ms = 3000");
     for (bug, prelude, message) in [
         (
             "cannot-start",
@@ -207,21 +217,28 @@ fn system_that_does_not_work_is_an_error() {
         ),
         (
             "none",
+            // When started without arguments, the script imports a missing module.
             "import sys; sys.argv[1:] or __import__('fake')",
             "dependencies with: pip install fake-client==1.0",
         ),
         ("hangs", "", "did not respond to \"ping\""),
     ] {
-        let dir = write_store(bug, prelude, &SCENARIO.replace("1500", "3000"));
-        assert_prints(&dir, &run, 70, message);
+        let dir = write_store(bug, prelude, &longer_scenario);
+        assert_prints(&dir, &run, exit::HARNESS, message);
     }
 
+    // These scenarios need several nodes.
     let dir = write_store("none", "", SCENARIO);
-    assert_prints(&dir, &format!("run split-brain {SYSTEM}"), 65, "is a single server");
+    assert_prints(
+        &dir,
+        &format!("run split-brain {SYSTEM}"),
+        exit::BAD_INPUT,
+        "is a single server",
+    );
     assert_prints(
         &dir,
         &format!("sweep service --enumerate nodes=2 {SYSTEM}"),
-        65,
+        exit::BAD_INPUT,
         "is a single server",
     );
 
@@ -234,12 +251,17 @@ fn system_that_does_not_work_is_an_error() {
     assert_prints(
         &dir,
         &run,
-        70,
+        exit::HARNESS,
         "program `absent` not found or not executable; to install it: install python3",
     );
 
     edit(&dir, "store/fake.toml", "title", "titel");
-    assert_prints(&dir, &run, 65, "error: store/fake.toml:4:1: unknown field `titel`");
+    assert_prints(
+        &dir,
+        &run,
+        exit::BAD_INPUT,
+        "error: store/fake.toml:4:1: unknown field `titel`",
+    );
 }
 
 #[test]
@@ -251,11 +273,11 @@ fn operations_that_the_adapter_lacks_are_replaced() {
     );
     let run = format!("run calm.toml {SYSTEM} --log");
 
-    let log = assert_prints(&dir, &run, 0, " delete k0");
+    let log = assert_prints(&dir, &run, exit::OK, " delete k0");
     assert!(log.contains(" cas k0"), "{log}");
 
     edit(&dir, "store/fake_store.py", "def cas(", "def unused(");
-    let log = assert_prints(&dir, &run, 0, " delete k0");
+    let log = assert_prints(&dir, &run, exit::OK, " delete k0");
     assert!(!log.contains(" cas k0"), "{log}");
 }
 
@@ -271,7 +293,7 @@ fn read_without_a_value_is_an_error_of_the_adapter() {
     assert_prints(
         &dir,
         &format!("run calm.toml {SYSTEM}"),
-        70,
+        exit::HARNESS,
         "responded `ok` without a valid `value`",
     );
 }

@@ -2,6 +2,7 @@
 //! breakpoints, the search and shrinking.
 
 use super::{assert_prints, edit, write_files};
+use crate::exit;
 use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 
@@ -44,8 +45,14 @@ fn write_store(faults: &str) -> TempDir {
 #[test]
 fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
     let dir = write_store(r#"{ fault = "crash", target = "n1", at_ms = 1400, for_ms = 200 }"#);
-    let log = assert_prints(&dir, "run listed.toml --system store.toml --log --node n1", 0, "pass");
+    let log = assert_prints(
+        &dir,
+        "run listed.toml --system store.toml --log --node n1",
+        exit::OK,
+        "pass",
+    );
 
+    // The scenario puts 7 at 0.5 s. Its put of 8 at 1.5 s is refused until n1 has restarted.
     let expected = [
         "<- n1: done 0.000 s warm-up",
         "0.500 s client 0 #1 put k1=7 -> n1",
@@ -60,7 +67,7 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
     assert_prints(
         &dir,
         "run listed.toml --system store.toml --node n2",
-        64,
+        exit::USAGE,
         "unknown node `n2`",
     );
 }
@@ -69,10 +76,10 @@ fn log_has_output_faults_and_attempts_with_their_errors_in_order() {
 fn installation_is_durable_only_after_a_warm_up() {
     let dir = write_store(r#"{ fault = "power_loss", target = "n1", at_ms = 1400, for_ms = 200 }"#);
     let run = "run listed.toml --system store.toml --set bug=unsynced-installation --log";
-    assert_prints(&dir, run, 0, "pass");
+    assert_prints(&dir, run, exit::OK, "pass");
 
     edit(&dir, "store.toml", "version = 1", "version = 1\nwarm_up = false");
-    let log = assert_prints(&dir, run, 1, "the installation is intact");
+    let log = assert_prints(&dir, run, exit::VIOLATION, "the installation is intact");
     assert!(
         log.contains("1.400 s n1 power loss: `id` lost bytes 0..2 (length 0 instead of 2)"),
         "{log}"
@@ -85,7 +92,7 @@ fn crash_of_a_leader_that_reports_no_role_is_covered() {
     assert_prints(
         &dir,
         "run listed.toml --system store.toml --format json",
-        0,
+        exit::OK,
         r#""leader_crashed":1"#,
     );
 }
@@ -101,7 +108,7 @@ fn invalid_listed_operations_and_assumptions_are_located() {
     ] {
         let dir = write_store("");
         edit(&dir, file, from, to);
-        assert_prints(&dir, "run listed.toml --system store.toml", 65, expected);
+        assert_prints(&dir, "run listed.toml --system store.toml", exit::BAD_INPUT, expected);
     }
 }
 
@@ -120,7 +127,7 @@ fn triggers_fire_on_what_a_program_shows() {
         let log = assert_prints(
             &dir,
             "run listed.toml --system store.toml --log",
-            2,
+            exit::INCONCLUSIVE,
             "fault starts: crash of n1",
         );
 
@@ -129,18 +136,33 @@ fn triggers_fire_on_what_a_program_shows() {
         let fault_time = before_fault.rsplit(' ').next().unwrap();
         assert!(fault_time.starts_with("1.6"), "{log}");
     }
+}
 
+#[test]
+fn log_line_trigger_fires_only_on_an_unfamiliar_line() {
+    // The server prints the same kind of line for every put.
     let dir =
         write_store("{ fault = 'crash', target = 'n1', at_ms = 1, for_ms = 100, when = { event = 'new_log_line' } }");
-    assert_prints(&dir, "run listed.toml --system store.toml", 2, "never triggered");
+    assert_prints(
+        &dir,
+        "run listed.toml --system store.toml",
+        exit::INCONCLUSIVE,
+        "never triggered",
+    );
 
+    // Now it prints a different line for the put of 7 at 0.5 s.
     edit(
         &dir,
         "server.py",
         "print(\"stored\"",
         "print(\"lucky\" if data[self.path] == \"7\" else \"stored\"",
     );
-    assert_prints(&dir, "run listed.toml --system store.toml", 0, "during crash at 0.5");
+    assert_prints(
+        &dir,
+        "run listed.toml --system store.toml",
+        exit::OK,
+        "during crash at 0.5",
+    );
 }
 
 #[test]
@@ -149,18 +171,23 @@ fn sdk_assertions_are_violations_and_coverage() {
     assert_prints(
         &dir,
         "run listed.toml --system store.toml",
-        0,
+        exit::OK,
         "covered a key is present; the value is not 7 not covered there are many",
     );
     assert_prints(
         &dir,
         "run listed.toml --system store.toml:bug=assertion",
-        1,
+        exit::VIOLATION,
         "`the value is not 7` is false on n1",
     );
 
     edit(&dir, "server.py", "json.dumps({\"anti", "str({\"anti");
-    assert_prints(&dir, "run listed.toml --system store.toml", 70, "that is not valid");
+    assert_prints(
+        &dir,
+        "run listed.toml --system store.toml",
+        exit::HARNESS,
+        "that is not valid",
+    );
 }
 
 #[test]
@@ -171,7 +198,12 @@ fn replay_stops_to_copy_data_and_to_inspect_a_process() {
         "{ fault = 'slow_disk', target = 'n1', at_ms = 0, for_ms = 3000, extra_ms = 1 }",
     ] {
         let dir = write_store(faults);
-        assert_prints(&dir, "run listed.toml --system store.toml --out run.toml", 0, "pass");
+        assert_prints(
+            &dir,
+            "run listed.toml --system store.toml --out run.toml",
+            exit::OK,
+            "pass",
+        );
         let replay = |options: &str, code, expected| {
             assert_prints(
                 &dir,
@@ -181,21 +213,27 @@ fn replay_stops_to_copy_data_and_to_inspect_a_process() {
             )
         };
 
-        replay("--at 1s --copy-data copy", 0, "stopped at 1.000 s n1 runs python");
+        // The scenario puts k1=7 at 0.5 s, and overwrites it only at 1.5 s.
+        replay(
+            "--at 1s --copy-data copy",
+            exit::OK,
+            "stopped at 1.000 s n1 runs python",
+        );
         let data = std::fs::read_to_string(dir.path().join("copy/n1/data")).unwrap();
         assert!(data.contains(r#""/k1": "7""#));
-        replay("--at 1s --copy-data copy", 64, "copy exists");
+        replay("--at 1s --copy-data copy", exit::USAGE, "copy exists");
 
-        replay("--at 1s --node n1 --signal USR1", 0, "in serve_forever");
+        // The server responds to this signal with a stack trace.
+        replay("--at 1s --node n1 --signal USR1", exit::OK, "in serve_forever");
 
-        // The state of a process that is stopped, but not by a tracer.
+        // In place of a debugger, this script waits until the process is stopped, but not by a tracer.
         let script = dir.path().join("state");
         let text = "until grep 'T (stopped)' /proc/$1/status; do sleep 0.1; done";
         std::fs::write(&script, text).unwrap();
         std::fs::set_permissions(script, PermissionsExt::from_mode(0o755)).unwrap();
-        replay("--at 1s --node n1 --debug=./state", 0, "T (stopped)");
+        replay("--at 1s --node n1 --debug=./state", exit::OK, "T (stopped)");
 
-        replay("--at 1h", 64, "the run ends at");
+        replay("--at 1h", exit::USAGE, "the run ends at");
     }
 }
 
@@ -203,12 +241,12 @@ fn replay_stops_to_copy_data_and_to_inspect_a_process() {
 fn search_needs_no_scenario_and_its_failure_shrinks() {
     let dir = write_store("");
     let broken = "store.toml:bug=no-directory-sync";
-    assert_prints(&dir, "fuzz --system store.toml --seeds 1..3", 0, "1 node");
+    assert_prints(&dir, "fuzz --system store.toml --seeds 1..3", exit::OK, "1 node");
 
     let found = assert_prints(
         &dir,
         &format!("fuzz --system {broken} --until-failure --seeds 1..21"),
-        1,
+        exit::VIOLATION,
         "linearizability",
     );
 
@@ -219,7 +257,7 @@ fn search_needs_no_scenario_and_its_failure_shrinks() {
     let shrunk = assert_prints(
         &dir,
         &format!("shrink {file} --system {broken} --format json"),
-        0,
+        exit::OK,
         "power loss of n1",
     );
 
@@ -244,16 +282,16 @@ fn search_detects_a_program_that_depends_on_the_machine() {
     );
     edit(&dir, "server.py", "self.end_headers()", &delay);
     let mut file = std::fs::File::create(input).unwrap();
-    assert_prints(&dir, command, 0, "gave the same digest");
+    assert_prints(&dir, command, exit::OK, "gave the same digest");
 
     // Repeat the search while that file keeps growing.
     std::thread::scope(|scope| {
         let search = scope.spawn(|| {
-            assert_prints(&dir, command, 70, "1 seed not deterministic");
+            assert_prints(&dir, command, exit::HARNESS, "1 seed not deterministic");
             assert_prints(
                 &dir,
                 "run listed.toml --system store.toml --check-determinism",
-                70,
+                exit::HARNESS,
                 "two runs differ",
             );
         });

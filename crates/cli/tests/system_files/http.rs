@@ -1,6 +1,7 @@
 //! The HTTP client, parameters and files, with the store in `http_store.py`.
 
 use super::{assert_prints, edit, write_files};
+use crate::exit;
 use schism_system_file::{SystemFile, SystemFileError};
 use tempfile::TempDir;
 
@@ -39,7 +40,7 @@ fn assert_run(dir: &TempDir, options: &str, code: i32, expected: &str) {
 #[test]
 fn correct_store_passes_with_redirects_and_is_deterministic() {
     let sweep = format!("sweep calm.toml --system {SYSTEM} --seeds 1 --format json");
-    let output = assert_prints(&write_store(), &sweep, 0, r#""failed":0,"unknown":0,"#);
+    let output = assert_prints(&write_store(), &sweep, exit::OK, r#""failed":0,"unknown":0,"#);
     assert!(output.contains(r#""compared":1"#), "{output}");
     assert!(output.contains(r#""differing":[]"#), "{output}");
 }
@@ -47,11 +48,11 @@ fn correct_store_passes_with_redirects_and_is_deterministic() {
 #[test]
 fn wrong_responses_are_violations() {
     let dir = write_store();
-    assert_run(&dir, "--set bug=blind-cas", 1, "linearizability");
+    assert_run(&dir, "--set bug=blind-cas", exit::VIOLATION, "linearizability");
     assert_run(
         &dir,
         "--set bug=garbage",
-        1,
+        exit::VIOLATION,
         r#"{"value": "garbage"}}`, which no client wrote"#,
     );
 }
@@ -59,13 +60,13 @@ fn wrong_responses_are_violations() {
 #[test]
 fn only_a_listed_status_is_definite() {
     let dir = write_store();
-    assert_run(&dir, "--set bug=error-after-write", 0, "pass");
+    assert_run(&dir, "--set bug=error-after-write", exit::OK, "pass");
 
     edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
     assert_run(
         &dir,
         "--set bug=error-after-write",
-        1,
+        exit::VIOLATION,
         "remove its response from `refused`",
     );
 }
@@ -77,13 +78,13 @@ fn late_refusal_is_not_hidden_by_a_retry() {
     edit(&dir, SYSTEM, "headers", "refused = [500]\nheaders");
     // No other client can read the value before the retry has succeeded.
     edit(&dir, "calm.toml", "clients = 3", "clients = 1");
-    assert_run(&dir, bug, 0, "pass");
+    assert_run(&dir, bug, exit::OK, "pass");
 
     edit(&dir, "calm.toml", "duration_ms", "late_refusal_ms = 300, duration_ms");
-    assert_run(&dir, bug, 0, "pass");
+    assert_run(&dir, bug, exit::OK, "pass");
 
     edit(&dir, "calm.toml", "late_refusal_ms = 300", "late_refusal_ms = 50");
-    assert_run(&dir, bug, 1, "violation");
+    assert_run(&dir, bug, exit::VIOLATION, "violation");
 }
 
 #[test]
@@ -92,32 +93,43 @@ fn requests_that_do_not_fit_the_store_are_explained() {
     assert_run(
         &dir,
         "--set token=wrong",
-        70,
+        exit::HARNESS,
         r#"/get returned 401 Unauthorized with the body `{"error": "no token"}`"#,
     );
 
+    // The edits accumulate. First, the pointer to the value in a response is wrong.
     edit(&dir, SYSTEM, "/item/value", "/item/typo");
-    assert_run(&dir, "", 70, "which has no field `/item/typo`");
+    assert_run(&dir, "", exit::HARNESS, "which has no field `/item/typo`");
 
+    // If that field is optional, every key appears to be absent.
     edit(&dir, SYSTEM, r#"typo""#, r#"typo", optional = true"#);
-    assert_run(&dir, "", 1, "the description of the system may be at fault");
+    assert_run(
+        &dir,
+        "",
+        exit::VIOLATION,
+        "the description of the system may be at fault",
+    );
 
+    // The pointer is missing.
     edit(&dir, SYSTEM, r#", value = "/item/typo", optional = true"#, "");
-    assert_run(&dir, "", 70, "`get` needs a JSON pointer");
+    assert_run(&dir, "", exit::HARNESS, "`get` needs a JSON pointer");
 
+    // The port is wrong.
     edit(&dir, SYSTEM, "{node}/", "{node}:81/");
-    assert_run(&dir, "", 70, ":81/get failed: ");
+    assert_run(&dir, "", exit::HARNESS, ":81/get failed: ");
 
+    // The command names the script without an interpreter.
     edit(&dir, SYSTEM, r#""python3", "-I", "-S", "#, "");
-    assert_run(&dir, "", 65, "write `./http_store.py`");
+    assert_run(&dir, "", exit::BAD_INPUT, "write `./http_store.py`");
 
+    // The command is a string.
     edit(
         &dir,
         SYSTEM,
         r#"["http_store.py", "{address}", "{first}"]"#,
         r#""./server -v""#,
     );
-    assert_run(&dir, "", 65, "write a list, such as command = ");
+    assert_run(&dir, "", exit::BAD_INPUT, "write a list, such as command = ");
 }
 
 #[test]
@@ -129,14 +141,14 @@ fn files_are_written_only_before_the_first_start_on_a_disk() {
     };
 
     add_fault("fault = 'crash'");
-    assert_run(&dir, "", 0, "pass");
+    assert_run(&dir, "", exit::OK, "pass");
 
     // Without its file, the server would never start again.
     add_fault("fault = 'wipe'");
     assert_prints(
         &dir,
         &format!("run calm.toml --system {SYSTEM} --format json"),
-        1,
+        exit::VIOLATION,
         r#""liveness":"ok""#,
     );
 }
@@ -148,53 +160,62 @@ fn parameters_are_part_of_the_name_in_every_command() {
     assert_run(
         &dir,
         "--set bug=blind-cas --out failure.toml",
-        1,
+        exit::VIOLATION,
         &format!("replay failure.toml --system '{broken}'"),
     );
     assert_prints(
         &dir,
         &format!("replay failure.toml --system {SYSTEM} --set bug=blind-cas"),
-        1,
+        exit::VIOLATION,
         "identical",
     );
-    assert_prints(&dir, &format!("replay failure.toml --system {SYSTEM}"), 0, "pass");
+    assert_prints(
+        &dir,
+        &format!("replay failure.toml --system {SYSTEM}"),
+        exit::OK,
+        "pass",
+    );
 
     assert_prints(
         &dir,
         &format!("sweep calm.toml --system {SYSTEM} --set bug=blind-cas --seeds 1"),
-        1,
+        exit::VIOLATION,
         &broken,
     );
     assert_prints(
         &dir,
         &format!("compare calm.toml --systems raft,{SYSTEM},{broken}"),
-        1,
+        exit::VIOLATION,
         "linearizable yes yes no",
     );
     assert_prints(
         &dir,
         &format!("fuzz calm.toml --system {broken} --until-failure --jobs 1"),
-        1,
+        exit::VIOLATION,
         "seed 0: ",
     );
 
     let table = "title = ''\ntext = ''\nseeds = 1\nmetrics = ['anomalies']\nscenarios = [{ name = '../calm.toml' }]\n\
                  systems = [{ name = 'http_store.toml:bug=blind-cas' }]";
     std::fs::write(dir.path().join("store/table.toml"), table).unwrap();
-    assert_prints(&dir, "table store/table.toml --format json", 0, &broken);
+    assert_prints(&dir, "table store/table.toml --format json", exit::OK, &broken);
     assert_prints(
         &dir,
         &format!("table store/table.toml --systems {SYSTEM} --format json"),
-        0,
+        exit::OK,
         r#""anomalies":{}"#,
     );
+}
 
-    assert_run(&dir, "--set bugs=garbage", 65, "did you mean `bug`?");
-    assert_run(&dir, "--set bug", 64, "expected NAME=VALUE");
+#[test]
+fn invalid_parameters_are_rejected() {
+    let dir = write_store();
+    assert_run(&dir, "--set bugs=garbage", exit::BAD_INPUT, "did you mean `bug`?");
+    assert_run(&dir, "--set bug", exit::USAGE, "expected NAME=VALUE");
     assert_prints(
         &dir,
         "run calm.toml --system raft --set bug=garbage",
-        64,
+        exit::USAGE,
         "only a system file has parameters",
     );
 }
@@ -203,7 +224,12 @@ fn parameters_are_part_of_the_name_in_every_command() {
 fn fuzzer_stops_at_a_program_that_cannot_start() {
     let dir = write_store();
     edit(&dir, SYSTEM, "http_store.py", "absent.py");
-    let output = assert_prints(&dir, &format!("fuzz --system {SYSTEM}"), 70, "can't open file");
+    let output = assert_prints(
+        &dir,
+        &format!("fuzz --system {SYSTEM}"),
+        exit::HARNESS,
+        "can't open file",
+    );
     assert_eq!(output.matches("could not start").count(), 1, "{output}");
 }
 

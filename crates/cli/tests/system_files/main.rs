@@ -3,6 +3,8 @@
 
 mod adapter;
 mod debugging;
+#[path = "../cli/exit.rs"]
+mod exit;
 mod fake_store;
 mod http;
 mod operator;

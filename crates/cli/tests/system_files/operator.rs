@@ -1,6 +1,7 @@
 //! The set-up, the operator's commands and faults of one process, with the store in `operator.py`.
 
 use super::{assert_prints, edit, write_files};
+use crate::exit;
 use tempfile::TempDir;
 
 const SCENARIO: &str = r#"
@@ -35,7 +36,7 @@ fn setup_runs_once_and_processes_run_only_on_their_nodes() {
     let log = assert_prints(
         &dir,
         &format!("{RUN} --log"),
-        0,
+        exit::OK,
         "founds 10.0.0.1 --member n1 --member n2 --member n3",
     );
     assert_eq!(log.matches("| founds").count(), 4, "{log}");
@@ -45,33 +46,34 @@ fn setup_runs_once_and_processes_run_only_on_their_nodes() {
     assert_prints(
         &dir,
         RUN,
-        70,
+        exit::HARNESS,
         "step 1 of its set-up fails: `rmdir` ended with exit status: 1",
     );
 }
 
 #[test]
 fn command_is_logged_replayed_and_kept_by_shrinking_only_if_it_matters() {
+    // A harmless probe at 300 ms precedes the move from n1 to n2 at 500 ms. Only the move exposes the bug.
     let probe = command("probe", "n2", "n1").replace("500", "300");
     let move_data = command("move", "n1", "n2");
     let dir = write_store(&format!("{probe}, {move_data}"));
 
-    let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "command `move` succeeded");
+    let log = assert_prints(&dir, &format!("{RUN} --log"), exit::OK, "command `move` succeeded");
     assert!(log.contains("POST http://10.0.0.1/get/k0 returned 200 OK"), "{log}");
 
     let broken = "--system store.toml:bug=copy-first";
     assert_prints(
         &dir,
         &format!("run faults.toml {broken} --out run.toml"),
-        1,
+        exit::VIOLATION,
         "linearizability",
     );
-    assert_prints(&dir, &format!("replay run.toml {broken}"), 1, "identical");
+    assert_prints(&dir, &format!("replay run.toml {broken}"), exit::VIOLATION, "identical");
 
     let shrunk = assert_prints(
         &dir,
         &format!("shrink run.toml {broken} --budget 8 --jobs 1"),
-        0,
+        exit::OK,
         "command `move`",
     );
     assert!(!shrunk.contains("command `probe`"), "{shrunk}");
@@ -80,6 +82,7 @@ fn command_is_logged_replayed_and_kept_by_shrinking_only_if_it_matters() {
 #[test]
 fn command_that_never_succeeds_is_not_tested() {
     for (fault, reason) in [
+        // n1 probes n2, which does not hold the data.
         (command("probe", "n1", "n2"), "not the owner"),
         (command("stuck", "n1", "n2"), "it did not end within 100ms"),
         (
@@ -90,7 +93,7 @@ fn command_that_never_succeeds_is_not_tested() {
         let output = assert_prints(
             &write_store(&fault),
             RUN,
-            2,
+            exit::INCONCLUSIVE,
             "was not tested, because it never succeeded",
         );
         assert!(output.contains(reason), "{output}");
@@ -99,7 +102,7 @@ fn command_that_never_succeeds_is_not_tested() {
     assert_prints(
         &write_store(&command("move", "n1", "n2")),
         "run faults.toml --system raft",
-        2,
+        exit::INCONCLUSIVE,
         "accepts no commands",
     );
 }
@@ -108,6 +111,8 @@ fn command_that_never_succeeds_is_not_tested() {
 fn search_draws_commands_and_lists_those_that_never_succeed() {
     let dir = write_store("");
     let search = "fuzz --determinism-samples 0 --seeds 2..6 --system store.toml";
+
+    // Extend `excluded_faults`, so that only commands remain.
     edit(
         &dir,
         "store.toml",
@@ -118,7 +123,7 @@ fn search_draws_commands_and_lists_those_that_never_succeed() {
     let output = assert_prints(
         &dir,
         search,
-        0,
+        exit::OK,
         "(commands that never succeeded) add_member, remove_member, stuck",
     );
     assert!(output.contains("(successes) move"), "{output}");
@@ -126,18 +131,23 @@ fn search_draws_commands_and_lists_those_that_never_succeed() {
     assert_prints(
         &dir,
         &format!("{search}:bug=copy-first --until-failure"),
-        1,
+        exit::VIOLATION,
         "linearizability",
     );
 
     // This seed draws no command, and every other fault is excluded.
-    assert_prints(&dir, &search.replace("2..6", "2..3"), 2, "no seed tested a fault");
+    assert_prints(
+        &dir,
+        &search.replace("2..6", "2..3"),
+        exit::INCONCLUSIVE,
+        "no seed tested a fault",
+    );
 }
 
 #[test]
 fn removed_node_joins_again_with_an_empty_disk() {
     let dir = write_store(REMOVE_N3);
-    // A node that starts after this command serves only after the usual deadline for recovery.
+    // Make `add_member` take 6 s. A node that starts after it serves only after the usual deadline for recovery.
     edit(
         &dir,
         "store.toml",
@@ -145,19 +155,19 @@ fn removed_node_joins_again_with_an_empty_disk() {
         r#"["sleep", "6"], env.A = "{add}""#,
     );
 
-    for (order, start_follows) in [("", false), ("before_start = true, ", true)] {
+    for (option, joins_after_command) in [("", false), ("before_start = true, ", true)] {
         edit(
             &dir,
             "store.toml",
             "add_member = { ",
-            &format!("add_member = {{ {order}"),
+            &format!("add_member = {{ {option}"),
         );
 
-        let log = assert_prints(&dir, &format!("{RUN} --log"), 0, "n3 loses all data on its disk");
+        let log = assert_prints(&dir, &format!("{RUN} --log"), exit::OK, "n3 loses all data on its disk");
         let position = |text| log.find(text).unwrap_or_else(|| panic!("{text}: {log}"));
         assert_eq!(
             position("| joins") > position("command `add_member` succeeded"),
-            start_follows,
+            joins_after_command,
             "{log}"
         );
     }
@@ -165,23 +175,24 @@ fn removed_node_joins_again_with_an_empty_disk() {
 
 #[test]
 fn membership_change_that_never_completes_is_inconclusive() {
+    // The parameters `remove` and `add` name the programs that the two commands run. The program `false` always fails.
     let dir = write_store(REMOVE_N3);
     assert_prints(
         &dir,
         &format!("{RUN} --set remove=false"),
-        2,
+        exit::INCONCLUSIVE,
         "the command `remove_member` was not tested",
     );
     assert_prints(
         &dir,
         &format!("{RUN} --set add=false"),
-        2,
+        exit::INCONCLUSIVE,
         "n3 was not added to the cluster again",
     );
     assert_prints(
         &dir,
         &format!("{RUN} --set add=absent"),
-        70,
+        exit::HARNESS,
         "program `absent` not found",
     );
 }
@@ -193,24 +204,34 @@ fn fault_of_one_process_leaves_the_others_running() {
             "{{ fault = '{kind}', target = 'n1', process = 'agent', at_ms = 500, for_ms = 2000 }}"
         ));
         let refusals = |options| {
-            let log = assert_prints(&dir, &format!("{RUN} --log {options}"), 0, count);
+            let log = assert_prints(&dir, &format!("{RUN} --log {options}"), exit::OK, count);
             log.matches("<- n1: refused: 200 OK").count()
         };
         assert!(refusals("") > 10, "{kind}");
         assert_eq!(refusals("--set bug=ignore-lease"), 0, "{kind}");
 
         edit(&dir, "faults.toml", "'agent'", "'agnet'");
-        assert_prints(&dir, RUN, 2, "n1 has no process `agnet`; it has: agent");
+        assert_prints(
+            &dir,
+            RUN,
+            exit::INCONCLUSIVE,
+            "n1 has no process `agnet`; it has: agent",
+        );
     }
 }
 
 #[test]
 fn wrong_description_is_shown_with_the_responses() {
     let dir = write_store("");
-    assert_prints(&dir, RUN, 0, "pass");
+    assert_prints(&dir, RUN, exit::OK, "pass");
 
     edit(&dir, "store.toml", "equals = 7", "equals = 8");
-    let output = assert_prints(&dir, RUN, 1, "the description of the system may be at fault");
+    let output = assert_prints(
+        &dir,
+        RUN,
+        exit::VIOLATION,
+        "the description of the system may be at fault",
+    );
     assert!(
         output.contains(r#"/get/k0 returned 200 OK with the body `{"error": {"code": 7"#),
         "{output}"
@@ -221,6 +242,8 @@ fn wrong_description_is_shown_with_the_responses() {
 #[test]
 fn program_that_cannot_start_gets_the_refused_calls() {
     let dir = write_store("");
+
+    // Make the program exit at startup with the result of an unimplemented system call.
     edit(
         &dir,
         "operator.py",
@@ -230,15 +253,16 @@ fn program_that_cannot_start_gets_the_refused_calls() {
     assert_prints(
         &dir,
         RUN,
-        70,
+        exit::HARNESS,
         "refused these system calls, which it does not implement: inotify_init",
     );
 
+    // Make it set an unimplemented socket option first. `SO_RCVLOWAT` is 18, and `SOL_SOCKET` is 1.
     edit(
         &dir,
         "operator.py",
         "import ctypes",
         "socket.socket().setsockopt(socket.SOL_SOCKET, socket.SO_RCVLOWAT, 9)",
     );
-    assert_prints(&dir, RUN, 70, "setsockopt of option 18 at level 1");
+    assert_prints(&dir, RUN, exit::HARNESS, "setsockopt of option 18 at level 1");
 }

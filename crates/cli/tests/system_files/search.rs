@@ -1,6 +1,7 @@
 //! The verdict of a search of the server in `search.py`: measurements, slow systems, promises and known failures.
 
 use super::{assert_prints, edit, write_files};
+use crate::exit;
 use tempfile::TempDir;
 
 const SYSTEM: &str = r#"
@@ -25,13 +26,13 @@ fn verdicts_do_not_depend_on_the_speed_of_the_system() {
         assert_prints(
             &dir,
             &format!("{SEARCH}:slowdown={slowdown} --seeds 2"),
-            0,
+            exit::OK,
             "no node took over",
         );
         assert_prints(
             &dir,
             &format!("{SEARCH}:slowdown={slowdown}:bug=takeover --seeds 1"),
-            1,
+            exit::VIOLATION,
             "lost_write",
         );
     }
@@ -39,23 +40,32 @@ fn verdicts_do_not_depend_on_the_speed_of_the_system() {
 
 #[test]
 fn violation_in_a_measurement_fails_the_search_and_its_merged_log() {
+    // Before its search, `fuzz` measures each cluster size with a reserved seed. This is the seed for five nodes.
+    const MEASUREMENT_SEED: u64 = 9_000_000_000_000_000_005;
+
     let dir = write_store();
+    // Declare more cluster sizes.
     edit(&dir, "store.toml", "[3]", "[2, 3, 5]");
 
     let output = assert_prints(
         &dir,
         &format!("{SEARCH}:bug=second-primary --seeds 1 --out log"),
-        1,
+        exit::VIOLATION,
         "3/5 nodes",
     );
     assert!(output.contains("a cluster of 2 is left out"), "{output}");
 
-    let merged = assert_prints(&dir, "sweep merge log", 1, "seed 9000000000000000005: ");
+    let merged = assert_prints(
+        &dir,
+        "sweep merge log",
+        exit::VIOLATION,
+        &format!("seed {MEASUREMENT_SEED}: "),
+    );
     assert!(merged.contains("settings not covered: 3_nodes, 5_nodes"), "{merged}");
     assert_prints(
         &dir,
-        "run service --system store.toml:bug=second-primary --seed 9000000000000000005",
-        1,
+        &format!("run service --system store.toml:bug=second-primary --seed {MEASUREMENT_SEED}"),
+        exit::VIOLATION,
         "n5",
     );
 }
@@ -67,17 +77,17 @@ fn promise_of_failover_must_be_exercised() {
     assert_prints(
         &dir,
         &format!("{SEARCH} --seeds 1..2"),
-        1,
+        exit::VIOLATION,
         "connected_majority: no operations are served",
     );
 
     assert_prints(
         &dir,
         "fuzz --system raft --seeds 2..3",
-        2,
+        exit::INCONCLUSIVE,
         "no seed exercised connected_majority",
     );
-    assert_prints(&dir, "fuzz --system raft --seeds 1..2", 0, "inconclusive: 0");
+    assert_prints(&dir, "fuzz --system raft --seeds 1..2", exit::OK, "inconclusive: 0");
 }
 
 #[test]
@@ -87,14 +97,14 @@ fn failed_run_ends_early_and_replays_identically() {
     let output = assert_prints(
         &dir,
         &format!("run service {system} --out run.toml"),
-        1,
+        exit::VIOLATION,
         "the run ended early, at ",
     );
     assert!(!output.contains("liveness:"), "{output}");
 
     let recording = std::fs::read_to_string(dir.path().join("run.toml")).unwrap();
     assert!(recording.contains("ended_early_ms = "));
-    assert_prints(&dir, &format!("replay run.toml {system}"), 1, "identical");
+    assert_prints(&dir, &format!("replay run.toml {system}"), exit::VIOLATION, "identical");
 }
 
 #[test]
@@ -110,11 +120,11 @@ fn known_failure_is_counted_and_does_not_fail_the_search() {
         "failover",
         &format!("known_failures = [{list}]\nfailover"),
     );
-    assert_prints(&dir, &search, 0, "): n5 is misconfigured.");
+    assert_prints(&dir, &search, exit::OK, "): n5 is misconfigured.");
 
     edit(&dir, "store.toml", "'linearizability'", "'panic'");
-    assert_prints(&dir, &search, 1, "failed linearizability: wrong result");
+    assert_prints(&dir, &search, exit::VIOLATION, "failed linearizability: wrong result");
 
     edit(&dir, "store.toml", "'panic'", "'stale read'");
-    assert_prints(&dir, &search, 65, "unknown check `stale read`");
+    assert_prints(&dir, &search, exit::BAD_INPUT, "unknown check `stale read`");
 }

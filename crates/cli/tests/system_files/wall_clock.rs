@@ -4,6 +4,7 @@
 
 mod adapter_protocol;
 
+use crate::exit;
 use crate::{command, write_files};
 use serde_json::Value;
 use std::process::{Child, Command, Output, Stdio};
@@ -79,7 +80,7 @@ fn assert_fails(output: &Output, code: i32, message: &str) {
 #[ignore = "needs python3, user namespaces and /dev/net/tun"]
 fn partition_exposes_local_reads() {
     let dir = scenario_dir();
-    for (bug, code, is_linearizable) in [("none", 0, true), ("local-reads", 1, false)] {
+    for (bug, code, is_linearizable) in [("none", exit::OK, true), ("local-reads", exit::VIOLATION, false)] {
         let arguments =
             format!("real partition.toml --system system.toml --set bug={bug} --html page.html --format json");
         let output = command(&dir, &arguments).output().unwrap();
@@ -114,7 +115,11 @@ fn disk_faults_are_refused() {
             "real compare power.toml --systems system.toml",
         ] {
             let output = command(&dir, arguments).output().unwrap();
-            assert_fails(&output, 64, "`power_loss`, which only the simulator can inject");
+            assert_fails(
+                &output,
+                exit::USAGE,
+                "`power_loss`, which only the simulator can inject",
+            );
         }
     }
 }
@@ -129,6 +134,11 @@ struct Process {
 
 /// Returns all processes except zombies, sorted by ID.
 fn processes() -> Vec<Process> {
+    // The indices of the fields that follow the command name; see proc_pid_stat(5).
+    const STATE: usize = 0;
+    const PARENT: usize = 1;
+    const START_TIME: usize = 19;
+
     let mut all = Vec::new();
     for entry in std::fs::read_dir("/proc").unwrap().filter_map(Result::ok) {
         let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else {
@@ -138,13 +148,14 @@ fn processes() -> Vec<Process> {
             continue;
         };
 
-        // The fields after the command name start with the state and the parent; see proc_pid_stat(5).
+        // The command name is in parentheses.
         let fields: Vec<&str> = text.rsplit(')').next().unwrap().split_whitespace().collect();
-        if fields[0] != "Z" {
+        let is_zombie = fields[STATE] == "Z";
+        if !is_zombie {
             all.push(Process {
                 id,
-                parent: fields[1].parse().unwrap(),
-                start_time: fields[19].to_owned(),
+                parent: fields[PARENT].parse().unwrap(),
+                start_time: fields[START_TIME].to_owned(),
             });
         }
     }
@@ -175,12 +186,14 @@ fn has_survivors(tree: &[Process]) -> bool {
     processes().iter().any(is_in_tree)
 }
 
+/// The command, `unshare`, the supervisor and three nodes.
+const PROCESSES_PER_RUN: usize = 6;
+
 /// Waits until all nodes of a run have started and returns its processes.
 fn wait_for_nodes(child: &Child) -> Vec<Process> {
     for _ in 0..600 {
         let tree = process_tree(child.id());
-        // The command, `unshare`, the supervisor and three nodes.
-        if tree.len() >= 6 {
+        if tree.len() >= PROCESSES_PER_RUN {
             return tree;
         }
         std::thread::sleep(Duration::from_millis(50));
@@ -192,7 +205,7 @@ fn wait_for_nodes(child: &Child) -> Vec<Process> {
 #[ignore = "needs user namespaces and /dev/net/tun"]
 fn killing_any_process_ends_all_others() {
     let dir = scenario_dir();
-    for victim in 0..6 {
+    for victim in 0..PROCESSES_PER_RUN {
         let mut command = command(&dir, "real partition.toml --system system.toml");
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let tree = wait_for_nodes(&child);
@@ -201,6 +214,7 @@ fn killing_any_process_ends_all_others() {
         let kill = Command::new("kill").args(["-9", &id]).status().unwrap();
         assert!(kill.success());
 
+        // Wait for up to 20 s.
         for _ in 0..400 {
             std::thread::sleep(Duration::from_millis(50));
             if !has_survivors(&tree) {
@@ -227,10 +241,15 @@ fn assert_refused(system: &str, text: &str, code: i32, message: &str) {
 
 #[test]
 fn invalid_system_is_rejected_before_the_run() {
-    assert_refused("etdc", "", 65, "did you mean `etcd`?");
-    assert_refused("raft", "", 64, "`raft` runs only in the simulator");
+    assert_refused("etdc", "", exit::BAD_INPUT, "did you mean `etcd`?");
+    assert_refused("raft", "", exit::USAGE, "`raft` runs only in the simulator");
     let typo = "version = 1\nname = \"mine\"\ntitel = \"\"\n";
-    assert_refused("mine.toml", typo, 65, "mine.toml:3:1: unknown field `titel`");
+    assert_refused(
+        "mine.toml",
+        typo,
+        exit::BAD_INPUT,
+        "mine.toml:3:1: unknown field `titel`",
+    );
 }
 
 #[test]
@@ -243,7 +262,7 @@ fn html_does_not_overwrite_the_scenario() {
         let output = command(&dir, &format!("{arguments} --html partition.toml"))
             .output()
             .unwrap();
-        assert_fails(&output, 64, "would overwrite");
+        assert_fails(&output, exit::USAGE, "would overwrite");
     }
 }
 
@@ -255,7 +274,7 @@ fn missing_program_is_reported_with_install_instructions() {
     assert_refused(
         "mine.toml",
         system,
-        70,
+        exit::HARNESS,
         "program `no-such-program` not found or not executable; to install it: make it",
     );
 }

@@ -21,6 +21,7 @@ pub(super) fn build_complete_executable() -> Result<PathBuf, CliError> {
         .map_err(|error| CliError::Harness(format!("cannot build schism: {error}")))
 }
 
+/// Returns the command that builds `schism-cli` with the profile, target and directory of the running executable.
 fn cargo_command() -> io::Result<Command> {
     // The directory of a profile is TARGET_DIR/PROFILE, or TARGET_DIR/TRIPLE/PROFILE after `--target`.
     let running = std::env::current_exe()?;
@@ -40,6 +41,8 @@ fn cargo_command() -> io::Result<Command> {
     cargo.args(["build", "--package", "schism-cli"]);
     cargo.args(["--message-format", "json-render-diagnostics"]);
     cargo.arg("--profile").arg(profile);
+
+    // If the supposed target directory is named after the triple, the real one is its parent.
     if target_dir.ends_with(env!("SCHISM_TARGET"))
         && let Some(parent) = target_dir.parent()
     {
@@ -77,6 +80,7 @@ fn run_cargo(mut cargo: Command) -> io::Result<PathBuf> {
     let mut unshown = String::new();
     for line in BufReader::new(output).lines() {
         let line = line?;
+        // Both streams share the pipe: JSON lines are build messages, and all others are progress or diagnostics.
         if let Ok(message) = serde_json::from_str::<serde_json::Map<_, _>>(&line) {
             if let Some(path) = message.get("executable").and_then(|path| path.as_str()) {
                 executable = Some(PathBuf::from(path));

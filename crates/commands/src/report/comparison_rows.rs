@@ -189,6 +189,7 @@ impl Table<'_> {
         });
     }
 
+    /// Adds two rows for each fault of the first run: how long writes stalled during it, and after it.
     fn add_write_stalls(&mut self) {
         let outages = &self.runs[0].outcome.outages;
         if !outages.is_empty() {
@@ -196,22 +197,20 @@ impl Table<'_> {
         }
 
         for (index, outage) in outages.iter().enumerate() {
-            let stall = |run: &CompletedRun, ms: fn(&WriteOutage) -> u64| {
-                // A triggered fault may fire under only some of the systems.
-                let same = run
-                    .outcome
-                    .outages
-                    .get(index)
-                    .filter(|found| found.fault == outage.fault);
-                match same {
-                    Some(outage) => Cell::plain(format_seconds(Duration::from_millis(ms(outage)))),
-                    None => Cell::plain("-"),
+            // Returns the cell for one duration of the same outage in `run`.
+            let stall_cell = |run: &CompletedRun, duration_ms: fn(&WriteOutage) -> u64| {
+                match run.outcome.outages.get(index) {
+                    Some(own) if own.fault == outage.fault => {
+                        Cell::plain(format_seconds(Duration::from_millis(duration_ms(own))))
+                    }
+                    // A triggered fault may fire under only some of the systems.
+                    _ => Cell::plain("-"),
                 }
             };
 
             let label = format!("  during {} at {}", outage.fault, format_short_seconds(outage.from_ms));
-            self.add_row(&label, |run| stall(run, |outage| outage.during_ms));
-            self.add_row("    after it ended", |run| stall(run, |outage| outage.after_ms));
+            self.add_row(&label, |run| stall_cell(run, |own| own.during_ms));
+            self.add_row("    after it ended", |run| stall_cell(run, |own| own.after_ms));
         }
     }
 

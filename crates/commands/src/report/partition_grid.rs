@@ -4,6 +4,7 @@ use super::report_trait::{Report, TextBuilder};
 use schism_core::check::CheckName;
 use schism_core::fault::schedule::{FaultKind, Target};
 use schism_core::run::{CompletedRun, Verdict};
+use schism_core::trace::time::ScenarioTime;
 use schism_viewer::html_page::{escape_html, render_partitions};
 use schism_viewer::terminal_style::Highlight;
 use schism_viewer::text_table::{Column, TextCell, format_rows};
@@ -61,34 +62,41 @@ impl PartitionCell {
             None => outcome.verdict.name(),
         };
 
-        let phase = &run.plan.spec.patterns;
+        PartitionCell {
+            system: outcome.system.clone(),
+            serves: Self::served_sites_by_group(run),
+            problem,
+            replay,
+        }
+    }
+
+    /// Returns, for each site in each group of the partition, whether a write of its client was served in that phase.
+    fn served_sites_by_group(run: &CompletedRun) -> Vec<Vec<bool>> {
+        let patterns = &run.plan.spec.patterns;
+        let phase = ScenarioTime::from_millis(patterns.start_ms)..ScenarioTime::from_millis(patterns.until_ms);
         let served_clients: Vec<usize> = run
             .history
             .operations
             .iter()
             .filter(|operation| operation.is_acknowledged_write())
-            .filter(|write| write.start > phase.start() && write.end < phase.until())
+            .filter(|write| write.start > phase.start && write.end < phase.end)
             .map(|write| write.client as usize)
             .collect();
+
         let sites = &run.spec.settings.sites;
         let sites: Vec<Target> = sites.iter().map(|site| Target(site.name.clone())).collect();
+        // Each site has one client, so a client's number is the index of its site.
         let is_served = |site: &Target| served_clients.iter().any(|client| sites[*client] == *site);
 
         let groups = match run.plan.faults().first().map(|fault| &fault.kind) {
             Some(FaultKind::Partition(partition)) => &partition.groups[..],
+            // Without a partition, all sites form one group.
             _ => std::slice::from_ref(&sites),
         };
-        let serves = groups
+        groups
             .iter()
             .map(|group| group.iter().map(is_served).collect())
-            .collect();
-
-        PartitionCell {
-            system: outcome.system.clone(),
-            serves,
-            problem,
-            replay,
-        }
+            .collect()
     }
 
     fn to_text(&self) -> TextCell {

@@ -19,6 +19,10 @@ const MESSAGES_TID: u32 = 2;
 const EVENTS_TID: u32 = 3;
 const FIRST_CLIENT_TID: u32 = 10;
 
+// Values of the `ph` (phase) field of an event.
+const FLOW_START: &str = "s";
+const FLOW_END: &str = "f";
+
 /// The displayed duration of a message's slice. A flow needs a slice at each end.
 const MESSAGE_SLICE: Duration = Duration::from_micros(200);
 
@@ -28,7 +32,7 @@ pub fn to_perfetto(run: &CompletedRun) -> String {
     let mut slices = host_metadata(&trace.names);
     slices.extend(role_slices(run));
 
-    let delivered: BTreeSet<MessageId> = trace
+    let ever_delivered: BTreeSet<MessageId> = trace
         .events
         .iter()
         .filter_map(|trace_event| match trace_event.kind {
@@ -36,9 +40,9 @@ pub fn to_perfetto(run: &CompletedRun) -> String {
             _ => None,
         })
         .collect();
-    let mut handled = BTreeSet::new();
+    let mut delivered_so_far = BTreeSet::new();
     for trace_event in &trace.events {
-        slices.extend(event_slices(run, trace_event, &delivered, &mut handled));
+        slices.extend(event_slices(run, trace_event, &ever_delivered, &mut delivered_so_far));
     }
 
     let operations = run.history.operations.iter();
@@ -142,8 +146,8 @@ fn role_slices(run: &CompletedRun) -> Vec<Value> {
 fn event_slices(
     run: &CompletedRun,
     trace_event: &Event,
-    delivered: &BTreeSet<MessageId>,
-    handled: &mut BTreeSet<MessageId>,
+    ever_delivered: &BTreeSet<MessageId>,
+    delivered_so_far: &mut BTreeSet<MessageId>,
 ) -> Vec<Value> {
     let flow = |phase: &str, message: MessageId| {
         json!({
@@ -156,20 +160,21 @@ fn event_slices(
     match trace_event.kind {
         EventKind::Send { to, message, class, .. } => {
             let mut slices = vec![message_slice(format!("{class} {message} to {}", run.trace.name(to)))];
-            if delivered.contains(&message) {
-                slices.push(flow("s", message));
+            if ever_delivered.contains(&message) {
+                slices.push(flow(FLOW_START, message));
             }
             slices
         }
         EventKind::Deliver { from, message, class } => {
             let sender = run.trace.name(from);
             let mut slices = vec![message_slice(format!("{class} {message} from {sender}"))];
-            let is_first_delivery = handled.insert(message);
+            let is_first_delivery = delivered_so_far.insert(message);
             if is_first_delivery {
-                slices.push(flow("f", message));
+                slices.push(flow(FLOW_END, message));
             }
             slices
         }
+        // `role_slices` and `operation_slice` show these.
         EventKind::Role { .. }
         | EventKind::Invoke { .. }
         | EventKind::Ok { .. }
@@ -190,26 +195,28 @@ fn instant_marker(run: &CompletedRun, trace_event: &Event) -> Value {
     })
 }
 
+/// Returns the slice of an operation on its client's track, or `None` if the client has no host.
 fn operation_slice(run: &CompletedRun, operation: &Operation) -> Option<Value> {
     let site = *run.spec.settings.client_sites().get(operation.client as usize)?;
     let host = run.plan.spec.topology.sites.get(site)?.client_host?;
 
-    let request = run.requests.get(&operation.id);
-    let end = match operation.status {
+    // If the run has its own text for the request, that and its response replace the key-value operation.
+    let request_text = run.requests.get(&operation.id);
+    let result = match operation.status {
         OperationStatus::Ok { outcome, by } => {
-            let by = by.map_or(String::new(), |by| format!(" at {}", run.trace.name(by.node)));
-            let response = run.responses.get(&operation.id).map_or("ok", String::as_str);
-            if request.is_some() {
-                format!("{response}{by}")
+            let at_node = by.map_or(String::new(), |by| format!(" at {}", run.trace.name(by.node)));
+            if request_text.is_some() {
+                let response = run.responses.get(&operation.id).map_or("ok", String::as_str);
+                format!("{response}{at_node}")
             } else {
-                format!("{outcome}{by}")
+                format!("{outcome}{at_node}")
             }
         }
         OperationStatus::Fail => "failed".into(),
         OperationStatus::Info => "unknown".into(),
     };
-    let request = request.cloned().unwrap_or_else(|| operation.op.to_string());
-    let name = format!("#{} {request}: {end}", operation.id);
+    let request = request_text.cloned().unwrap_or_else(|| operation.op.to_string());
+    let name = format!("#{} {request}: {result}", operation.id);
 
     let tid = FIRST_CLIENT_TID + operation.client;
     let duration = operation.end - operation.start;
@@ -227,28 +234,30 @@ mod tests {
             .events
             .retain(|event| !matches!(event.kind, EventKind::Send { .. } | EventKind::Deliver { .. }));
 
+        let sender = HostId(1);
+        let receiver = HostId(2);
         let message = MessageId {
-            host: HostId(1),
+            host: sender,
             number: 1,
         };
         let class = schism_core::trace::MessageKind::Replicate;
         let sent = EventKind::Send {
-            to: HostId(2),
+            to: receiver,
             message,
             class,
             cause: None,
             payload: 0,
         };
         let delivered = EventKind::Deliver {
-            from: HostId(1),
+            from: sender,
             message,
             class,
         };
 
-        for (nanos, host, kind) in [(5, 1, sent), (6, 2, delivered), (7, 2, delivered)] {
+        for (nanos, host, kind) in [(5, sender, sent), (6, receiver, delivered), (7, receiver, delivered)] {
             run.trace.events.push(Event {
                 time: ScenarioTime::from_nanos(nanos),
-                host: HostId(host),
+                host,
                 seq: 0,
                 kind,
             });
@@ -259,16 +268,18 @@ mod tests {
 
     #[test]
     fn every_operation_is_a_slice_and_every_flow_has_both_ends() {
+        const COMPLETE_SLICE: &str = "X";
         let run = run_with_duplicated_message();
 
         let read: Value = serde_json::from_str(&to_perfetto(&run)).unwrap();
         let slices = read["traceEvents"].as_array().unwrap();
         let with_phase = |phase: &str| -> Vec<&Value> { slices.iter().filter(|slice| slice["ph"] == phase).collect() };
-        let names: Vec<&str> = with_phase("X")
+        let names: Vec<&str> = with_phase(COMPLETE_SLICE)
             .iter()
             .map(|slice| slice["name"].as_str().unwrap())
             .collect();
 
+        // The name of an operation's slice starts with `#` and its ID.
         let operations = names.iter().filter(|name| name.starts_with('#')).count();
         assert_eq!(operations, run.history.operations.len());
 

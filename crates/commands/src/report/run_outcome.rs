@@ -167,7 +167,8 @@ fn write_requests(run: &CompletedRun, text: &mut TextBuilder) {
         .collect();
     write_metric(text, "served", nodes.join(", "));
 
-    if outcome.properties.0.contains_key(&CheckName::LostWrite) {
+    let checks_lost_writes = outcome.properties.0.contains_key(&CheckName::LostWrite);
+    if checks_lost_writes {
         let writes = format!(
             "{} acknowledged but lost, {} conflicting",
             outcome.lost_acked_writes, outcome.conflicting_acks

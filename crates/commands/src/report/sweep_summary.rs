@@ -40,6 +40,7 @@ pub(crate) fn verdict_lines(summary: &SweepSummary) -> Vec<VerdictLine> {
         inconclusive_line(&summary.tally),
     ];
 
+    // A declared limitation is mentioned only if some seed ran into it.
     let has_declared_unavailable = summary.unavailable > 0 && tally.max_unavailable() > 0;
     let has_declared_inconclusive = tally.inconclusive > 0 && tally.declared_inconclusive() > 0;
     if let Some(tolerance) = &tally.rule.tolerate

@@ -133,14 +133,14 @@ fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalS
     let max_checks = if verbose { usize::MAX } else { 1 };
 
     let mut lines = Vec::new();
-    let mut certificates = Vec::new();
+    let mut shown_certificates = Vec::new();
     for run in &comparison.runs {
         let texts = format_certificates(&run.outcome, max_per_check, max_checks);
-        for (sentence, output) in texts.iter().map(|text| split_certificate(text)) {
+        for (sentence, output_lines) in texts.iter().map(|text| split_certificate(text)) {
             lines.push(wrap(&format!("{}, {sentence}", run.outcome.system)));
-            lines.extend(output);
+            lines.extend(output_lines);
         }
-        certificates.extend(texts);
+        shown_certificates.extend(texts);
     }
 
     if let Some(note) = stale_leader_note(&comparison.runs) {
@@ -151,14 +151,12 @@ fn evidence_lines(comparison: &SystemComparison, verbose: bool, style: TerminalS
     }
 
     for unmet in &comparison.unexpected {
-        // A certificate is not printed twice.
-        let certificate = unmet.certificate.as_ref().map(ToString::to_string);
-        let is_shown =
-            certificate.is_some_and(|certificate| certificates.iter().any(|text| text.ends_with(&certificate)));
-        let reason = if is_shown {
-            unmet.description.clone()
-        } else {
-            unmet.to_string()
+        // The full text includes the certificate, which is not printed twice.
+        let reason = match unmet.certificate.as_ref().map(ToString::to_string) {
+            Some(certificate) if shown_certificates.iter().any(|shown| shown.ends_with(&certificate)) => {
+                unmet.description.clone()
+            }
+            _ => unmet.to_string(),
         };
         lines.push(style.paint(Highlight::Bad, &wrap(&format!("Not as expected: {reason}"))));
     }

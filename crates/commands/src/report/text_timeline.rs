@@ -126,12 +126,13 @@ impl TimeScale {
 
     /// Renders the time axis. Each label starts at the column of its time.
     fn axis(self, style: TerminalStyle) -> String {
-        // Use the smallest round step that gives at most eight labels, or else an eighth of the run.
+        const ROUND_STEPS_S: [u64; 10] = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600];
+        const MAX_LABELS: u64 = 8;
+
+        // Use the smallest round step that gives few enough labels, or else divide the run evenly.
         let end_s = self.end.round_up(Duration::from_secs(1)).since_start().as_secs();
-        let step = [1, 2, 5, 10, 20, 30, 60, 120, 300, 600]
-            .into_iter()
-            .find(|step| end_s / step <= 7);
-        let step = step.unwrap_or(end_s.max(8) / 8);
+        let round_step = ROUND_STEPS_S.into_iter().find(|step| end_s / step < MAX_LABELS);
+        let step = round_step.unwrap_or(end_s / MAX_LABELS);
 
         let mut axis = String::new();
         for second in (0..=end_s).step_by(step as usize) {
@@ -192,13 +193,13 @@ fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec
     let last_column = scale.column(end);
 
     let mut rows = Vec::new();
-    let mut used = BTreeSet::new();
+    let mut shown_states = BTreeSet::new();
     for node in run.trace.node_ids() {
         let mut states = StateRow::new(scale);
         states.add_tenures(node, &tenures, &shards);
         states.add_events(node, run);
         let cells = &states.cells[..=last_column];
-        used.extend(cells.iter().copied());
+        shown_states.extend(cells.iter().copied());
 
         let mut row = fit_label(&format!(" {} {}", run.trace.name(node), site_of(run, node)));
         for stretch in cells.chunk_by(|a, b| a == b) {
@@ -209,12 +210,16 @@ fn node_rows(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> (Vec
         rows.push(row);
     }
 
+    (rows, format_legend(&shown_states, run))
+}
+
+fn format_legend(states: &BTreeSet<NodeState>, run: &CompletedRun) -> String {
     let marks = NodeState::LEGEND_ORDER
         .into_iter()
-        .filter(|state| used.contains(state))
+        .filter(|state| states.contains(state))
         .map(|state| state.describe(run));
     let legend: Vec<String> = marks.map(|(mark, meaning)| format!("{mark} {meaning}")).collect();
-    (rows, format!("({})", legend.join("  ")))
+    format!("({})", legend.join("  "))
 }
 
 fn site_of(run: &CompletedRun, node: HostId) -> &str {
@@ -333,14 +338,15 @@ fn violation_row(run: &CompletedRun, scale: TimeScale, style: TerminalStyle) -> 
     let mut cited_operations: BTreeSet<u32> = BTreeSet::new();
     for violation in &run.outcome.violations {
         let certificate = &violation.certificate;
-        let has_instant = violation.check.is_safety() || violation.check == CheckName::Reconfiguration;
-        if has_instant {
+        let is_instantaneous = violation.check.is_safety() || violation.check == CheckName::Reconfiguration;
+        if is_instantaneous {
             cited_operations.extend(&certificate.operations);
         }
 
+        // A certificate may also name a period, or a single time.
         match (certificate.since, certificate.at) {
             (Some(since), Some(at)) => cells[scale.column(since)..=scale.column(at)].fill('!'),
-            (None, Some(at)) if has_instant => cells[scale.column(at)] = '!',
+            (None, Some(at)) if is_instantaneous => cells[scale.column(at)] = '!',
             _ => {}
         }
     }
@@ -368,15 +374,15 @@ mod tests {
     #[test]
     fn timeline_shows_roles_crashes_pauses_and_violations() {
         let mut raft = test_fixtures::passing_run();
-        for (t_s, host, kind) in [
-            (2, 2, EventKind::Crash),
-            (4, 2, EventKind::Start),
-            (21, 5, EventKind::Pause),
-            (22, 5, EventKind::Resume),
+        for (time, host, kind) in [
+            (ScenarioTime::from_secs(2), HostId(2), EventKind::Crash),
+            (ScenarioTime::from_secs(4), HostId(2), EventKind::Start),
+            (ScenarioTime::from_secs(21), HostId(5), EventKind::Pause),
+            (ScenarioTime::from_secs(22), HostId(5), EventKind::Resume),
         ] {
             raft.trace.events.push(Event {
-                time: ScenarioTime::from_secs(t_s),
-                host: HostId(host),
+                time,
+                host,
                 seq: 0,
                 kind,
             });
@@ -401,7 +407,7 @@ mod tests {
             },
         );
 
-        // Remove the colour codes.
+        // Remove the colour codes, each of which extends from an escape character to the next `m`.
         let mut bare = String::new();
         let mut rest = rich.as_str();
         while let Some((before, after)) = rest.split_once('\x1b') {

@@ -235,8 +235,9 @@ fn is_profile_in_range(profile: &SystemProfile) -> bool {
     (1..=MAX_NODES).contains(&profile.assumptions.nodes.len()) && profile.failed_measurements.is_sorted_by(|a, b| a < b)
 }
 
+/// Returns `true` if none of the numbers that a sweep adds up exceeds [`MAX_COUNT`].
 fn is_outcome_in_range(outcome: &RunOutcome) -> bool {
-    let counts = [
+    let totals = [
         outcome.acked,
         outcome.failed,
         outcome.unknown,
@@ -247,14 +248,11 @@ fn is_outcome_in_range(outcome: &RunOutcome) -> bool {
     ];
 
     // As JSON, the counters can be listed without naming each field.
-    let counters = serde_json::json!(outcome.counters);
-    let counters = counters
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter_map(|(_, count)| count.as_u64());
+    let json = serde_json::json!(outcome.counters);
+    let fields = json.as_object().into_iter().flat_map(|object| object.values());
+    let event_counters = fields.filter_map(|value| value.as_u64());
 
-    counters.chain(counts).all(|count| count <= MAX_COUNT)
+    event_counters.chain(totals).all(|count| count <= MAX_COUNT)
 }
 
 impl ParsedLog {
@@ -273,17 +271,23 @@ impl ParsedLog {
         mut file: impl BufRead,
         mut on_entry: impl FnMut(u64, &SeedEntry, &str),
     ) -> Result<(), LogError> {
+        // The index that this file's first header will have. The headers before it are those of other files.
         let first_header = self.headers.len();
         let mut bytes = Vec::new();
         for line in 1.. {
             bytes.clear();
             let length = file.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
-            let is_first = line == 1;
-            match length {
-                0 | MAX_LINE_BYTES if is_first => return Err(LogError::NoHeader),
-                0 => break,
-                MAX_LINE_BYTES => return Err(LogError::LongLine { line }),
-                _ => {}
+            let is_end_of_file = length == 0;
+            let is_too_long = length == MAX_LINE_BYTES;
+            let must_be_header = line == 1;
+            if must_be_header && (is_end_of_file || is_too_long) {
+                return Err(LogError::NoHeader);
+            }
+            if is_too_long {
+                return Err(LogError::LongLine { line });
+            }
+            if is_end_of_file {
+                break;
             }
 
             let (seed, entry) = match serde_json::from_slice::<LogLine>(&bytes) {
@@ -292,7 +296,7 @@ impl ParsedLog {
                     self.add_header(*header, line)?;
                     continue;
                 }
-                _ if is_first => return Err(LogError::NoHeader),
+                _ if must_be_header => return Err(LogError::NoHeader),
                 Ok(LogLine::Outcome(outcome)) => (outcome.seed, SeedEntry::Outcome(outcome)),
                 Ok(LogLine::NoOutcome(aborted)) => (aborted.seed, SeedEntry::NoOutcome(aborted)),
                 Ok(LogLine::Inputs { programs, files }) => {
@@ -402,24 +406,31 @@ impl ParsedLog {
         expected.sort_unstable_by_key(|seeds| (seeds.start, seeds.end));
 
         let mut gaps = Vec::new();
-        // The first seed that has not been examined. The ranges may overlap.
-        let mut next = 0;
-        for Range { start, end } in expected {
-            next = next.max(start);
-            if next >= end {
-                continue;
+        let mut examined_until = 0;
+        for seeds in expected {
+            // The ranges may overlap.
+            let unexamined = seeds.start.max(examined_until)..seeds.end;
+            if !unexamined.is_empty() {
+                gaps.extend(self.gaps_within(unexamined));
+                examined_until = seeds.end;
             }
+        }
+        gaps
+    }
 
-            for seed in self.entries.range(next..end).map(|(seed, _)| *seed) {
-                if next < seed {
-                    gaps.push(next..seed);
-                }
-                next = seed + 1;
+    /// Returns the sorted parts of `seeds` that have no entry.
+    fn gaps_within(&self, seeds: Range<u64>) -> Vec<Range<u64>> {
+        let mut gaps = Vec::new();
+        let mut gap_start = seeds.start;
+        for (&logged_seed, _) in self.entries.range(seeds.clone()) {
+            if gap_start < logged_seed {
+                gaps.push(gap_start..logged_seed);
             }
-            if next < end {
-                gaps.push(next..end);
-                next = end;
-            }
+            gap_start = logged_seed + 1;
+        }
+
+        if gap_start < seeds.end {
+            gaps.push(gap_start..seeds.end);
         }
         gaps
     }
@@ -466,6 +477,10 @@ mod tests {
     use schism_core::report::json_lines;
     use schism_core::trace::digest;
 
+    fn header_for(seeds: Range<u64>) -> LogHeader {
+        test_header(seeds.start, seeds.end - seeds.start)
+    }
+
     fn log(header: &LogHeader, seeds: &[u64]) -> String {
         let lines = seeds
             .iter()
@@ -483,7 +498,8 @@ mod tests {
 
     #[test]
     fn entries_are_sorted_and_truncation_loses_only_last_line() {
-        let text = log(&test_header(0, 4), &[2, 0, 3]);
+        let finished_seeds = [2, 0, 3];
+        let text = log(&header_for(0..4), &finished_seeds);
 
         let complete = read(&[&text]).unwrap();
         assert_eq!(complete.entries.keys().copied().collect::<Vec<_>>(), [0, 2, 3]);
@@ -493,8 +509,8 @@ mod tests {
         assert_eq!(complete.unparsable_lines, 0);
 
         // Truncate at various offsets in the last line.
-        let last = text.trim_end().rfind('\n').unwrap() + 1;
-        for end in [last + 1, last + 100, text.len() - 2] {
+        let last_line_start = text.trim_end().rfind('\n').unwrap() + 1;
+        for end in [last_line_start + 1, last_line_start + 100, text.len() - 2] {
             let truncated = read(&[&text[..end]]).unwrap();
             assert_eq!(truncated.entries.len(), 2);
             assert_eq!(truncated.missing_seed_count(), 2);
@@ -522,31 +538,47 @@ mod tests {
     }
 
     #[test]
-    fn logs_of_same_sweep_combine_and_others_are_rejected() {
-        let first = log(&test_header(0, 3), &[0, 1]);
-        let second = log(&test_header(2, 3), &[4, 2]);
+    fn logs_of_same_sweep_combine() {
+        // Neither log has seed 3.
+        let first = log(&header_for(0..3), &[0, 1]);
+        let second = log(&header_for(2..5), &[4, 2]);
+
         let both = read(&[&first, &second]).unwrap();
         assert_eq!(both.entries.len(), 4);
         assert_eq!(both.missing_seed_count(), 1);
-        assert_eq!(read(&[&(first.clone() + &second)]).unwrap(), both);
 
+        let concatenated = first + &second;
+        assert_eq!(read(&[&concatenated]).unwrap(), both);
+    }
+
+    #[test]
+    fn log_of_another_build_is_rejected() {
+        let three_lines = log(&header_for(0..3), &[0, 1]);
         let other_build = LogHeader {
             build: "build 2".into(),
-            ..test_header(5, 1)
+            ..header_for(5..6)
         };
-        let other = log(&other_build, &[5]);
+
+        let concatenated = three_lines + &log(&other_build, &[5]);
         assert!(matches!(
-            read(&[&(first.clone() + &other)]),
+            read(&[&concatenated]),
             Err(LogError::DifferentSweep { line: 4 })
         ));
+    }
 
+    #[test]
+    fn log_without_header_is_rejected() {
         assert!(matches!(
             read(&[&json_lines::outcome_to_json_line(&passing_outcome(1))]),
             Err(LogError::NoHeader)
         ));
         assert!(matches!(read(&[""]), Err(LogError::NoHeader)));
+    }
 
-        let endless = first + &" ".repeat(MAX_LINE_BYTES as usize);
+    #[test]
+    fn overlong_line_is_rejected() {
+        let three_lines = log(&header_for(0..3), &[0, 1]);
+        let endless = three_lines + &" ".repeat(MAX_LINE_BYTES as usize);
         assert!(matches!(read(&[&endless]), Err(LogError::LongLine { line: 4 })));
     }
 
@@ -574,9 +606,11 @@ mod tests {
 
     #[test]
     fn differing_outcomes_of_one_seed_are_nondeterministic() {
-        let mut text = log(&test_header(0, 2), &[0, 1, 0]);
+        // Seed 0 is logged twice with the same outcome.
+        let mut text = log(&header_for(0..2), &[0, 1, 0]);
         assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, Vec::<u64>::new());
 
+        // Seed 1 is logged again with another digest.
         let differing = RunOutcome {
             digest: digest::compute(&2),
             ..passing_outcome(1)
@@ -584,6 +618,7 @@ mod tests {
         text += &(json_lines::outcome_to_json_line(&differing) + "\n");
         assert_eq!(read(&[&text]).unwrap().nondeterministic_seeds, [1]);
 
+        // A later timeout of seed 0 does not replace its outcome.
         let aborted = AbortedSeed {
             seed: 0,
             cause: ErrorClass::TimedOut,

@@ -79,6 +79,8 @@ impl LogMerger {
         for header in &mut headers {
             header.argument.clone_from(argument);
         }
+
+        // Add one header for each complete set of shards. It covers their headers, which are dropped below.
         headers.extend(complete_sweep_headers(&headers));
 
         // Sort each header before those that it covers.
@@ -104,21 +106,20 @@ impl LogMerger {
     /// Returns each shard that has no log, although other shards of the same sweep do, with its seeds.
     pub(crate) fn missing_shards(&self) -> Vec<(SeedShard, Range<u64>)> {
         let headers = self.headers();
-        let given: BTreeSet<ShardInfo> = headers.iter().filter_map(|header| header.shard_info).collect();
-        let sweeps: BTreeSet<ShardedSweep> = given.iter().map(ShardedSweep::from_shard).collect();
-        let is_merged = |seed| {
+        let logged_shards: BTreeSet<ShardInfo> = headers.iter().filter_map(|header| header.shard_info).collect();
+        let sweeps: BTreeSet<ShardedSweep> = logged_shards.iter().map(ShardedSweep::from_shard).collect();
+        let is_in_unsharded_log = |seed| {
             headers
                 .iter()
                 .any(|header| header.shard_info.is_none() && header.contains(seed))
         };
 
         let mut missing = Vec::new();
-        for part in sweeps.into_iter().flat_map(ShardedSweep::shards) {
-            if !given.contains(&part)
-                && let Some(seeds) = part.seed_range()
-                && !is_merged(seeds.start)
-            {
-                missing.push((part.shard, seeds));
+        for info in sweeps.into_iter().flat_map(ShardedSweep::shards) {
+            // A shard without seeds needs no log.
+            let Some(seeds) = info.seed_range() else { continue };
+            if !logged_shards.contains(&info) && !is_in_unsharded_log(seeds.start) {
+                missing.push((info.shard, seeds));
             }
         }
         missing
@@ -174,9 +175,9 @@ mod tests {
     use schism_core::run::{ErrorClass, RunOutcome};
     use schism_core::trace::digest;
 
-    fn shard(index: u64, of: u64, total: u64) -> LogHeader {
+    fn shard(shard: SeedShard, total: u64) -> LogHeader {
         let part = ShardInfo {
-            shard: SeedShard { index, of },
+            shard,
             first_seed: 0,
             seeds: total,
         };
@@ -234,10 +235,12 @@ mod tests {
 
     #[test]
     fn merged_shards_equal_unsharded_log_in_any_order() {
-        let unsharded = outcomes(&test_header(0, 7));
-        let one: &str = &outcomes(&shard(1, 3, 7));
-        let two: &str = &outcomes(&shard(2, 3, 7));
-        let three: &str = &outcomes(&shard(3, 3, 7));
+        let seed_count = 7;
+        let unsharded = outcomes(&test_header(0, seed_count));
+        let shard_log = |index| outcomes(&shard(SeedShard { index, of: 3 }, seed_count));
+        let one: &str = &shard_log(1);
+        let two: &str = &shard_log(2);
+        let three: &str = &shard_log(3);
         for order in [[one, two, three], [three, one, two], [two, three, one]] {
             assert_eq!(merged(&order), unsharded);
         }
@@ -250,16 +253,23 @@ mod tests {
         assert_eq!(merged(&[&partial, one]), partial, "duplicates should be ignored");
         assert_eq!(merged(&[&unsharded, two]), unsharded);
         assert_eq!(merger(&[&unsharded, two]).missing_shards(), []);
-
-        // With more shards than seeds, the empty shards have no log.
-        let second = outcomes(&shard(2, 4, 2));
-        let fourth = outcomes(&shard(4, 4, 2));
-        assert_eq!(merged(&[&fourth, &second]), outcomes(&test_header(0, 2)));
     }
 
     #[test]
-    fn outcome_replaces_abort_and_differing_outcomes_are_kept() {
+    fn empty_shards_need_no_log() {
+        // Of four shards, only the second and the fourth have a seed.
+        let seed_count = 2;
+        let second = outcomes(&shard(SeedShard { index: 2, of: 4 }, seed_count));
+        let fourth = outcomes(&shard(SeedShard { index: 4, of: 4 }, seed_count));
+
+        assert_eq!(merged(&[&fourth, &second]), outcomes(&test_header(0, seed_count)));
+    }
+
+    #[test]
+    fn outcome_replaces_abort() {
         let header = test_header(0, 2);
+
+        // Seed 0 is aborted in both logs. The reason that sorts first is kept.
         let first = log(&header, &[aborted_line("b"), passing_line(1)]);
         let second = log(&header, &[aborted_line("a")]);
         let expected = log(&header, &[aborted_line("a"), passing_line(1)]);
@@ -268,7 +278,12 @@ mod tests {
 
         let completed = log(&header, &[passing_line(0)]);
         assert_eq!(merged(&[&completed, &first]), outcomes(&header));
+    }
 
+    #[test]
+    fn differing_outcomes_are_kept() {
+        let header = test_header(0, 2);
+        let completed = log(&header, &[passing_line(0)]);
         let differing = RunOutcome {
             digest: digest::compute(&2),
             ..passing_outcome(0)
@@ -277,7 +292,7 @@ mod tests {
         assert_eq!(merger(&[&other, &completed]).log.nondeterministic_seeds, [0]);
 
         let both = merged(&[&other, &completed]);
-        assert_eq!(both.lines().count(), 3);
+        assert_eq!(both.lines().count(), 3, "the header and both outcomes");
         assert_eq!(merger(&[&both]).log.nondeterministic_seeds, [0]);
     }
 }

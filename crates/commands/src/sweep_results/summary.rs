@@ -346,6 +346,8 @@ mod tests {
     #[test]
     fn summary_counts_seeds_by_result() {
         let mut summary = SweepSummary::new(&test_header(0, 9), ExpectedVerdict::Pass);
+
+        // Three seeds violate only `split_brain`.
         let mut failing = RunOutcome {
             leader_changes: 0,
             ..test_fixtures::failing_run().outcome
@@ -357,6 +359,7 @@ mod tests {
             summary.add(&failing);
         }
 
+        // One seed has the verdict "pass", but lists a liveness violation.
         let mut passing = RunOutcome {
             leader_changes: 1,
             ..test_fixtures::passing_outcome(3)
@@ -367,17 +370,21 @@ mod tests {
         });
         summary.add(&passing);
 
+        // There are four harness errors: three more seeds are aborted, and one is not deterministic.
         summary.add_aborted(&aborted(ErrorClass::Panicked));
         summary.add_aborted(&aborted(ErrorClass::TimedOut));
         summary.add_aborted(&aborted(ErrorClass::Crashed));
         summary.differing.push(1);
-        summary.finish(Duration::from_secs(2), 2);
+
+        let wall_time = Duration::from_secs(2);
+        let missing_seeds = 2;
+        summary.finish(wall_time, missing_seeds);
 
         assert_eq!(summary.panics, 1);
         assert_eq!(summary.hangs, 1);
         assert_eq!(summary.worker_crashes, 1);
         assert_eq!(summary.harness_errors(), 4);
-        assert_eq!(summary.not_run, 2);
+        assert_eq!(summary.not_run, missing_seeds);
 
         assert_eq!(summary.tally.seeds, 7);
         assert_eq!(summary.violations, 3);
@@ -393,7 +400,7 @@ mod tests {
 
         let operations = |outcome: &RunOutcome| outcome.acked + outcome.failed + outcome.unknown;
         assert_eq!(summary.operations, 3 * operations(&failing) + operations(&passing));
-        assert_eq!(summary.seeds_per_minute, 210.0);
+        assert_eq!(summary.seeds_per_minute, 210.0, "7 seeds in 2 seconds");
     }
 
     #[test]

@@ -119,6 +119,7 @@ impl Client {
                 break;
             }
 
+            // Unless the script fixes it, a CAS expects the value that this client saw last.
             let op = match scripted.op {
                 Op::Cas { key, new, .. } if !scripted.fixed_expectation => Op::Cas {
                     key,
@@ -269,7 +270,9 @@ impl Client {
                 result.status = OperationStatus::Info;
             }
 
-            let ControlFlow::Continue(hint) = self.handle_reply(node, id, &command, &attempt, &mut result) else {
+            // An acknowledgement is stored in `result`.
+            let next_step = self.handle_reply(node, id, &command, &attempt, &mut result);
+            let ControlFlow::Continue(hint) = next_step else {
                 return result;
             };
 
@@ -311,6 +314,7 @@ impl Client {
         let sent_at = self.host.scenario_time();
         let AttemptResult { reply, hash } = self.shared.attempts.attempt(&*self.shared.cluster, attempt).await;
 
+        // The client stops following hints to a node that remains silent after the faults.
         let is_after_faults = sent_at >= self.shared.quiet_from;
         if is_after_faults && matches!(reply, ClientReply::Unknown) {
             *self.unanswered.entry(node).or_default() += 1;
@@ -322,8 +326,11 @@ impl Client {
             ClientReply::Refused { .. } | ClientReply::SessionExpired { .. } => attempt.is_duplicated_write(),
             ClientReply::Ok { .. } | ClientReply::Failed => false,
         };
-        let is_late = !is_after_faults && self.host.scenario_time() - sent_at > self.shared.late_refusal;
-        let is_late_refusal = is_late && command.op.is_write() && matches!(reply, ClientReply::Refused { .. });
+
+        // During the faults, a write that a node holds for long and then refuses is not retried.
+        let elapsed = self.host.scenario_time() - sent_at;
+        let is_refused_write = command.op.is_write() && matches!(reply, ClientReply::Refused { .. });
+        let is_late_refusal = is_refused_write && !is_after_faults && elapsed > self.shared.late_refusal;
 
         AttemptOutcome {
             reply,

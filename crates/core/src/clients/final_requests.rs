@@ -165,6 +165,7 @@ impl Client {
         // This read verifies the write. In a lock workload, it releases the lock for the next client.
         self.read(self.probe_key(), None, deadline).await;
 
+        // Only if no fault remains, and the probe finished in time, must each node do all that it did before.
         if shared.all_faults_end && self.host.scenario_time() < deadline {
             self.repeat_earlier_writes().await;
             for node in self.final_read_nodes.clone() {
@@ -242,7 +243,8 @@ impl Client {
         write
     }
 
-    /// If the nodes had different roles, sends `node` each kind of request until it has one again or its time has passed.
+    /// Waits until `node` has a role again, as a reader or writer, and records a failure if that takes too long. A role
+    /// only shows in responses, so the node is sent each kind of request. Does nothing if the nodes had no roles.
     async fn wait_for_role(&mut self, node: HostId) {
         let shared = self.shared.clone();
         let recovery = &shared.recovery;
@@ -306,11 +308,11 @@ impl Client {
                 return;
             }
 
-            // A put that has a response but wrote nothing found a lock held. It must be granted to some client, not to each.
-            if write.outcome().is_some() {
-                let is_grant =
-                    |other: &Operation| other.start >= self.shared.quiet_from && other.is_acknowledged_write();
-                if self.shared.history().operations.iter().rev().any(is_grant) {
+            // A put that has a response but wrote nothing found a lock held. It is enough that any client gets the
+            // lock.
+            let is_lock_held = write.outcome().is_some();
+            if is_lock_held {
+                if self.has_any_write_succeeded_after_faults() {
                     return;
                 }
                 self.back_off().await;
@@ -318,12 +320,20 @@ impl Client {
         }
     }
 
+    fn has_any_write_succeeded_after_faults(&self) -> bool {
+        let history = self.shared.history();
+        let mut latest_first = history.operations.iter().rev();
+        latest_first.any(|operation| operation.start >= self.shared.quiet_from && operation.is_acknowledged_write())
+    }
+
     /// Reads every key through `node`, again and again until that node serves requests or its time to recover has
     /// passed. That time starts again when a membership change completes.
     async fn read_replica(&mut self, node: HostId) {
         let shared = self.shared.clone();
         loop {
-            let deadline = shared.final_reads_from.max(shared.reconfigured_at.get()) + shared.recovery_limit.get();
+            let recovery_start = shared.final_reads_from.max(shared.reconfigured_at.get());
+            let deadline = recovery_start + shared.recovery_limit.get();
+            // Keep the run going until the deadline.
             shared.record_progress(deadline);
             let is_last_pass = self.host.scenario_time() >= deadline;
 
@@ -331,11 +341,13 @@ impl Client {
             let problem = shared
                 .recovery
                 .describe_unserving(node, &self.host, &*shared.cluster, &shared.attempts);
+            // Under a fault that never ends, the node need not recover.
             if !shared.all_faults_end {
                 return;
             }
 
             let Some(problem) = problem else {
+                // The node counts as serving, so a read may have failed only because earlier keys used up the time.
                 if failed_read.is_some() && shared.recovery.has_served(&shared.attempts) {
                     self.read_with_more_time(node).await;
                 }
@@ -389,20 +401,21 @@ impl Client {
     /// Reads `key` once or, if reads consume values, until it is empty. Returns the read that failed, if any.
     async fn read_or_drain(&mut self, key: Key, replica: Option<HostId>, deadline: ScenarioTime) -> Option<Operation> {
         // A queue that returns more items than were ever written is broken, and may never become empty.
-        let max_items = if self.shared.properties.reads_consume {
-            self.shared.max_writes
+        let max_reads = if self.shared.properties.reads_consume {
+            self.shared.max_writes + 1
         } else {
-            0
+            1
         };
 
-        for _ in 0..=max_items {
+        for _ in 0..max_reads {
             let read = self.read(key, replica, deadline).await;
             let Some(response) = read.outcome() else {
                 return Some(read);
             };
 
             self.shared.record_progress(self.host.scenario_time());
-            if !matches!(response, Response::Value(Some(_))) {
+            let has_found_item = matches!(response, Response::Value(Some(_)));
+            if !has_found_item {
                 break;
             }
         }

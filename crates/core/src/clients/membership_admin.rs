@@ -70,6 +70,9 @@ fn request_timeout(shared: &SharedClientState) -> Duration {
 }
 
 /// Runs the admin client on `host` until the run ends. Initially, all nodes are voters.
+///
+/// Each iteration compares the members that the faults request with those that the cluster has confirmed, and sends
+/// one request if they differ, or if a member has a new disk and must be added again.
 pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
     let all = host
         .sim_state()
@@ -83,20 +86,22 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
     };
 
     loop {
-        let members = host.sim_state().with_active_faults(|active| active.members());
-        let wiped = host.sim_state().take_wiped_nodes();
-        let replaced = shared.replaced_nodes.get().union(wiped);
-        shared.replaced_nodes.set(replaced);
+        let requested = host.sim_state().with_active_faults(|active| active.members());
+        let replaced = update_replaced_nodes(&host, &shared);
 
-        let is_up_to_date = confirmed == Some(members) && replaced.intersection(members.nodes()).is_empty();
-        if is_up_to_date {
+        let are_members_confirmed = confirmed == Some(requested);
+        let has_replaced_member = !replaced.intersection(requested.nodes()).is_empty();
+        if are_members_confirmed && !has_replaced_member {
             // Polling would change the order in which hosts run. If no membership fault is triggered, the replay has no
             // admin client, and would then diverge.
             host.sim_state().reconfiguration_needed().await;
             continue;
         }
 
-        let change = MembershipChange { members, replaced };
+        let change = MembershipChange {
+            members: requested,
+            replaced,
+        };
         let request = ReconfigureRequest {
             client: &host,
             node: targets.current(),
@@ -106,21 +111,22 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         let Some(response) = shared.cluster.reconfigure(request) else {
             // The system does not support the change. A node with a new disk then has to recover by itself.
             shared.replaced_nodes.set(HostSet::EMPTY);
-            if confirmed == Some(members) {
+            if are_members_confirmed {
                 continue;
             }
-            report_unsupported(&host, members);
+            report_unsupported(&host, requested);
             return;
         };
 
-        let removed = all.difference(members.nodes());
+        // The request may take effect even if it is never confirmed.
+        let removed = all.difference(requested.nodes());
         shared.absent_nodes.update(|absent| absent.union(removed));
         begin_absences(&shared, removed.union(replaced), host.scenario_time());
 
         match response.await {
             ReconfigureResult::Done => {
-                confirmed = Some(members);
-                record_completed_change(&shared, members, removed, host.scenario_time());
+                confirmed = Some(requested);
+                record_completed_change(&shared, requested, removed, host.scenario_time());
                 continue;
             }
             ReconfigureResult::Refused { hint } => targets.advance(hint),
@@ -131,6 +137,14 @@ pub(super) async fn run_admin(host: Host, shared: Rc<SharedClientState>) {
         confirmed = None;
         host.sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Adds the newly wiped nodes to those that must be added to the cluster again, and returns all of them.
+fn update_replaced_nodes(host: &Host, shared: &SharedClientState) -> HostSet {
+    let wiped = host.sim_state().take_wiped_nodes();
+    let replaced = shared.replaced_nodes.get().union(wiped);
+    shared.replaced_nodes.set(replaced);
+    replaced
 }
 
 /// Records that the cluster has confirmed `members`, and that the nodes in `removed` are not among them.

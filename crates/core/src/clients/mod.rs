@@ -458,6 +458,8 @@ impl SimWorkload for ClusterSimulation {
         have_converged && self.shared.cluster.check_final_state(now)
     }
 
+    /// Evaluates the end condition only at regular instants, and only if the run has grown enough since the last
+    /// evaluation, which reads the whole run. Once the condition has held, it is not evaluated again.
     fn ends_early(&self, progress: &SimProgress<'_>) -> bool {
         let Some(condition) = &self.end_condition else {
             return false;

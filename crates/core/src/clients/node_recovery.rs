@@ -115,9 +115,11 @@ impl Baseline {
         let writers = acks.acknowledgers(Op::is_write);
 
         // An operator's command may have moved all keys away from a node.
-        let may_be_empty =
-            acks.is_sharded() && first_event_time(host, |kind| *kind == EventKind::CommandStart).is_some();
-        let do_all_nodes_serve = !may_be_empty && readers.union(writers).len() == node_count;
+        let has_command = || first_event_time(host, |kind| *kind == EventKind::CommandStart).is_some();
+        let may_have_node_without_keys = acks.is_sharded() && has_command();
+        let do_all_nodes_serve = !may_have_node_without_keys && readers.union(writers).len() == node_count;
+
+        // If all nodes serve, then either all of them read, or some only write and so have another role.
         let do_all_nodes_read = do_all_nodes_serve && readers.len() == node_count;
         let has_roles = do_all_nodes_serve && !do_all_nodes_read;
 
@@ -128,6 +130,10 @@ impl Baseline {
             traffic,
             writes: acks.writes(node_count),
         }
+    }
+
+    fn traffic_of(&self, node: HostId) -> ClientTraffic {
+        self.traffic[node.index() - 1]
     }
 }
 
@@ -158,7 +164,8 @@ impl NodeRecovery {
             return Some(problem);
         }
 
-        // A client library may send a request to another node than the one that it was given.
+        // A client library may send a request to another node than the one that it was given. Such a success counts for
+        // the given node too, unless every node used to acknowledge reads itself.
         let has_succeeded = attempts.any_since(baseline.until, |attempt| match attempt.reply {
             Some((ClientReply::Ok { acknowledged_by, .. }, _)) => {
                 acknowledged_by == node || (attempt.node == node && !baseline.do_all_nodes_read)
@@ -169,10 +176,11 @@ impl NodeRecovery {
             return None;
         }
 
-        let earlier = baseline.traffic[node.index() - 1];
+        let earlier = baseline.traffic_of(node);
         let now = client.sim_state().network().client_traffic(node);
-        let is_silent = earlier.responses > 0 && now.responses == earlier.responses && now.contacts > earlier.contacts;
-        if is_silent {
+        let used_to_respond = earlier.responses > 0;
+        let ignores_new_contacts = now.contacts > earlier.contacts && now.responses == earlier.responses;
+        if used_to_respond && ignores_new_contacts {
             Some("it no longer responds to clients".to_owned())
         } else if baseline.do_all_nodes_read {
             Some("it acknowledges no read, although every node acknowledged reads before".to_owned())
@@ -182,6 +190,9 @@ impl NodeRecovery {
     }
 
     /// Explains why `node` has not resumed its role yet. Returns `None` if it has, or if the nodes had no roles.
+    ///
+    /// The role of a node that acknowledged reads before the faults is to read, and that of any other node is to write.
+    /// One operation since the start of the final reads is enough evidence.
     pub(super) fn describe_lost_role(&self, node: HostId, history: &History, attempts: &AttemptLog) -> Option<String> {
         let baseline = self.baseline.get()?;
         let Roles { readers, writers } = baseline.roles?;

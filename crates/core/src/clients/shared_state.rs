@@ -85,6 +85,7 @@ impl SharedClientState {
         let properties = cluster.properties();
         let all_faults_end = spec.schedule.all_faults_end();
 
+        // The time that replicas get to agree, if they are eventually consistent and must do so.
         let convergence = match properties.consistency {
             // A request that a partition has delayed can still arrive during the recovery time.
             PromisedConsistency::Eventual { within } if all_faults_end => Some(load.recovery + within),
@@ -93,7 +94,10 @@ impl SharedClientState {
         let final_reads_from = quiet_from + convergence.unwrap_or_default();
 
         let failover = load.failover.or(properties.election_timeout);
-        let first_id = |client: u32| Cell::new(load.first_free_id() + client * IDS_PER_CLIENT);
+
+        // Each client has its own range of IDs. One more range follows, which they share.
+        let range_start = |range: u32| Cell::new(load.first_free_id() + range * IDS_PER_CLIENT);
+        let next_ids = (0..=load.client_count()).map(range_start).collect();
 
         SharedClientState {
             cluster,
@@ -105,7 +109,7 @@ impl SharedClientState {
             replaced_nodes: Cell::default(),
             reconfigured_at: Cell::default(),
             first_free_id: load.first_free_id(),
-            next_ids: (0..=load.client_count()).map(first_id).collect(),
+            next_ids,
             max_writes: load.expected_operations(),
             clients: load.client_count(),
             keys: load.keys,

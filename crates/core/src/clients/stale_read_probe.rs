@@ -18,12 +18,17 @@ const MIN_INTERVAL: Duration = Duration::from_millis(10);
 /// The first session ID for probes. It is larger than those of all other clients.
 const FIRST_SESSION: u64 = 1 << 32;
 
-/// Reads each key in turn from the node on `host` until `until`. The interval between reads doubles each time, up to
-/// `max_interval`.
+/// Returns a session ID that differs for each node and each restart, because it consists of the node and the time.
+fn new_session(host: &Host) -> u64 {
+    FIRST_SESSION + (u64::from(host.id().0) << 40) + host.now().as_millis()
+}
+
+/// Reads each key in turn from the node on `host` whenever it is the leader, until `until`. The interval between reads
+/// doubles each time, up to `max_interval`, and starts again with each leadership.
 pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until: ScenarioTime) {
     let recorder = host.sim_state().recorder();
-    // Use a new session after each restart.
-    let session = FIRST_SESSION + (u64::from(host.id().0) << 40) + host.now().as_millis();
+    let session = new_session(&host);
+    let read_timeout = max_interval * 4;
     let mut sequence = 0;
     let mut interval = MIN_INTERVAL;
 
@@ -49,7 +54,7 @@ pub(crate) async fn run(host: Host, keys: u32, max_interval: Duration, until: Sc
         // The response is ignored, because the trace records what the node acknowledges.
         let transport = host.transport();
         let call = transport.call_local(MessageKind::Request, payload);
-        let _ = tokio::time::timeout(max_interval * 4, call).await;
+        let _ = tokio::time::timeout(read_timeout, call).await;
 
         interval = (interval * 2).min(max_interval);
     }

@@ -84,6 +84,7 @@ impl SaleDispatcher {
         };
 
         if now >= quiet_from {
+            // The sale is over. Closing the channels ends the clients' scripts.
             self.senders.borrow_mut().clear();
             return None;
         }

@@ -37,7 +37,8 @@ impl fmt::Display for WarmUpTimeout {
     }
 }
 
-/// Performs the two steps of the warm-up, each within `timeout`. Returns the duration of those that completed.
+/// Waits until the cluster is ready, and then tries each kind of operation, each step within `timeout`. Returns the
+/// duration of the steps that completed. Only a timeout of the first step is an error.
 pub(super) async fn run(client: &mut Client, used: UsedWrites, timeout: Duration) -> Result<Duration, WarmUpTimeout> {
     let started = Instant::now();
 
@@ -56,7 +57,7 @@ pub(super) async fn run(client: &mut Client, used: UsedWrites, timeout: Duration
     }
     let ready_after = started.elapsed();
 
-    // On the wall clock, no operation times out before the run's clock has started.
+    // This step needs its own limit: on the wall clock, no operation times out before the run's clock has started.
     let trial = tokio::time::timeout(timeout, client.try_operations(used)).await;
     Ok(if trial.is_ok() { started.elapsed() } else { ready_after })
 }

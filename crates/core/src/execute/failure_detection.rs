@@ -40,13 +40,19 @@ pub(crate) fn has_failed(plan: &RunPlan, target: &RunTarget) -> EndCondition {
         }
 
         // The run has failed, but it goes on for a while if further reads may show that a write is lost.
-        let reads_until = quiet_from + clients.recovery / RECOVERY_DIVISOR;
+        let abandon_reads_at = quiet_from + clients.recovery / RECOVERY_DIVISOR;
+        if progress.now >= abandon_reads_at {
+            return true;
+        }
+
+        // A read that missed a write within the last election timeout is too recent to be classified.
         let election_timeout = clients.recovery / RECOVERY_ELECTION_TIMEOUTS;
         let settled_at = progress.now - election_timeout;
-        progress.now >= reads_until || !may_have_lost_write(history, settled_at)
+        !may_have_lost_write(history, settled_at)
     })
 }
 
+/// Returns `true` if an assertion has failed so far, or the checks of panics and exits find a violation.
 fn has_failed_process(
     progress: &SimProgress<'_>,
     spec: &SimulationSpec,
@@ -61,6 +67,7 @@ fn has_failed_process(
         return false;
     }
 
+    // The checks expect a finished run, so give them the schedule and the trace up to now.
     let spec = SimulationSpec {
         schedule: output.schedule.clone(),
         ..spec.clone()

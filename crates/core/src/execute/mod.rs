@@ -65,6 +65,7 @@ pub fn execute_target(spec: &RunSpec, target: &RunTarget, options: &RunOptions) 
     simulate_and_check(spec, target, options, RunHooks::default())
 }
 
+/// Simulates the run and checks it. A failure outside the simulation, during either step, is an error, not a verdict.
 fn simulate_and_check(
     spec: &RunSpec,
     target: &RunTarget,
@@ -84,7 +85,8 @@ fn simulate_and_check(
     }
     let clients = Rc::new(clients);
 
-    let keep_running = || hooks.should_continue.is_none_or(|hook| hook()) && cluster.external_failure().is_none();
+    let is_cancelled = || hooks.should_continue.is_some_and(|should_continue| !should_continue());
+    let keep_running = || !is_cancelled() && cluster.external_failure().is_none();
     let simulated = simulate_while(&plan.spec, &clients, &keep_running);
 
     if is_interactive {
@@ -94,13 +96,15 @@ fn simulate_and_check(
     let report = clients.take_report();
     drop(clients);
 
-    // A program that the simulator has given up on also looks like one that has failed.
+    // Report an abort as such, although a program that the simulator has given up on also looks as if it had failed.
     if !matches!(simulated, Err(SimulationError::Aborted(..))) {
         check_external_failure(target)?;
     }
     let (mut output, history) = simulated?;
+    // The checks need the schedule as it was executed.
     plan.spec.schedule = std::mem::take(&mut output.schedule);
 
+    // A violation is not blamed on the system if a system call that the simulator refused may have caused it.
     let refused_calls = process_failures::suspect_calls(&output, &history);
     let run = checks::check_run(spec, target, plan, output, history, report, options)?;
 

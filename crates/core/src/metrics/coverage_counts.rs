@@ -42,6 +42,7 @@ pub(crate) fn count_coverage_points(
         let earlier_leader = client_coverage.leader();
         client_coverage.observe(event);
 
+        // Without role events, the tracker is given the leader that the clients' acknowledgements imply.
         if !has_roles {
             let mut leader = client_coverage.leader();
             // A crash ends a leadership, but must still count as the crash of a leader.

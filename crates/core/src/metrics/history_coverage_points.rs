@@ -98,11 +98,7 @@ impl ClientCoverage {
     /// Processes the writes that were acknowledged up to the time of `event`, and then the event.
     pub(crate) fn observe(&mut self, event: &Event) {
         let at = event.time;
-        while let Some(write) = self.writes.pop_if(|write| write.at <= at) {
-            if !self.reports_roles {
-                self.set_leader(write, DEPOSED_AFTER);
-            }
-        }
+        self.process_writes_until(at);
 
         let host = event.host;
         match event.kind {
@@ -110,6 +106,7 @@ impl ClientCoverage {
                 self.reports_roles = true;
                 self.set_leader(LeaderAction { at, node: host }, Duration::ZERO);
             }
+            // A deposed leader is no longer stale once it hears from another node.
             EventKind::Deliver { from, .. } if self.is_node(host) && self.is_node(from) => {
                 self.stale_leaders.remove(&host);
             }
@@ -119,15 +116,26 @@ impl ClientCoverage {
             } if self.is_node(host) && !self.is_node(to) => {
                 self.pending.remove(&(host, to));
                 // The end of a stream is not a response.
-                if payload != rng::hash_bytes(0, &[]) {
+                let is_end_of_stream = payload == rng::hash_bytes(0, &[]);
+                if !is_end_of_stream {
                     self.on_response(message, at, host, to);
                 }
             }
+            // A client has read the message, or it is lost.
             EventKind::Deliver { message, .. } | EventKind::Drop { message, .. } => {
                 self.in_flight.remove(&message);
             }
             EventKind::Crash => self.on_crash(host),
             _ => {}
+        }
+    }
+
+    /// Infers the leader from the writes that were acknowledged up to `at`, unless the nodes report their roles.
+    fn process_writes_until(&mut self, at: ScenarioTime) {
+        while let Some(write) = self.writes.pop_if(|write| write.at <= at) {
+            if !self.reports_roles {
+                self.set_leader(write, DEPOSED_AFTER);
+            }
         }
     }
 

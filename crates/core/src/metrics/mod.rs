@@ -126,20 +126,21 @@ pub(crate) fn availability(
     early_end: Option<ScenarioTime>,
 ) -> Vec<SiteAvailability> {
     let observed_until = early_end.unwrap_or(ScenarioTime::NEVER);
-    let end = plan.spec.end();
-    let periods = periods(settings, plan, end);
+    let script_end = plan.spec.end();
+    let periods = periods(settings, plan, script_end);
     let client_sites = settings.client_sites();
     let results = OperationResults::new(plan, history, observed_until);
 
     let mut rows = Vec::new();
-    for (index, site) in settings.sites.iter().enumerate().filter(|(_, site)| site.clients > 0) {
-        let is_at_site = |op: &&ScriptedOp| client_sites.get(op.client as usize) == Some(&index);
+    for (site_index, site) in settings.sites.iter().enumerate().filter(|(_, site)| site.clients > 0) {
+        let is_at_site = |op: &&ScriptedOp| client_sites.get(op.client as usize) == Some(&site_index);
         for period in &periods {
+            let period_end = period.until.unwrap_or(script_end);
             rows.push(SiteAvailability {
                 site: site.name.clone(),
                 during: period.name.to_owned(),
-                from_ms: observed_until.min(period.from).as_millis(),
-                until_ms: observed_until.min(period.until.unwrap_or(end)).as_millis(),
+                from_ms: period.from.min(observed_until).as_millis(),
+                until_ms: period_end.min(observed_until).as_millis(),
                 served: results.count(plan.load.script.iter().filter(is_at_site), period),
             });
         }
@@ -219,6 +220,18 @@ mod tests {
     use crate::history::{Operation, OperationStatus};
     use crate::kv::Response;
 
+    const SEED: u64 = 7;
+
+    // The cases of `history_with_four_cases`.
+    const ON_TIME: u32 = 0;
+    const LATE: u32 = 1;
+    const UNKNOWN: u32 = 2;
+    const NEVER_SENT: u32 = 3;
+
+    fn case_of(op: &ScriptedOp) -> u32 {
+        op.id % 4
+    }
+
     /// Adds up the counts of all sites in one period.
     fn total(rows: &[SiteAvailability], during: &str) -> OperationCounts {
         let mut all = OperationCounts::default();
@@ -231,11 +244,12 @@ mod tests {
     #[test]
     fn operations_after_an_early_end_are_not_offered() {
         let scenario = crate::scenario::load("split-brain").unwrap();
-        let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
+        let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
         let ended = ScenarioTime::from_secs(8);
 
         let rows = availability(&scenario.settings, &plan, &History::default(), Some(ended));
 
+        // Nothing was served, so only the operations whose deadline had passed by the end count as offered.
         let expired = plan
             .load
             .script
@@ -255,16 +269,16 @@ mod tests {
     /// nanosecond late, unknown outcome, or never sent.
     fn history_with_four_cases(plan: &RunPlan) -> History {
         let mut history = History::default();
-        for op in plan.load.script.iter().filter(|op| op.id % 4 != 3) {
+        for op in plan.load.script.iter().filter(|op| case_of(op) != NEVER_SENT) {
             let planned = op.at();
-            let status = match op.id % 4 {
-                2 => OperationStatus::Info,
+            let status = match case_of(op) {
+                UNKNOWN => OperationStatus::Info,
                 _ => OperationStatus::Ok {
                     outcome: Response::Done,
                     by: None,
                 },
             };
-            let end = planned + plan.load.operation_timeout + Duration::from_nanos(u64::from(op.id % 4));
+            let end = planned + plan.load.operation_timeout + Duration::from_nanos(u64::from(case_of(op)));
             history.operations.push(Operation {
                 client: op.client,
                 ..Operation::new(op.id, op.op, planned..end, status)
@@ -276,17 +290,17 @@ mod tests {
     #[test]
     fn offered_operations_are_in_time_late_or_unserved() {
         let scenario = crate::scenario::load("split-brain").unwrap();
-        let plan = crate::run::RunPlan::new(&scenario.generate(7).unwrap());
+        let plan = crate::run::RunPlan::new(&scenario.generate(SEED).unwrap());
         let script = &plan.load.script;
 
         let rows = availability(&scenario.settings, &plan, &history_with_four_cases(&plan), None);
 
-        let count_with_remainder = |rest: u32| script.iter().filter(|op| op.id % 4 == rest).count() as u64;
+        let count = |case: u32| script.iter().filter(|op| case_of(op) == case).count() as u64;
         let run = total(&rows, "run");
         assert_eq!(run.offered, script.len() as u64);
-        assert_eq!(run.served_in_time, count_with_remainder(0));
-        assert_eq!(run.late, count_with_remainder(1));
-        assert_eq!(run.unserved, count_with_remainder(2) + count_with_remainder(3));
+        assert_eq!(run.served_in_time, count(ON_TIME));
+        assert_eq!(run.late, count(LATE));
+        assert_eq!(run.unserved, count(UNKNOWN) + count(NEVER_SENT));
 
         for during in ["faults", "settled"] {
             let OperationCounts {
@@ -298,12 +312,15 @@ mod tests {
             assert_eq!(offered, served_in_time + late + unserved, "{during}");
             assert!(served_in_time > 0, "{during}");
 
-            // An operation acknowledged only after the partition does not count as served during it.
+            // A quarter of the operations miss their deadline. Those that are acknowledged only after the partition
+            // also count as late.
             assert!(late > served_in_time / 2, "{during}: {late}");
             assert!(late > offered / 4, "{during}: {late}");
         }
 
-        assert_eq!(rows[1].from_ms, 6000);
-        assert_eq!(rows[1].until_ms, 18_000);
+        // The scenario's partition lasts from 6 s to 18 s.
+        let first_site_during_faults = &rows[1];
+        assert_eq!(first_site_during_faults.from_ms, 6000);
+        assert_eq!(first_site_during_faults.until_ms, 18_000);
     }
 }

@@ -55,6 +55,7 @@ impl TraceIndex {
         index
     }
 
+    /// Indexes `event`. Of repeated deliveries, appends and applications, only the first counts.
     fn add(&mut self, event: &Event) {
         let Event { time, host, .. } = *event;
 
@@ -155,12 +156,8 @@ fn build_timeline(
     let ended = (operation.end < ScenarioTime::NEVER).then_some(operation.end);
     let until = ended.unwrap_or(operation.start);
 
-    let max_latency = run.plan.spec.latency.iter().copied().max().unwrap_or_default();
-    let mut builder = SpanBuilder {
-        at: operation.planned,
-        longest: 4 * max_latency,
-        spans: Vec::new(),
-    };
+    // Each call of `push` adds a span from the end of the previous one to the given time.
+    let mut builder = SpanBuilder::new(run, operation.planned);
     let queued = "queued behind the client's previous operation";
     builder.push(operation.start, SpanKind::Queueing, queued.into());
 
@@ -181,6 +178,7 @@ fn build_timeline(
         }
         builder.push(until, SpanKind::Distance, format!("response from {name}"));
     } else if is_served {
+        // The trace does not show which messages completed the operation.
         builder.push_exchange(until, "attempts and responses".into());
     } else {
         let failed = "attempts that were refused or timed out";
@@ -199,17 +197,18 @@ fn push_processing(
     name: &str,
 ) {
     let responded_at = exchange.responded_at;
-    let at_node = exchange.arrived_at..=responded_at;
+    let while_at_node = exchange.arrived_at..=responded_at;
     let command = (exchange.receiver, request_id);
 
+    // Each span extends from the end of the previous one to the given time.
     if let Some(&appended_at) = index.appended.get(&command)
-        && at_node.contains(&appended_at)
+        && while_at_node.contains(&appended_at)
     {
         builder.push(appended_at, SpanKind::Processing, format!("{name} appends to its log"));
     }
 
     if let Some(&applied_at) = index.applied.get(&command)
-        && at_node.contains(&applied_at)
+        && while_at_node.contains(&applied_at)
     {
         builder.push_exchange(applied_at, format!("{name} waits for replication"));
         builder.push(
@@ -231,6 +230,17 @@ struct SpanBuilder {
 }
 
 impl SpanBuilder {
+    /// Creates a builder whose first span begins at `start`.
+    fn new(run: &CompletedRun, start: ScenarioTime) -> SpanBuilder {
+        let max_latency = run.plan.spec.latency.iter().copied().max().unwrap_or_default();
+        let round_trip = 2 * max_latency;
+        SpanBuilder {
+            at: start,
+            longest: 2 * round_trip,
+            spans: Vec::new(),
+        }
+    }
+
     /// Adds an exchange between nodes that ends at `until`. Time beyond `longest` is attributed to lost or
     /// delayed messages.
     fn push_exchange(&mut self, until: ScenarioTime, label: String) {

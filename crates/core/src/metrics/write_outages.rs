@@ -134,6 +134,15 @@ mod tests {
         Operation::new(0, op, interval, OperationStatus::Info)
     }
 
+    fn world_event(time_ms: u64, kind: EventKind) -> Event {
+        Event {
+            time: ScenarioTime::from_millis(time_ms),
+            host: HostId::WORLD,
+            seq: 0,
+            kind,
+        }
+    }
+
     /// Returns the outage during and after each fault. Faults are given as (start, end) in milliseconds.
     fn outage_times(operations: &[Operation], faults: &[(u64, u64)]) -> Vec<(u64, u64)> {
         let mut schedule = FaultSchedule::default();
@@ -145,16 +154,10 @@ mod tests {
             schedule.faults.push(Fault::new(*from_ms, Some(end_ms - from_ms), kind));
 
             let fault = index as u32;
-            let events = [
-                (*from_ms, EventKind::FaultStart { fault, resolved: None }),
-                (*end_ms, EventKind::FaultEnd { fault }),
-            ];
-            trace.events.extend(events.map(|(ms, event_kind)| Event {
-                time: ScenarioTime::from_millis(ms),
-                host: HostId::WORLD,
-                seq: 0,
-                kind: event_kind,
-            }));
+            trace
+                .events
+                .push(world_event(*from_ms, EventKind::FaultStart { fault, resolved: None }));
+            trace.events.push(world_event(*end_ms, EventKind::FaultEnd { fault }));
         }
 
         let history = History {

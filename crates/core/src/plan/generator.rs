@@ -55,21 +55,23 @@ pub fn generate_for_all(input: &RunInput, systems: &[System], seed: u64) -> Resu
 
     let declare = |system: &System| declared_system(&*system.instantiate(input.settings()).cluster);
     let declarations: Vec<DeclaredSystem> = systems.iter().map(declare).collect();
-    let excluded: Vec<_> = declarations
+    let excluded_by_any: Vec<_> = declarations
         .iter()
         .flat_map(|declared| declared.assumptions.excluded_faults.clone())
         .collect();
 
-    let mut candidates = BTreeMap::new();
+    // Generate a run for each system, and return that of the system with the highest precedence.
+    let mut runs_by_precedence = BTreeMap::new();
     for (system, mut declared) in systems.iter().zip(declarations) {
-        declared.assumptions.excluded_faults.clone_from(&excluded);
+        declared.assumptions.excluded_faults.clone_from(&excluded_by_any);
         let generator = Generator::new(input.clone(), declared, Some(seed), &|spec| measure_once(*system, spec))?;
 
         let precedence = Precedence::new(*system, &generator, input);
-        candidates.insert(precedence, generator.generate(seed)?);
+        runs_by_precedence.insert(precedence, generator.generate(seed)?);
     }
 
-    Ok(candidates.into_values().next_back().expect("there should be a system"))
+    let (_, spec) = runs_by_precedence.pop_last().expect("there should be a system");
+    Ok(spec)
 }
 
 /// The order of systems, of which the greatest determines the run that all of them execute.

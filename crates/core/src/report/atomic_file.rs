@@ -19,6 +19,7 @@ pub fn write_atomic(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> {
     write_file(path, content.as_ref()).map_err(|error| add_path_to_error(path, &error))
 }
 
+/// Replaces a regular file atomically, writes directly to an existing device or pipe, and rejects a symbolic link.
 fn write_file(path: &Path, content: &[u8]) -> io::Result<()> {
     if let Some(dir) = path.parent()
         && !dir.as_os_str().is_empty()

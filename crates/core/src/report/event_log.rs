@@ -59,12 +59,10 @@ pub fn event_log(run: &CompletedRun) -> Vec<LogEntry> {
     add_attempts(run, &mut log);
     add_violations(run, &mut log);
 
-    // A fault at time 0 starts after the warm-up.
+    // The whole warm-up has time 0. A fault at that time starts after it, so it is sorted last.
     log.sort_by_key(|entry| {
-        (
-            entry.time,
-            entry.time == ScenarioTime::ZERO && entry.kind == LogKind::Fault,
-        )
+        let is_initial_fault = entry.time == ScenarioTime::ZERO && entry.kind == LogKind::Fault;
+        (entry.time, is_initial_fault)
     });
     log
 }
@@ -125,29 +123,32 @@ fn add_violations(run: &CompletedRun, log: &mut Vec<LogEntry>) {
 fn describe(run: &CompletedRun, event: &Event) -> Option<LogEntry> {
     use EventKind::*;
 
-    let fault = |index: u32| &run.plan.faults()[index as usize].kind;
-    let (kind, text) = match event.kind {
-        FaultStart {
-            fault: index,
-            resolved: Some(node),
-        } => (LogKind::Fault, format!("starts: {} ({node})", fault(index))),
-        FaultStart { fault: index, .. } => (LogKind::Fault, format!("starts: {}", fault(index))),
-        FaultEnd { fault: index } => (LogKind::Fault, format!("ends: {}", fault(index))),
-        Start | Crash | Pause | Resume | Panic | PowerOff { .. } | Wipe | Role { .. } => {
-            (LogKind::Node, describe_event(&run.trace, event))
-        }
-        _ => return None,
+    let kind_of = |fault: u32| &run.plan.faults()[fault as usize].kind;
+    let fault_entry = |text| LogEntry {
+        time: event.time,
+        kind: LogKind::Fault,
+        host: None,
+        source: "fault".to_owned(),
+        text,
     };
 
-    let host = (kind == LogKind::Node).then_some(event.host);
-    let source = host.map_or("fault", |host| run.trace.name(host)).to_owned();
-    Some(LogEntry {
-        time: event.time,
-        kind,
-        host,
-        source,
-        text,
-    })
+    let entry = match event.kind {
+        FaultStart {
+            fault,
+            resolved: Some(node),
+        } => fault_entry(format!("starts: {} ({node})", kind_of(fault))),
+        FaultStart { fault, resolved: None } => fault_entry(format!("starts: {}", kind_of(fault))),
+        FaultEnd { fault } => fault_entry(format!("ends: {}", kind_of(fault))),
+        Start | Crash | Pause | Resume | Panic | PowerOff { .. } | Wipe | Role { .. } => LogEntry {
+            time: event.time,
+            kind: LogKind::Node,
+            host: Some(event.host),
+            source: run.trace.name(event.host).to_owned(),
+            text: describe_event(&run.trace, event),
+        },
+        _ => return None,
+    };
+    Some(entry)
 }
 
 /// Adds the request and the reply of each attempt, except for those that a starting cluster has refused in the warm-up.

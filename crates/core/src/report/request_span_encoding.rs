@@ -5,6 +5,7 @@ use crate::metrics::request_spans::{RequestTimeline, SpanKind};
 use crate::trace::time::ScenarioTime;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 /// The requests of one run and their spans, encoded for the HTML viewer.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -23,21 +24,22 @@ pub struct RequestSpanTable {
 impl RequestSpanTable {
     /// Encodes `requests`, which should be in chronological order.
     pub fn from_requests(requests: &[RequestTimeline]) -> RequestSpanTable {
-        let mut known: BTreeMap<(SpanKind, &str), i64> = BTreeMap::new();
+        let mut kind_indices: BTreeMap<(SpanKind, &str), i64> = BTreeMap::new();
         let mut span_kinds = Vec::new();
         let mut rows = Vec::new();
 
         for request in requests {
             let mut row = row_header(request).to_vec();
             for span in &request.spans {
-                let next = span_kinds.len() as i64;
-                let index = *known.entry((span.kind, &*span.label)).or_insert(next);
-                if index == next {
+                let kind = (span.kind, &*span.label);
+                if let Entry::Vacant(entry) = kind_indices.entry(kind) {
+                    entry.insert(span_kinds.len() as i64);
                     span_kinds.push((span.kind, span.label.to_string()));
                 }
 
                 // Round the endpoints, not the durations, so that the spans add up to the rounded latency.
-                row.extend([index, to_micros(span.until) - to_micros(span.from)]);
+                let duration_us = to_micros(span.until) - to_micros(span.from);
+                row.extend([kind_indices[&kind], duration_us]);
             }
             rows.push(row);
         }
@@ -77,10 +79,10 @@ mod tests {
             span(SpanKind::Distance, "there", nanos(7_100), nanos(9_999)),
         ];
 
-        let table = RequestSpanTable::from_requests(&[
-            RequestTimeline::new(nanos(1_500), Some(nanos(9_999)), true, spans),
-            RequestTimeline::new(nanos(12_000), None, false, Vec::new()),
-        ]);
+        let served = RequestTimeline::new(nanos(1_500), Some(nanos(9_999)), true, spans);
+        let unfinished = RequestTimeline::new(nanos(12_000), None, false, Vec::new());
+
+        let table = RequestSpanTable::from_requests(&[served, unfinished]);
 
         assert_eq!(
             table.span_kinds,
@@ -89,9 +91,17 @@ mod tests {
                 (SpanKind::Queueing, "queue".to_owned())
             ]
         );
-        assert_eq!(table.rows, [vec![1, 9, 1, 0, 2, 1, 4, 0, 2], vec![12, -1, 0]]);
 
-        let spans: i64 = table.rows[0][3..].chunks(2).map(|span| span[1]).sum();
-        assert_eq!(spans, table.rows[0][1] - table.rows[0][0]);
+        // A row has the start and end in microseconds (-1 for none), 1 if the request was served, and then the spans.
+        let served_header = [1, 9, 1];
+        let unfinished_header = [12, -1, 0];
+        // Each span is an index in `span_kinds` and a duration.
+        let encoded_spans = [[0, 2], [1, 4], [0, 2]];
+        let served_row = [served_header.to_vec(), encoded_spans.concat()].concat();
+        assert_eq!(table.rows, [served_row, unfinished_header.to_vec()]);
+
+        let [start_us, end_us, _] = served_header;
+        let total_us: i64 = encoded_spans.iter().map(|[_, duration_us]| duration_us).sum();
+        assert_eq!(total_us, end_us - start_us);
     }
 }

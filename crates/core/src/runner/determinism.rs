@@ -50,19 +50,25 @@ pub fn check(
     } else {
         remedy
     };
-    let repeat = || compare(first, runner.run(spec, capture), remedy);
+    let check_rerun_of_spec = || compare(first, runner.run(spec, capture), remedy);
 
     let Some(recording) = &first.recording else {
-        return repeat();
+        return check_rerun_of_spec();
     };
-    let replay = || runner.run(&Recording::parse("the recording", &recording.to_toml())?.spec, capture);
-    let Err(divergence) = compare(first, replay(), RECORDING_DIVERGENCE) else {
+    let replayed = replay_from_text(runner, recording, capture);
+    let Err(divergence) = compare(first, replayed, RECORDING_DIVERGENCE) else {
         return Ok(());
     };
 
     // The recording is at fault only if the run itself can be repeated.
-    repeat()?;
+    check_rerun_of_spec()?;
     Err(divergence)
+}
+
+/// Runs `recording` as if it had been written to a file and read again.
+fn replay_from_text(runner: &dyn Runner, recording: &Recording, capture: Capture) -> Result<RunSummary, RunError> {
+    let parsed = Recording::parse("the recording", &recording.to_toml())?;
+    runner.run(&parsed.spec, capture)
 }
 
 fn compare(
@@ -108,6 +114,7 @@ pub fn repeat_in_process<T: Send, E: Send>(
     }
     let after_others = run(seed)?;
 
+    // Another seed runs at the same time, to expose state that threads share.
     let on_thread = std::thread::scope(|scope| {
         let concurrent = scope.spawn(|| run(seed.wrapping_add(1)));
         let repeated = scope.spawn(|| run(seed));

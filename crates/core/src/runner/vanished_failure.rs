@@ -63,6 +63,7 @@ pub fn investigate(
         }
     }
 
+    // No schedule fails, but that shows a fix only if the system has changed.
     let doubt =
         (!has_system_changed).then(|| InconclusiveReason::new(UnmetRequirement::Reproduction, NOT_A_FIX.into()));
     Ok(Some(Investigation { schedules, doubt }))

@@ -166,6 +166,8 @@ fn supervise<T>(
                 return;
             }
         }
+
+        // The worker waits for this before it takes its next seed, so it sees the updated queue.
         drop(completed.worker_guard);
     }
 }
@@ -189,6 +191,7 @@ fn report_waiting_results<T>(
     }
 }
 
+/// Runs seeds until none is left. After each, it waits until the result has been handled, which may end the sweep.
 fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>) {
     loop {
         let Some(seed) = lock(&shared.queue).take() else { return };
@@ -209,7 +212,7 @@ fn run_worker<T, F: Fn(u64) -> T>(shared: &SweepState<T, F>) {
             return;
         }
 
-        // This returns when the guard is dropped.
+        // Nothing is ever sent: this returns when the supervisor drops `worker_guard`.
         let _ = handled.recv();
     }
 }
@@ -243,16 +246,20 @@ mod tests {
 
     #[test]
     fn sweep_does_not_wait_for_slower_seeds() {
+        const SLOW_SEED: u64 = 0;
+        let threads = 2;
+
+        // The slow seed blocks its thread until both other seeds have been reported.
         let mut ended = Vec::new();
         let (release, gate) = std::sync::mpsc::channel::<()>();
         let gate = Mutex::new(gate);
         let job = move |seed| {
-            if seed == 0 {
+            if seed == SLOW_SEED {
                 lock(&gate).recv().unwrap()
             }
         };
 
-        sweep(0..3, 2, job, &|| SweepControl::Continue, |seed, _| {
+        sweep(0..3, threads, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
             if ended.len() == 2 {
                 release.send(()).unwrap();
@@ -260,20 +267,22 @@ mod tests {
             SweepControl::Continue
         });
 
-        assert_eq!(ended.last(), Some(&0));
+        assert_eq!(ended.last(), Some(&SLOW_SEED));
         assert_eq!(ended.len(), 3);
     }
 
     #[test]
     fn stopped_sweep_reports_completed_seeds() {
+        // The first seeds complete at once, and all others hang.
+        const FAST_SEEDS: u64 = 4;
         let ended = std::cell::Cell::new(0);
         let job = |seed| {
-            if seed > 3 {
+            if seed >= FAST_SEEDS {
                 std::thread::sleep(Duration::from_secs(3600))
             }
         };
         let poll_control = || {
-            if ended.get() == 4 {
+            if ended.get() == FAST_SEEDS {
                 SweepControl::Stop
             } else {
                 SweepControl::Continue
@@ -286,22 +295,24 @@ mod tests {
             SweepControl::Continue
         });
 
-        assert_eq!(ended.get(), 4);
+        assert_eq!(ended.get(), FAST_SEEDS);
     }
 
     #[test]
     fn finishing_sweep_starts_no_new_seeds_and_drops_none() {
+        const RESULTS_UNTIL_FINISH: usize = 6;
         let started = Arc::new(Mutex::new(Vec::new()));
         let mut ended = Vec::new();
-        let log = started.clone();
+        let started_by_job = started.clone();
         let job = move |seed| {
-            lock(&log).push(seed);
+            lock(&started_by_job).push(seed);
             std::thread::sleep(Duration::from_millis(seed));
         };
 
-        sweep((10..).step_by(3), JOBS, job, &|| SweepControl::Continue, |seed, _| {
+        let endless_seeds = (10..).step_by(3);
+        sweep(endless_seeds, JOBS, job, &|| SweepControl::Continue, |seed, _| {
             ended.push(seed);
-            if ended.len() == 6 {
+            if ended.len() == RESULTS_UNTIL_FINISH {
                 SweepControl::Finish
             } else {
                 SweepControl::Continue
@@ -311,7 +322,10 @@ mod tests {
         ended.sort_unstable();
         lock(&started).sort_unstable();
         assert_eq!(ended, *lock(&started));
-        assert!((6..=6 + JOBS).contains(&ended.len()), "{ended:?}");
+
+        // Each thread may still complete the seed that it was running.
+        let allowed_counts = RESULTS_UNTIL_FINISH..=RESULTS_UNTIL_FINISH + JOBS;
+        assert!(allowed_counts.contains(&ended.len()), "{ended:?}");
     }
 
     #[test]
@@ -348,9 +362,13 @@ mod tests {
             SweepControl::Continue
         });
 
-        let mut expected: Vec<_> = (5..105).map(|seed| (seed, Ok(seed * 2))).collect();
-        let message = "seed 7 broke".to_owned();
-        expected[2] = (7, Err(JobPanic { message }));
+        let expected_result = |seed: u64| match seed {
+            7 => Err(JobPanic {
+                message: "seed 7 broke".to_owned(),
+            }),
+            _ => Ok(seed * 2),
+        };
+        let expected: Vec<_> = (5..105).map(|seed| (seed, expected_result(seed))).collect();
 
         results.sort_by_key(|(seed, _)| *seed);
         assert_eq!(results, expected);

@@ -26,7 +26,7 @@ impl StderrTail {
         filter: impl Fn(&str) -> Option<String> + Send + 'static,
     ) -> StderrTail {
         let lines = Arc::new(Mutex::new(VecDeque::new()));
-        let (open, end) = channel();
+        let (end_guard, end) = channel();
         let tail = StderrTail {
             lines: lines.clone(),
             end,
@@ -35,6 +35,7 @@ impl StderrTail {
         std::thread::spawn(move || {
             let mut reader = BufReader::new(stream);
             let mut line = Vec::new();
+            // Stop at an error, or at the end of the stream, where no bytes are read.
             while let Ok(1..) = (&mut reader).take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
                 let filtered = filter(&String::from_utf8_lossy(&line));
                 line.clear();
@@ -48,7 +49,7 @@ impl StderrTail {
             }
 
             // This tells `wait_for_lines` that the stream has ended.
-            drop(open);
+            drop(end_guard);
         });
         tail
     }

@@ -168,6 +168,7 @@ impl SeedTally {
         self.count(class);
         self.add_coverage(seed, properties);
 
+        // A seed that is inconclusive by chance gets one replacement, which is not replaced again.
         let is_replacement = self.pending.remove(&seed);
         let mut replaced_by = None;
         if class == SeedClass::InconclusiveByChance && !is_replacement {
@@ -330,6 +331,7 @@ impl SeedTally {
             return Some("no seed tested a fault; run more seeds, or exclude fewer kinds".into());
         }
 
+        // `unexercised` is cleared once a seed exercises that property, and then no evidence is missing.
         let check = self.unexercised?.name();
         Some(format!(
             "no seed exercised {check}, which needs the long outage of a seed that ends in 1"
@@ -538,34 +540,37 @@ mod tests {
         }
     }
 
-    #[test]
-    fn known_failure_excuses_only_its_own_symptom() {
-        let known = |symptom: &str| KnownFailure {
+    /// Returns the verdict on `seeds`, each of which is given by the symptoms of its violations.
+    fn verdict_with_known_symptoms(known_symptoms: &[&str], seeds: &[&[&str]]) -> Verdict {
+        let known_failures = known_symptoms.iter().map(|&symptom| KnownFailure {
             symptom: symptom.into(),
             because: "Reported.".into(),
-        };
-        let known_failures = vec![known("panic: torn"), known("")];
+        });
+        let mut tally = SeedTally::new(TallyRule {
+            known_failures: known_failures.collect(),
+            ..generated(0)
+        });
 
-        // Each seed is given by the symptoms of its violations.
-        let verdict = |seeds: &[&[&str]]| {
-            let mut tally = SeedTally::new(TallyRule {
-                known_failures: known_failures.clone(),
-                ..generated(0)
-            });
-            for (seed, symptoms) in (0..).zip(seeds) {
-                let failed: Vec<FailedCheck> = symptoms.iter().copied().map(failure_with_symptom).collect();
-                tally.add(seed, &PropertyTable::default(), &failed, &[]);
-            }
-            tally.verdict()
-        };
+        for (seed, symptoms) in (0..).zip(seeds) {
+            let failed: Vec<FailedCheck> = symptoms.iter().copied().map(failure_with_symptom).collect();
+            tally.add(seed, &PropertyTable::default(), &failed, &[]);
+        }
+        tally.verdict()
+    }
 
-        assert_eq!(verdict(&[&["panic: torn record"], &[]]), Verdict::Pass);
-        assert_eq!(verdict(&[&["panic: torn record"]]), Verdict::Inconclusive);
-        assert_eq!(verdict(&[&["panic: no file"], &[]]), Verdict::Violation);
-        assert_eq!(
-            verdict(&[&["panic: torn record", "lost_write"], &[]]),
-            Verdict::Violation
-        );
+    #[test]
+    fn known_failure_excuses_only_its_own_symptom() {
+        // The empty symptom must not match everything.
+        let verdict = |seeds: &[&[&str]]| verdict_with_known_symptoms(&["panic: torn", ""], seeds);
+        let passing: &[&str] = &[];
+        let known: &[&str] = &["panic: torn record"];
+        let unknown: &[&str] = &["panic: no file"];
+        let partly_known: &[&str] = &["panic: torn record", "lost_write"];
+
+        assert_eq!(verdict(&[known, passing]), Verdict::Pass);
+        assert_eq!(verdict(&[known]), Verdict::Inconclusive, "no seed passed");
+        assert_eq!(verdict(&[unknown, passing]), Verdict::Violation);
+        assert_eq!(verdict(&[partly_known, passing]), Verdict::Violation);
     }
 
     #[test]
@@ -623,6 +628,7 @@ mod tests {
 
     #[test]
     fn search_gives_up_only_while_no_seed_has_a_verdict() {
+        // The error, the profile if the system has been measured, and the number of such errors that ends the search.
         let rows = [
             (ErrorClass::InvalidInput, None, 1),
             (ErrorClass::MissingRequirement, None, 1),
@@ -649,6 +655,7 @@ mod tests {
             }
             assert!(tally.should_give_up(&error), "{class:?}");
 
+            // Once a seed has passed, the same error no longer ends the search.
             add(&mut tally, 0, None);
             assert!(!tally.should_give_up(&error), "{class:?}");
         }

@@ -33,14 +33,14 @@ impl Untested {
         };
 
         for (check, status) in &outcome.properties.0 {
-            let tested = match status {
+            let test_status = match status {
                 PropertyStatus::Held { .. } | PropertyStatus::Violated { .. } => TestStatus::Tested,
                 PropertyStatus::NotChecked { reason }
                 | PropertyStatus::NoEvidence { reason }
                 | PropertyStatus::NotObservable { reason }
                 | PropertyStatus::NotApplicable { reason } => untested(reason),
             };
-            self.checks.add(*check, tested);
+            self.checks.add(*check, test_status);
         }
 
         // The faults of such a run are not examined.

@@ -269,6 +269,7 @@ impl Journal {
         let tail = self.replay()?;
         self.synced = self.end;
 
+        // The header and any later record state how far the journal was durable. It must not end before that offset.
         if self.end < self.header.synced || self.has_record_of_later_sync(&tail.bytes) {
             return Err(DatabaseOpenError::Corrupt {
                 part: format!("the record at byte {}", self.end),
@@ -277,6 +278,7 @@ impl Journal {
 
         let torn_length = filled_length(&tail.bytes);
         if !self.options.overwrites_torn_record {
+            // An injected bug: new records follow the torn one, where recovery will not find them.
             self.end += torn_length as u64;
         } else if torn_length > 0 {
             // Erase the torn write so that its remains are not found after future records.
@@ -296,27 +298,30 @@ impl Journal {
     fn replay(&mut self) -> io::Result<JournalTail> {
         let generation = self.header.generation;
         let mut bytes = read_to_end(&*self.device, self.end)?;
-        let mut at = 0;
-        let mut reads = 1;
+        let mut replayed_length = 0;
+        // The number of times that the next record has been read.
+        let mut read_attempts = 1;
         let mut lacks_commit_record = false;
 
         loop {
-            if let Some((JournalRecord { changes, .. }, length)) = decode_frame(generation, &bytes[at..]) {
+            let rest = &bytes[replayed_length..];
+            if let Some((JournalRecord { changes, .. }, length)) = decode_frame(generation, rest) {
+                // A commit record is one without changes.
                 lacks_commit_record = !changes.is_empty();
                 apply_changes(&mut self.rows, changes);
-                at += length;
-                reads = 1;
-            } else if reads == MAX_READ_ATTEMPTS || is_blank(&bytes[at..]) {
+                replayed_length += length;
+                read_attempts = 1;
+            } else if read_attempts == MAX_READ_ATTEMPTS || is_blank(rest) {
                 break;
             } else {
                 // A faulty disk may have returned wrong data only this time.
                 bytes = read_to_end(&*self.device, self.end)?;
-                reads += 1;
+                read_attempts += 1;
             }
         }
 
-        self.end += at as u64;
-        bytes.drain(..at);
+        self.end += replayed_length as u64;
+        bytes.drain(..replayed_length);
         Ok(JournalTail {
             bytes,
             lacks_commit_record,
@@ -417,7 +422,7 @@ impl Journal {
         let bytes = encode_frame(generation, &JournalRecord { synced: 0, changes })?;
         let length = bytes.len() as u64;
 
-        // The current journal must stay intact until the header points to the new one.
+        // The current journal must stay intact until the header points to the new one, so write before or after it.
         let fits_before = self.header.start - JOURNAL_START >= length;
         let start = if fits_before { JOURNAL_START } else { self.end };
         self.write_at(start, &bytes)?;
@@ -697,26 +702,28 @@ mod tests {
     /// Depending on which journal is current, a write could be lost or could overwrite live data.
     #[test]
     fn writes_fail_after_failed_compaction() {
+        const ROW: u8 = 1;
         let device = LimitedDevice::new(u64::MAX);
         let database = Database::open(device.clone(), "test 1").unwrap();
 
         // Write until a sync compacts the journal, and fails to write the header.
         device.is_faulty.store(true, Ordering::Relaxed);
-        let mut last: u32 = 0;
+        let mut last_value: u32 = 0;
         loop {
-            set_row(&database, 1, &last.to_le_bytes()).unwrap();
+            set_row(&database, ROW, &last_value.to_le_bytes()).unwrap();
             let synced = database.sync();
             if synced.is_err() {
                 break;
             }
-            last += 1;
-            assert!(last < 20_000, "the journal was never compacted");
+            last_value += 1;
+            assert!(last_value < 20_000, "the journal was never compacted");
         }
-        device.is_faulty.store(false, Ordering::Relaxed);
 
-        assert!(set_row(&database, 1, &(last + 1).to_le_bytes()).is_err());
+        // The database rejects writes even after the device has recovered.
+        device.is_faulty.store(false, Ordering::Relaxed);
+        assert!(set_row(&database, ROW, &(last_value + 1).to_le_bytes()).is_err());
 
         let recovered = Database::open(device, "test 1").unwrap();
-        assert_eq!(read_row(&recovered, 1), last.to_le_bytes());
+        assert_eq!(read_row(&recovered, ROW), last_value.to_le_bytes());
     }
 }

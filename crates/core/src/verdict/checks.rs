@@ -127,9 +127,10 @@ impl CheckInput<'_> {
         let mut reasons = self.inconclusive_reasons(&results, &faults, &coverage);
 
         let (mut table, missing_evidence) = promised_properties::list(self, &results.recovery.evidence, &faults);
-        table.apply(&missing_evidence, self.model_property(), &[]);
+        let no_violations = &[];
+        table.apply(&missing_evidence, self.model_property(), no_violations);
 
-        // Too few acknowledgements already explain why evidence is missing.
+        // The table always shows missing evidence. It is also a reason, unless too few acknowledgements explain it.
         let is_explained = reasons
             .iter()
             .any(|reason| reason.requirement == UnmetRequirement::Acknowledgements);
@@ -246,7 +247,8 @@ impl CheckInput<'_> {
         violations.extend(check::majority_durability::check(trace));
     }
 
-    /// Appends the nodes' panics and exits to `violations`, and prepends invalid responses and failed assertions.
+    /// Adds the failures of processes and assertions, so that likely causes come first: the cluster's assertion, the
+    /// test's assertions, an invalid response, the existing `violations`, and then the nodes' panics and exits.
     fn check_processes_and_assertions(&self, violations: &mut Vec<Violation>) {
         let all_nodes = self.plan.spec.topology.all_nodes();
         let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) = self
@@ -266,11 +268,15 @@ impl CheckInput<'_> {
         let failures = self.output.assertions.failure.iter().chain(&test_panics);
         violations.splice(0..0, failures.map(|failure| assertion_violation(failure, self.history)));
 
-        if let Some(panic) = self.target.cluster.failed_assertion() {
+        if let Some(failure) = self.target.cluster.failed_assertion() {
+            let violation = assertion_violation(&failure, self.history);
             // A node's panic can poison a lock or leave a partial update, and so cause the assertion to fail.
-            let is_consequence = node_panics.iter().any(|node_panic| node_panic.time <= panic.time);
-            let position = if is_consequence { violations.len() } else { 0 };
-            violations.insert(position, assertion_violation(&panic, self.history));
+            let is_consequence = node_panics.iter().any(|panic| panic.time <= failure.time);
+            if is_consequence {
+                violations.push(violation);
+            } else {
+                violations.insert(0, violation);
+            }
         }
     }
 
@@ -289,6 +295,7 @@ impl CheckInput<'_> {
             exchanges: warm_up_trial::Exchanges::new(exchange),
         };
 
+        // The certificate cites the same time and operations as that of a failed assertion would.
         let certificate = Certificate {
             finding: finding.into(),
             ..assertion_violation(invalid, self.history).certificate
@@ -420,6 +427,7 @@ impl CheckInput<'_> {
             simulated_s: self.output.ended.as_secs_f64(),
             tick_ms: spec.tick.whole_millis(),
             nodes: spec.topology.node_count,
+            // `HostId::WORLD` is not a real host.
             hosts: spec.topology.host_count() - 1,
             counters,
             fault_kinds: self.plan.faults().iter().map(|fault| fault.kind.id()).collect(),
@@ -470,13 +478,14 @@ fn client_visible_violations(
     }
 
     let mut violations = check::split_brain::check(history, trace, &suspects, names);
-    let has_two_writers = !violations.is_empty();
+    let has_split_brain = !violations.is_empty();
     for witness in report.witnesses() {
         violations.push(linearizability_violation(witness, history));
     }
 
+    // Without a split brain, a write is reported as lost only if a stale read cannot explain its absence.
     for lost_write in check::lost_write::check(history, names) {
-        if has_two_writers || !check::lost_write::may_be_stale_read(&lost_write, history) {
+        if has_split_brain || !check::lost_write::may_be_stale_read(&lost_write, history) {
             violations.push(lost_write);
         }
     }

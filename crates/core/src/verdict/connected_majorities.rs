@@ -78,11 +78,14 @@ pub(crate) fn find_connected_majorities(
 
     let intervals = connectivity_intervals(spec, trace, slack);
     let mut majorities = Vec::new();
-    let mut first = 0;
-    while first < intervals.len() {
-        let (majority, end) = longest_lasting_majority(&intervals, first)?;
-        let from = intervals[first].from;
-        let until = intervals.get(end).map_or(search_end, |next| next.from.min(search_end));
+    let mut first_index = 0;
+    while first_index < intervals.len() {
+        // The majority is connected throughout `intervals[first_index..end_index]`.
+        let (majority, end_index) = longest_lasting_majority(&intervals, first_index)?;
+        let from = intervals[first_index].from;
+        let until = intervals
+            .get(end_index)
+            .map_or(search_end, |next| next.from.min(search_end));
         if let Some(Majority { nodes, clients }) = majority
             && until > from + min_duration
         {
@@ -94,11 +97,11 @@ pub(crate) fn find_connected_majorities(
             });
         }
 
-        if end == intervals.len() {
+        if end_index == intervals.len() {
             break;
         }
         // The next majority may already have been connected before this one ended.
-        first = earliest_start(&intervals, end)?;
+        first_index = earliest_start(&intervals, end_index)?;
     }
     Ok(majorities)
 }
@@ -157,36 +160,38 @@ fn connectivity_intervals(spec: &SimulationSpec, trace: &Trace, slack: Duration)
     };
     let spans = fault_spans(trace);
     let tenures = tenures(trace);
-    let losses = loss_times(spec, trace);
+    let data_losses = loss_times(spec, trace);
     let timeline = spec.timeline();
 
     let mut voters = VoterSets::new(active.members().voters, trace);
-    let mut writes = SlowWrites::default();
+    let mut slow_writes = SlowWrites::default();
     let mut transitions = timeline.transitions.iter().peekable();
     let mut intervals = Vec::new();
 
     let mut next_change = transitions.peek().map(|transition| transition.time);
     while let Some(now) = next_change {
+        // Apply all changes of this instant.
         while let Some(transition) = transitions.next_if(|transition| transition.time == now) {
             active.apply(transition, role_holders(&spans, transition.fault as usize));
         }
         voters.request(active.members().voters);
-        writes.update(&active, now);
+        slow_writes.update(&active, now);
 
+        // Leaders and losses of data count if they occur at any time before the faults change again.
         let next_transition = transitions.peek().map(|transition| transition.time);
         let until = next_transition.unwrap_or(ScenarioTime::NEVER);
         let leaders = leaders_during(&tenures, now, until);
         let health = Health {
             active: &active,
-            writes: &writes,
-            lost: lost_before(&losses, until),
+            writes: &slow_writes,
+            lost: lost_before(&data_losses, until),
             now,
             slack,
         };
         intervals.push(Connectivity::new(&health, &voters.possible, leaders));
 
         // An interval also ends when the last slow write of a node completes.
-        next_change = [next_transition, writes.next_end(now)].into_iter().flatten().min();
+        next_change = [next_transition, slow_writes.next_end(now)].into_iter().flatten().min();
     }
     intervals
 }
@@ -267,13 +272,12 @@ pub(crate) fn describe_faulty_leader(
             topology,
             role_holders: role_holders(&spans, *index),
         };
-        fault.kind.is_disk_fault()
-            && fault.start() <= from
-            && fault.end().is_none_or(|end| end >= until)
-            && fault.kind.effect(&resolver).nodes().contains(leader)
+        let lasts_throughout = fault.start() <= from && fault.end().is_none_or(|end| end >= until);
+        fault.kind.is_disk_fault() && lasts_throughout && fault.kind.effect(&resolver).nodes().contains(leader)
     };
     let (_, fault) = spec.schedule.faults.iter().enumerate().find(affects_leader_disk)?;
 
+    // In the description of the fault, replace a role such as `@leader` with the node's name.
     let name = topology.host_name(leader);
     let mut kind = fault.kind.clone();
     for role in TargetRole::ALL.iter() {
@@ -396,6 +400,14 @@ impl Health<'_> {
     fn is_link_open(&self, from: HostId, to: HostId) -> bool {
         matches!(self.active.link_state(from, to).status(), LinkStatus::Open { .. })
     }
+
+    /// Returns those `candidates` that are alive and have open links, even if slow or lossy, to a majority of `voters`.
+    fn nodes_that_reach_majority(&self, candidates: HostSet, voters: &[HostSet]) -> HostSet {
+        let alive = self.alive_nodes();
+        let is_open = |from, to| self.is_link_open(from, to);
+        let reaches_majority = |node: &HostId| is_majority(reachable_hosts(*node, alive, is_open), voters);
+        candidates.intersection(alive).iter().filter(reaches_majority).collect()
+    }
 }
 
 impl Connectivity {
@@ -403,28 +415,24 @@ impl Connectivity {
     /// leader at some point before the next change to the faults.
     fn new(health: &Health<'_>, voters: &[HostSet], leaders_in_interval: HostSet) -> Connectivity {
         let topology = health.active.topology();
-        let is_healthy = |from, to| health.is_link_healthy(from, to);
-        let is_open = |from, to| health.is_link_open(from, to);
-        let alive = health.alive_nodes();
-        let healthy: HostSet = alive.iter().filter(|node| health.is_node_healthy(*node)).collect();
+        let is_link_healthy = |from, to| health.is_link_healthy(from, to);
+        let alive_nodes = health.alive_nodes();
+        let healthy_nodes: HostSet = alive_nodes
+            .iter()
+            .filter(|node| health.is_node_healthy(*node))
+            .collect();
 
         let mut links = vec![HostSet::EMPTY; topology.host_count()];
-        for node in healthy.iter() {
-            links[node.index()] = reachable_hosts(node, healthy, is_healthy);
+        for node in healthy_nodes.iter() {
+            links[node.index()] = reachable_hosts(node, healthy_nodes, is_link_healthy);
         }
 
         // A leader that can reach a majority may legitimately remain leader. The system is therefore not required to
         // serve clients that cannot reach such a leader.
-        let reaches_majority = |node: &HostId| is_majority(reachable_hosts(*node, alive, is_open), voters);
-        let leaders: HostSet = leaders_in_interval
-            .intersection(alive)
-            .iter()
-            .filter(reaches_majority)
-            .collect();
-
+        let leaders = health.nodes_that_reach_majority(leaders_in_interval, voters);
         let mut clients = Vec::new();
         for client in topology.all_clients().iter() {
-            let nodes = reachable_hosts(client, alive, is_healthy);
+            let nodes = reachable_hosts(client, alive_nodes, is_link_healthy);
             let reaches_leaders = leaders.difference(nodes).is_empty();
             clients.push((client, if reaches_leaders { nodes } else { HostSet::EMPTY }));
         }
@@ -462,6 +470,7 @@ impl Connectivity {
     /// Returns a fully connected majority that at least one client host can reach, together with all client hosts that
     /// can reach it.
     fn find_majority(&self) -> Result<Option<Majority>, SearchLimitReached> {
+        // Only a healthy node has links, since they include the one to itself.
         let hosts = (0..self.links.len() as u16).map(HostId);
         let healthy: HostSet = hosts.filter(|host| !self.links[host.index()].is_empty()).collect();
 
@@ -473,6 +482,7 @@ impl Connectivity {
         // Try the clients that reach the most nodes first.
         reachable_sets.sort_by_key(|nodes| std::cmp::Reverse(nodes.len()));
 
+        // The searches share one budget. If it runs out, a majority may exist although none was found.
         let mut sets_left = MAX_SETS_EXAMINED;
         for reachable in reachable_sets {
             if let Some(nodes) = self.find_majority_in(reachable, &mut sets_left) {
@@ -597,6 +607,8 @@ faults = [{faults}]"#
     }
 
     const PARTITION: &str = r#"{ at_ms = 2000, for_ms = 9000, fault = "partition", groups = [["east"], ["west"]] }"#;
+    const PARTITION_START_MS: u64 = 2000;
+    const PARTITION_END_MS: u64 = 11_000;
 
     fn east(from_ms: u64, until_ms: u64) -> [Found; 1] {
         [Found {
@@ -617,17 +629,27 @@ faults = [{faults}]"#
         assert_eq!(majorities("", 0), [], "there are no faults");
     }
 
+    /// The end of the additional fault of [`majorities_with_extra_fault`].
+    const EXTRA_FAULT_END_MS: u64 = 5000;
+
+    /// Returns the majorities of more than 4 s if `fault` is also active for one second of [`PARTITION`].
+    fn majorities_with_extra_fault(fault: &str) -> Vec<Found> {
+        majorities(
+            &format!("{PARTITION}, {{ at_ms = 4000, for_ms = 1000, {fault} }}"),
+            4000,
+        )
+    }
+
     #[test]
     fn only_faults_within_the_majority_end_it() {
-        let with = |fault: &str| {
-            majorities(
-                &format!("{PARTITION}, {{ at_ms = 4000, for_ms = 1000, {fault} }}"),
-                4000,
-            )
-        };
+        // The partition leaves n1, n2 and n3, in the east, as the majority.
+        let throughout = east(PARTITION_START_MS, PARTITION_END_MS);
+        assert_eq!(
+            majorities_with_extra_fault(r#"fault = "crash", target = "n5""#),
+            throughout
+        );
 
-        assert_eq!(with(r#"fault = "crash", target = "n5""#), east(2000, 11_000));
-
+        // Up to 25 ms and 1000 ppm would be negligible. The period before the extra fault is too short to be listed.
         let within = [
             r#"fault = "pause", target = "n2""#,
             r#"fault = "crash_process", target = "n2", process = "agent""#,
@@ -640,15 +662,22 @@ faults = [{faults}]"#
             r#"fault = "partition", groups = [["n2"], ["east.clients"]]"#,
         ];
         for fault in within {
-            assert_eq!(with(fault), east(5000, 11_000), "{fault}");
+            assert_eq!(
+                majorities_with_extra_fault(fault),
+                east(EXTRA_FAULT_END_MS, PARTITION_END_MS),
+                "{fault}"
+            );
         }
 
         // Writes started on the slow disk finish after the fault ends.
         assert_eq!(
-            with(r#"fault = "slow_disk", target = "n2", extra_ms = 900"#),
-            east(5900, 11_000)
+            majorities_with_extra_fault(r#"fault = "slow_disk", target = "n2", extra_ms = 900"#),
+            east(EXTRA_FAULT_END_MS + 900, PARTITION_END_MS)
         );
+    }
 
+    #[test]
+    fn negligible_faults_do_not_end_a_majority() {
         let negligible = [
             r#"fault = "slow_disk", target = "n2", extra_ms = 25"#,
             r#"fault = "clock", target = "n2", drift_ppm = 10, offset_ms = 5"#,
@@ -656,7 +685,11 @@ faults = [{faults}]"#
             r#"fault = "messages", from = ["n1"], to = ["n2"], loss_ppm = 5, duplicate_ppm = 5, jitter_ms = 1"#,
         ];
         for fault in negligible {
-            assert_eq!(with(fault), east(2000, 11_000), "{fault}");
+            assert_eq!(
+                majorities_with_extra_fault(fault),
+                east(PARTITION_START_MS, PARTITION_END_MS),
+                "{fault}"
+            );
         }
     }
 
@@ -697,28 +730,31 @@ faults = [{faults}]"#
 
     #[test]
     fn clients_must_reach_the_whole_majority_and_the_leader() {
-        let hide = |node: &str| {
-            let groups = format!(r#"[["{node}"], ["east.clients", "west.clients"]]"#);
-            format!(r#"{{ at_ms = 2000, for_ms = 9000, fault = "partition", groups = {groups} }}"#)
-        };
-        let rest = [Found {
+        const N1: u16 = 1;
+        const N2: u16 = 2;
+        const MIN_DURATION_MS: u64 = 5000;
+
+        // No client can reach n1, but the five nodes remain connected to each other.
+        let groups = r#"[["n1"], ["east.clients", "west.clients"]]"#;
+        let hide_n1 = format!(r#"{{ at_ms = 2000, for_ms = 9000, fault = "partition", groups = {groups} }}"#);
+        let other_nodes = [Found {
             span_ms: 2000..11_000,
             nodes: "n2, n3, n4, n5".to_owned(),
             client_hosts: 2,
         }];
 
-        assert_eq!(majorities(&hide("n1"), 5000), rest);
-        assert_eq!(majorities_with_leader(Some(2), &hide("n1"), 5000), rest);
+        assert_eq!(majorities(&hide_n1, MIN_DURATION_MS), other_nodes);
+        assert_eq!(majorities_with_leader(Some(N2), &hide_n1, MIN_DURATION_MS), other_nodes);
 
         assert_eq!(
-            majorities_with_leader(Some(1), &hide("n1"), 5000),
+            majorities_with_leader(Some(N1), &hide_n1, MIN_DURATION_MS),
             [],
             "clients are redirected to the unreachable leader"
         );
         assert_eq!(
-            majorities(&format!("{PARTITION}, {}", hide("n1")), 5000),
+            majorities(&format!("{PARTITION}, {hide_n1}"), MIN_DURATION_MS),
             [],
-            "n1 is required for a majority"
+            "with n4 and n5 partitioned off, n1 is required for a majority"
         );
     }
 
@@ -730,28 +766,33 @@ faults = [{faults}]"#
         assert_eq!(majorities(ring, 5000), []);
     }
 
-    /// Each group of three nodes is cut apart, so there is no majority, but the search cannot prove that in time.
-    #[test]
-    fn search_reports_reaching_its_limit() {
-        let is_limited = |nodes: usize| {
-            let cut = |first: usize| {
-                let groups = [0, 1, 2].map(|offset| [format!("n{}", first + offset)]);
-                format!(r#"{{ at_ms = 100, for_ms = 1500, fault = "partition", groups = {groups:?} }}"#)
-            };
-            let faults = (1..nodes).step_by(3).map(cut).collect::<Vec<_>>().join(", ");
-            let text = format!(
-                r#"
+    /// Returns a run in which the nodes of each consecutive group of three cannot reach each other.
+    fn spec_with_cut_triples(nodes: usize) -> SimulationSpec {
+        let cut = |first: usize| {
+            let groups = [0, 1, 2].map(|offset| [format!("n{}", first + offset)]);
+            format!(r#"{{ at_ms = 100, for_ms = 1500, fault = "partition", groups = {groups:?} }}"#)
+        };
+        let faults = (1..nodes).step_by(3).map(cut).collect::<Vec<_>>().join(", ");
+        let text = format!(
+            r#"
 version = 1
 name = "cuts"
 title = "Cuts"
 sites = [{{ name = "east", nodes = {nodes}, clients = 1 }}]
 faults = [{faults}]"#
-            );
-            let spec = simulation_spec(&text);
-            find_connected_majorities(&spec, &Trace::default(), Duration::from_secs(1), Duration::ZERO).is_err()
-        };
+        );
+        simulation_spec(&text)
+    }
 
-        assert!(!is_limited(9));
-        assert!(is_limited(45));
+    /// There is no majority, but in a large cluster the search cannot prove that in time.
+    #[test]
+    fn search_reports_reaching_its_limit() {
+        let min_duration = Duration::from_secs(1);
+        let slack = Duration::ZERO;
+        let search =
+            |nodes| find_connected_majorities(&spec_with_cut_triples(nodes), &Trace::default(), min_duration, slack);
+
+        assert!(search(9).is_ok());
+        assert!(search(45).is_err());
     }
 }

@@ -87,11 +87,15 @@ fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
         return true;
     }
 
-    let mut voter_sets = Vec::new();
+    let mut configurations = Vec::new();
     let mut commits = Vec::new();
     for event in &trace.events {
         match event.kind {
-            EventKind::Members { at, voters, joint, .. } => voter_sets.extend([(at, voters), (at, joint)]),
+            EventKind::Members { at, voters, joint, .. } => configurations.push(Configuration {
+                position: at,
+                voters,
+                joint,
+            }),
             EventKind::Commit { upto } => commits.push(upto),
             _ => {}
         }
@@ -99,17 +103,37 @@ fn has_quorum_without(lost: HostSet, trace: &Trace) -> bool {
 
     let all: HostSet = trace.node_ids().collect();
     let intact = all.difference(lost);
-    if voter_sets.is_empty() {
+    if configurations.is_empty() {
         return intact.is_majority_of(all);
     }
 
-    let is_committed = |at: &LogPosition| {
-        commits
-            .iter()
-            .any(|upto| upto.term == at.term && upto.leader == at.leader && upto.index >= at.index)
-    };
-    let last_committed = voter_sets.iter().map(|(at, _)| *at).filter(is_committed).max();
+    let positions = configurations.iter().map(|configuration| configuration.position);
+    if let Some(last_committed) = positions.filter(|position| is_committed(*position, &commits)).max() {
+        configurations.retain(|configuration| configuration.position >= last_committed);
+    }
+    configurations
+        .iter()
+        .all(|configuration| configuration.is_quorum(intact))
+}
 
-    voter_sets.retain(|(at, voters)| last_committed.is_none_or(|last| *at >= last) && !voters.is_empty());
-    voter_sets.iter().all(|(_, voters)| intact.is_majority_of(*voters))
+/// A configuration in a node's log.
+struct Configuration {
+    position: LogPosition,
+    voters: HostSet,
+    /// The second set of voters, which is empty unless the configuration is joint.
+    joint: HostSet,
+}
+
+impl Configuration {
+    fn is_quorum(&self, nodes: HostSet) -> bool {
+        let is_satisfied = |voters: HostSet| voters.is_empty() || nodes.is_majority_of(voters);
+        is_satisfied(self.voters) && is_satisfied(self.joint)
+    }
+}
+
+/// Returns whether one of `commits` is of the same leader and term as `entry`, and not before it.
+fn is_committed(entry: LogPosition, commits: &[LogPosition]) -> bool {
+    commits
+        .iter()
+        .any(|upto| upto.term == entry.term && upto.leader == entry.leader && upto.index >= entry.index)
 }

@@ -112,12 +112,13 @@ impl ExitCauses<'_> {
     /// Returns whether the node's current disk has a damaged file, or has lost power after it ignored a sync. A process
     /// can find such damage at any later time.
     fn has_damaged_disk(&self, exit: &NodeExit) -> bool {
-        let disk_from = self.last_wipe(exit).unwrap_or(ScenarioTime::ZERO);
+        // A wipe gives the node a new disk.
+        let disk_installed_at = self.last_wipe(exit).unwrap_or(ScenarioTime::ZERO);
         let spans = fault_spans(&self.output.trace);
         let mut has_ignored_sync = false;
 
         for event in self.events_until(exit) {
-            let is_current_disk = event.time >= disk_from;
+            let is_current_disk = event.time >= disk_installed_at;
             match event.kind {
                 EventKind::FaultStart { fault, .. } => {
                     let damaged = targets(self.spec, event, |kind| matches!(kind, FaultKind::CorruptFile(_)));
@@ -125,9 +126,10 @@ impl ExitCauses<'_> {
                         return true;
                     }
 
+                    // A fault that ignores syncs also affects a disk that is installed while it lasts.
                     let unsynced = targets(self.spec, event, |kind| matches!(kind, FaultKind::LostSync(_)));
-                    let until = spans[&(fault as usize)].until;
-                    has_ignored_sync |= unsynced.contains(exit.host) && until > disk_from;
+                    let fault_end = spans[&(fault as usize)].until;
+                    has_ignored_sync |= unsynced.contains(exit.host) && fault_end > disk_installed_at;
                 }
                 EventKind::PowerOff { .. } if event.host == exit.host && is_current_disk && has_ignored_sync => {
                     return true;

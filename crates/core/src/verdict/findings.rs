@@ -43,17 +43,17 @@ impl fmt::Display for ProcessPanic {
             .iter()
             .map(|location| format!(", also at {location}"))
             .collect();
-        let more = match self.total {
+        let other_panics = match self.total {
             1 => String::new(),
             total => format!(" ({total} panics in total{locations})"),
         };
 
-        // Nothing may follow the output of a program.
+        // A program's message consists of its output, which must come last.
         if *origin == PanicOrigin::Program {
-            return write!(f, "{more}: {message}");
+            return write!(f, "{other_panics}: {message}");
         }
 
-        write!(f, ": {message}{more}")?;
+        write!(f, ": {message}{other_panics}")?;
         if self.follows_disk_error {
             f.write_str(
                 "; this process had received an injected disk error: to stop because of it, call `host.exit(error)`",

@@ -52,16 +52,17 @@ pub(crate) fn check_panics(output: &SimOutput, panics: &[NodePanic]) -> Option<V
     let panics: Vec<&NodePanic> = panics.iter().filter(|panic| !is_fail_stop(panic)).collect();
     let first = *panics.first()?;
 
+    // The latest start before the panic is that of its process. Any earlier one makes it a restart.
     let mut starts_latest_first = start_times(output, first.host).filter(|start| *start <= first.time);
-    let start = starts_latest_first.next().unwrap_or(ScenarioTime::ZERO);
+    let process_start = starts_latest_first.next().unwrap_or(ScenarioTime::ZERO);
     let is_restart = starts_latest_first.next().is_some();
 
     let finding = ProcessPanic {
         first: first.clone(),
         total: panics.len(),
         other_locations: other_locations(first, &panics),
-        prevents_restart: is_restart && start == first.time,
-        follows_disk_error: follows_disk_error(output, first.host, start, first.time),
+        prevents_restart: is_restart && process_start == first.time,
+        follows_disk_error: follows_disk_error(output, first.host, process_start, first.time),
     };
     Some(node_violation(CheckName::Panic, first.host, first.time, finding))
 }
@@ -205,19 +206,20 @@ pub(super) fn check_starts(output: &SimOutput, is_live: bool, excused: HostSet) 
         .collect();
 
     for node in nodes {
-        let failures = final_failed_starts(output, node);
-        if failures.len() < 2 {
+        let failures_latest_first = final_failed_starts(output, node);
+        let [last, _previous, ..] = failures_latest_first.as_slice() else {
             continue;
-        }
+        };
 
-        let last = &failures[0];
-        if last.is_outlasted(output) || (is_live && last.overlaps_fault(output)) {
+        let may_have_recovered = last.is_outlasted(output);
+        let is_excused_by_fault = is_live && last.overlaps_fault(output);
+        if may_have_recovered || is_excused_by_fault {
             continue;
         }
 
         let finding = FailedStart {
             last: last.exit.clone(),
-            attempts: failures.len(),
+            attempts: failures_latest_first.len(),
         };
         return Some(node_violation(CheckName::Liveness, node, last.exit.time, finding));
     }
@@ -252,7 +254,9 @@ fn final_failed_starts(output: &SimOutput, node: HostId) -> Vec<StartFailure<'_>
     let mut failures = Vec::new();
     let mut next_start = None;
 
+    // This goes back in time, so `next_start` is the start that the previous iteration examined.
     for start in start_times(output, node) {
+        let is_last_process = next_start.is_none();
         let startup = start..start + STARTUP_WINDOW;
         let mut exits = output.exits.iter();
         match exits.find(|exit| exit.host == node && startup.contains(&exit.time)) {
@@ -262,7 +266,7 @@ fn final_failed_starts(output: &SimOutput, node: HostId) -> Vec<StartFailure<'_>
                 next_start,
             }),
             // The run may have ended before the very last process could fail.
-            None if next_start.is_none() => {}
+            None if is_last_process => {}
             None => break,
         }
         next_start = Some(start);

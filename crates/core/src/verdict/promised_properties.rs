@@ -59,6 +59,7 @@ pub(super) fn list(
     builder.add_protocol_properties();
     builder.add_recovery_properties(recovery);
 
+    // Each call names the checks, the amount and the unit of their evidence, and any remedy for a lack of it.
     let starts = builder.count_events(|kind| *kind == EventKind::Start);
     builder.require(&[Panic], starts, "node start");
     builder.add_if_observed(&[Assertion], input.output.assertions.held, "reported evaluation");
@@ -128,10 +129,14 @@ impl TableBuilder<'_> {
     /// Adds properties that apply to the system, but for which a single run need not have evidence.
     fn add_optional(&mut self, checks: &[CheckName], count: usize, unit: &str, remedy: &str) {
         if count == 0 {
-            let reason = format!("no {unit}; {remedy}");
-            self.set(checks, &PropertyStatus::NoEvidence { reason });
+            self.no_evidence(checks, unit, remedy);
         }
         self.add_if_observed(checks, count, unit);
+    }
+
+    fn no_evidence(&mut self, checks: &[CheckName], unit: &str, remedy: &str) {
+        let reason = format!("no {unit}; {remedy}");
+        self.set(checks, &PropertyStatus::NoEvidence { reason });
     }
 
     /// Adds properties for which a run must have evidence.
@@ -194,16 +199,16 @@ impl TableBuilder<'_> {
 
     /// Adds the properties that are checked on the events of the nodes. A later step may replace an earlier status.
     fn add_protocol_properties(&mut self) {
-        let appended = self.count_events(|kind| matches!(kind, EventKind::Append { .. }));
-        let applied = self.count_events(|kind| matches!(kind, EventKind::ApplyEntry { .. }));
+        let appended_entries = self.count_events(|kind| matches!(kind, EventKind::Append { .. }));
+        let applied_entries = self.count_events(|kind| matches!(kind, EventKind::ApplyEntry { .. }));
 
-        self.add_election_safety(appended);
-        self.add_log_properties(appended, applied);
+        self.add_election_safety(appended_entries);
+        self.add_log_properties(appended_entries, applied_entries);
 
-        let has_log = appended + applied > 0;
+        let has_log = appended_entries > 0 || applied_entries > 0;
         if has_log && !self.input.uses_node_protocol() {
             let commands = self.count_events(|kind| matches!(kind, EventKind::Apply { .. }));
-            self.add_optional(&[StateMachineSafety], applied, "log application", RECORD_EVENTS);
+            self.add_optional(&[StateMachineSafety], applied_entries, "log application", RECORD_EVENTS);
             self.add_optional(&[ExactlyOnce], commands, "applied command", RECORD_EVENTS);
         }
 
@@ -244,9 +249,9 @@ impl TableBuilder<'_> {
             self.add_if_observed(&[CommittedImmutable, Monotonic], applied, "log application");
         } else if !properties.exposes_state && self.input.output.trace.nodes > 1 {
             // A built-in system records all that it has, but any other may have a log that it does not show.
-            self.add_optional(&RAFT_LOG_CHECKS, 0, "recorded log", RECORD_EVENTS);
+            self.no_evidence(&RAFT_LOG_CHECKS, "recorded log", RECORD_EVENTS);
             if !self.input.uses_node_protocol() {
-                self.add_optional(&[StateMachineSafety], 0, "recorded log", RECORD_EVENTS);
+                self.no_evidence(&[StateMachineSafety], "recorded log", RECORD_EVENTS);
             }
         }
     }
@@ -267,6 +272,8 @@ impl TableBuilder<'_> {
         self.add_if_observed(&[VersionQuorum], versions, "returned version");
     }
 
+    /// Adds the properties of a Raft log, each with the number and name of the events that are its evidence. An
+    /// optional property also has the advice that is shown if there are none.
     fn add_raft_log_properties(&mut self, appended: usize) {
         let storage = if self.input.uses_node_protocol() {
             ReportedState
@@ -281,6 +288,7 @@ impl TableBuilder<'_> {
             RECORD_EVENTS,
         );
 
+        // Only a leader that is elected after a commit can lack a committed entry.
         let elections = self.count_events_after(is_commit, is_election);
         self.add_optional(
             &[LeaderCompleteness],
@@ -289,6 +297,7 @@ impl TableBuilder<'_> {
             "crash or isolate the leader",
         );
 
+        // Likewise, only a log that is inspected after an append can have lost an entry.
         let stored_logs = self.count_events_after(
             |kind| matches!(kind, EventKind::Append { .. }),
             |kind| matches!(kind, EventKind::FoundLog { .. } | EventKind::SurvivingLog { .. }),
@@ -326,6 +335,7 @@ impl TableBuilder<'_> {
         self.add_optional(&[ReadIndex], reads, "read", "add reads to the workload");
     }
 
+    /// Adds the properties of availability and recovery, each with its evidence or the reason why it has none.
     fn add_recovery_properties(&mut self, recovery: &RecoveryEvidence) {
         if self.input.properties.availability == PromisedAvailability::WithMajority {
             if recovery.majorities > 0 {
@@ -351,7 +361,7 @@ impl TableBuilder<'_> {
             if recovery.has_idle_period {
                 self.add_if_observed(&[CatchUp], commits, "commit");
             } else {
-                self.add_optional(&[CatchUp], 0, "idle period after the faults", "use fewer operations");
+                self.no_evidence(&[CatchUp], "idle period after the faults", "use fewer operations");
             }
         }
 
@@ -382,9 +392,13 @@ impl TableBuilder<'_> {
     fn add_convergence(&mut self, recovery: &RecoveryEvidence) {
         let CheckInput { plan, properties, .. } = *self.input;
         let replicas = self.count_observed_replicas();
+
+        // Agreement shows in the state itself, in the final reads that an eventually consistent system must answer
+        // alike, or in linearizable reads from several replicas.
         let is_eventual = properties.consistency != PromisedConsistency::Linearizable;
         let reads_show_agreement =
             replicas > 1 && self.input.model_property() == Linearizability && !properties.reads_consume;
+        let is_agreement_visible = properties.exposes_state || is_eventual || reads_show_agreement;
 
         if plan.spec.topology.node_count == 1 {
             self.not_applicable(&[Convergence], "there is only one node");
@@ -392,7 +406,7 @@ impl TableBuilder<'_> {
             self.not_applicable(&[Convergence], "a fault never ends");
         } else if !properties.exposes_state && !recovery.conforms_to_model {
             self.not_observable(Convergence, "only a valid history shows that the replicas agree");
-        } else if properties.exposes_state || is_eventual || reads_show_agreement {
+        } else if is_agreement_visible {
             self.require(&[Convergence], replicas, "replica");
         } else {
             self.not_observable(

@@ -72,17 +72,20 @@ impl CheckInput<'_> {
         let loss = DataLoss::new(&self.plan.spec, self.output, self.clients.replaced_nodes);
         let has_idle_period = self.check_catch_up(&loss, violations);
 
-        let majorities = self.check_connected_majority(violations);
+        // If either search reaches its limit, record that, and continue as if it had found no majority.
+        let majority_count = self.check_connected_majority(violations);
         let majority_clients = self.final_majority_clients();
-        let is_majority_checked = majorities.is_ok() && majority_clients.is_ok();
+        let is_majority_checked = majority_count.is_ok() && majority_clients.is_ok();
+        let majority_count = majority_count.unwrap_or(0);
+        let majority_clients = majority_clients.unwrap_or(None);
 
-        let liveness = self.check_liveness(majority_clients.unwrap_or(None), &loss, violations);
+        let liveness = self.check_liveness(majority_clients, &loss, violations);
         let settled_changes = self.check_reconfiguration(violations);
 
         let evidence = RecoveryEvidence {
             served_clients: liveness.served_clients,
             settled_changes,
-            majorities: majorities.unwrap_or(0),
+            majorities: majority_count,
             has_idle_period,
             conforms_to_model: linearizable == Some(true) && self.clients.invalid_response.is_none(),
         };
@@ -127,7 +130,8 @@ impl CheckInput<'_> {
 
         let params = ReconfigurationParams {
             settle: RECONFIGURATION_ELECTION_TIMEOUTS * timing.election_max(),
-            // Lost or late messages can also depose a leader.
+            // Only changes before any other fault are examined. Lost or late messages can also depose a leader, so if
+            // there are any, no change is.
             healthy_until: if self.output.message_faults.is_empty() {
                 first_other_fault.unwrap_or(timing.end())
             } else {
@@ -168,6 +172,7 @@ impl CheckInput<'_> {
         let slack = self.negligible_delay();
         let trace = &self.output.trace;
 
+        // A majority must make progress within `limit`, so it counts only if it lasts longer once its nodes are ready.
         let mut majorities = connected_majorities::find_connected_majorities(&self.plan.spec, trace, limit, slack)?;
         for majority in &mut majorities {
             majority.from = self.ready_time(majority);
@@ -239,14 +244,14 @@ impl CheckInput<'_> {
         loss: &DataLoss,
         violations: &mut Vec<Violation>,
     ) -> LivenessFindings {
-        // The scenario's own expectation concerns all clients.
-        let majority_clients = if self.expected_liveness().is_some() {
+        // `None` selects all clients. The scenario's own expectation always concerns all of them.
+        let selected_clients = if self.expected_liveness().is_some() {
             None
         } else {
             majority_clients.as_deref()
         };
-        let params = self.liveness_params(majority_clients, loss);
-        let history = self.history_of(majority_clients);
+        let params = self.liveness_params(selected_clients, loss);
+        let history = self.history_of(selected_clients);
         let report = liveness_after_faults::check(&history, &self.output.trace, &params);
 
         let node_failure = self.find_node_failure(&report, &params, loss);
@@ -267,20 +272,29 @@ impl CheckInput<'_> {
         } else {
             LivenessResult::NotRequired
         };
+        LivenessFindings {
+            served_clients: self.count_served_clients(result, &params, loss, violations),
+            result,
+            recovered_after: report.recovered,
+        }
+    }
+
+    /// Returns the number of clients that were served after the faults, or the reason why there is no such evidence.
+    fn count_served_clients(
+        &self,
+        result: LivenessResult,
+        params: &LivenessParams,
+        loss: &DataLoss,
+        violations: &[Violation],
+    ) -> Result<usize, &'static str> {
         let violates_liveness = violations
             .iter()
             .any(|violation| violation.check == CheckName::Liveness);
-        let served_clients = match result {
+        match result {
             LivenessResult::NotRequired => Err(self.explain_unrequired_liveness(loss)),
             LivenessResult::Failed if violates_liveness => Err("the cluster did not recover"),
             // Any other failure is one of convergence, in which the clients were served.
             LivenessResult::Ok | LivenessResult::Failed => Ok(params.clients as usize),
-        };
-
-        LivenessFindings {
-            result,
-            served_clients,
-            recovered_after: report.recovered,
         }
     }
 

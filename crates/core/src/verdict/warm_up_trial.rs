@@ -16,20 +16,21 @@ const MAX_EXCHANGES: usize = 8;
 pub(super) fn check(history: &History, exchanges: &[(RequestId, String)], budget: SearchBudget) -> Option<Violation> {
     let trial = sequential_history(history, exchanges);
     let report = linearizability::check(&trial, budget);
-    let operations = report.witnesses().next()?.operations.clone();
+    let witness_ids = report.witnesses().next()?.operations.clone();
 
+    // Show only the operations of the witness, and their requests and responses.
     let mut cited = trial.operations;
-    cited.retain(|operation| operations.contains(&operation.id));
+    cited.retain(|operation| witness_ids.contains(&operation.id));
     let is_cited = |id: &RequestId| cited.iter().any(|operation| operation.request_id == *id);
-    let exchanges = Exchanges::new(exchanges.iter().filter(|(id, _)| is_cited(id)));
+    let cited_exchanges = Exchanges::new(exchanges.iter().filter(|(id, _)| is_cited(id)));
 
     let finding = WrongWarmUpResult {
         operations: cited,
-        exchanges,
+        exchanges: cited_exchanges,
     };
     let certificate = Certificate {
         finding: finding.into(),
-        operations,
+        operations: witness_ids,
         at: Some(ScenarioTime::ZERO),
         ..Certificate::default()
     };
@@ -48,6 +49,7 @@ fn sequential_history(history: &History, exchanges: &[(RequestId, String)]) -> H
             continue;
         };
 
+        // Each operation lasts 1 ns, with a gap of 1 ns to the next. One with an unknown outcome never ends.
         let start = ScenarioTime::from_nanos(2 * position as u64);
         let end = if operation.status == OperationStatus::Info {
             ScenarioTime::NEVER

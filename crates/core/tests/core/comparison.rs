@@ -26,7 +26,8 @@ fn compare_with_unknown_outcomes(violations: Vec<Violation>) -> SystemComparison
 
 #[test]
 fn first_differences_have_the_lowest_ids() {
-    // Operation 164 has the same result in both runs.
+    // The two runs differ only in operations 115, 167 and 190, whose outcome is unknown in the second. The certificate
+    // cites the last two of them, and operation 164, which has the same result in both runs.
     let certificate = Certificate {
         operations: vec![164, 167, 190],
         ..Certificate::default()
@@ -36,11 +37,11 @@ fn first_differences_have_the_lowest_ids() {
         certificate,
     }]);
 
-    let available = comparison.first_availability_difference.unwrap();
-    assert_eq!(available.operation, 115);
-    assert_eq!(available.client, 0);
+    let availability_difference = comparison.first_availability_difference.unwrap();
+    assert_eq!(availability_difference.operation, 115);
+    assert_eq!(availability_difference.client, 0);
 
-    let results: Vec<_> = available
+    let results: Vec<_> = availability_difference
         .results
         .iter()
         .map(|result| (result.status, result.by.as_deref()))
@@ -161,6 +162,7 @@ fn availability_outside_its_bounds_is_reported() {
         },
     };
 
+    // The scenario expects at least 60 % (120 of 200) in the east, and at most 5 % (10 of 200) in the west.
     outcome.availability = vec![availability("east", 119), availability("west", 11)];
     let both = unmet(&scenario, &outcome);
     assert!(both.contains("at least 60.0 % of the operations at east"), "{both}");
@@ -169,12 +171,13 @@ fn availability_outside_its_bounds_is_reported() {
     outcome.availability = vec![availability("east", 120), availability("west", 10)];
     assert_eq!(unmet(&scenario, &outcome), "");
 
-    outcome.availability.pop();
+    outcome.availability.retain(|row| row.site != "west");
     assert!(unmet(&scenario, &outcome).contains("no operation was offered at west"));
 }
 
 #[test]
 fn tolerance_applies_to_systems_that_inherit_expectations() {
+    // `raft-memory` inherits from `raft`, which is found only if the system is registered.
     System::register([schism_kv::RAFT_MEMORY]);
     let mut scenario = scenario();
     let mut outcome = RunOutcome {

@@ -4,8 +4,8 @@ use schism_core::run::{RunOptions, run};
 use schism_core::scenario::Scenario;
 use schism_kv::RAFT;
 
-/// Runs five nodes whose leader has a slow disk from 5 s to 20 s, with `other_faults` in the same period. Returns the
-/// certificates of the violations.
+/// Runs five nodes whose leader, n1, has a slow disk and cannot reach n4 and n5 from 5 s to 20 s, with `other_faults`
+/// in the same period. Returns the certificates of the violations.
 fn violations(other_faults: &[&str]) -> String {
     let more: String = other_faults
         .iter()
@@ -26,7 +26,8 @@ faults = [
     );
 
     let scenario = Scenario::parse("slow", &text).unwrap();
-    let run = run(&scenario, RAFT, 0, &RunOptions::default()).expect("the run should complete");
+    let seed = 0;
+    let run = run(&scenario, RAFT, seed, &RunOptions::default()).expect("the run should complete");
 
     let violations = run.outcome.violations.iter();
     let certificates: Vec<String> = violations.map(|violation| violation.certificate.to_string()).collect();

@@ -52,16 +52,41 @@ fn set(row: &str, value: &str) -> RowChange {
     }
 }
 
-/// Increments a persistent counter forever, writing `size` bytes of padding with each increment.
-async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations>) -> Result<(), DatabaseOpenError> {
-    let database = Database::open(host.disk(), "count 1")?;
-    let mut number = read_number(&database, "count");
-    let before = read_number(&database, "before");
-    assert_eq!(read_number(&database, "together"), number, "writes should be atomic");
+/// Returns the recovered count. Asserts that it agrees with the rows that are written together with it and just before
+/// it.
+fn read_checked_count(database: &Database) -> u64 {
+    let number = read_number(database, "count");
+    let before = read_number(database, "before");
+    assert_eq!(read_number(database, "together"), number, "writes should be atomic");
     assert!(
         (number..=number + 1).contains(&before),
         "{before} was written before {number}"
     );
+    number
+}
+
+/// Writes the count `number`, between other changes: `size` bytes of padding, and a row that is added and removed.
+fn write_count(database: &Database, number: u64, size: usize) -> std::io::Result<()> {
+    let count = number.to_string();
+    database.write(vec![set("before", &count)])?;
+    database.write(vec![set(&format!("large {}", number % 3), &"x".repeat(size))])?;
+    database.write(vec![set("count", &count), set("together", &count)])?;
+
+    let removed = format!("gone {number}").into_bytes();
+    database.write(vec![RowChange::Set {
+        row: removed.clone(),
+        value: vec![1],
+    }])?;
+    database.write(vec![RowChange::Remove {
+        first: removed.clone(),
+        last: removed,
+    }])
+}
+
+/// Increments a persistent counter forever, writing `size` bytes of padding with each increment.
+async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations>) -> Result<(), DatabaseOpenError> {
+    let database = Database::open(host.disk(), "count 1")?;
+    let mut number = read_checked_count(&database);
 
     let synced = observations.lock().unwrap().synced;
     let recovery = Recovery { count: number, synced };
@@ -69,21 +94,7 @@ async fn run_counter(host: &Host, size: usize, observations: &Mutex<Observations
 
     loop {
         number += 1;
-        let count = number.to_string();
-        database.write(vec![set("before", &count)])?;
-        database.write(vec![set(&format!("large {}", number % 3), &"x".repeat(size))])?;
-        database.write(vec![set("count", &count), set("together", &count)])?;
-
-        let removed = format!("gone {number}").into_bytes();
-        database.write(vec![RowChange::Set {
-            row: removed.clone(),
-            value: vec![1],
-        }])?;
-        database.write(vec![RowChange::Remove {
-            first: removed.clone(),
-            last: removed,
-        }])?;
-
+        write_count(&database, number, size)?;
         host.sleep(Duration::from_millis(10)).await;
         database.sync()?;
         observations.lock().unwrap().synced = number;

@@ -90,13 +90,16 @@ fn assert_description(kind: EventKind, expected: &str) {
 
 #[test]
 fn message_descriptions_use_names_from_trace() {
+    // The trace names its hosts n1 to n5, `west.clients` and `east.clients`.
+    let n3 = HostId(3);
+    let east_clients = HostId(7);
     let message = MessageId {
         host: HostId(2),
         number: 17,
     };
 
     let send = EventKind::Send {
-        to: HostId(3),
+        to: n3,
         message,
         class: MessageKind::AppendEntries,
         cause: None,
@@ -105,7 +108,7 @@ fn message_descriptions_use_names_from_trace() {
     assert_description(send, "sends append_entries m2.17 to n3");
 
     let delay = EventKind::Delay {
-        to: HostId(7),
+        to: east_clients,
         message,
         by: Duration::from_micros(1500),
     };

@@ -13,7 +13,9 @@ fn passing_run_has_no_explanation() {
 
 #[test]
 fn stale_read_is_explained_by_the_partition_the_election_and_the_logs() {
-    let run = run(&fixtures::scenario(), RAFT_LOCAL_READS, 7, &RunOptions::default()).unwrap();
+    // The scenario partitions the first leader, n1, into the minority, where it keeps serving reads.
+    let seed = 7;
+    let run = run(&fixtures::scenario(), RAFT_LOCAL_READS, seed, &RunOptions::default()).unwrap();
     let Explanation {
         violation,
         rule,
@@ -35,16 +37,23 @@ fn stale_read_is_explained_by_the_partition_the_election_and_the_logs() {
     assert!(positions.is_sorted(), "{steps:#?}");
     assert!(steps[position("acknowledges")].is_evidence);
 
-    // The deposed leader lacks the entries of its successor. The table has a column for each node, named in its first row.
+    // The table has a column of headings, and then one for each node, which the first row names.
     let rows = logs.unwrap().rows;
-    let successor = rows[0].iter().rposition(|name| name.ends_with("leader")).unwrap();
-    assert_eq!(rows[0][1], "n1 leader");
+    let node_names = &rows[0];
+    let old_leader_column = 1;
+    let new_leader_column = node_names.iter().rposition(|name| name.ends_with("leader")).unwrap();
+    assert_eq!(node_names[old_leader_column], "n1 leader");
+
+    // Only the new leader has entries of term 2.
+    let mut log_rows = rows.iter().filter(|row| row[0].starts_with("log"));
     assert!(
-        rows.iter()
-            .any(|row| row[0].starts_with("log") && row[successor].starts_with("T2")),
+        log_rows.any(|row| row[new_leader_column].starts_with("T2")),
         "{rows:#?}"
     );
-    assert!(rows.iter().all(|row| !row[1].starts_with("T2")), "{rows:#?}");
+    assert!(
+        rows.iter().all(|row| !row[old_leader_column].starts_with("T2")),
+        "{rows:#?}"
+    );
 }
 
 #[test]

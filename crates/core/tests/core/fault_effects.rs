@@ -11,6 +11,8 @@ use schism_engines::systems::PRIMARY_BACKUP_ASYNC;
 use schism_kv::RAFT;
 use std::collections::{BTreeMap, BTreeSet};
 
+const SEED: u64 = 1;
+
 const HOLD_AND_PARTITION: &str = r#"
 version = 1
 name = "hold-and-partition"
@@ -58,7 +60,7 @@ fn held_messages(run: &CompletedRun, period: std::ops::Range<ScenarioTime>) -> B
 #[test]
 fn partition_overrides_hold() {
     let scenario = Scenario::parse("hold-and-partition", HOLD_AND_PARTITION).unwrap();
-    let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
+    let run = run(&scenario, RAFT, SEED, &RunOptions::default()).unwrap();
     assert!(run.outcome.violations.is_empty(), "{:?}", run.outcome.violations);
 
     let before = held_messages(&run, ScenarioTime::from_secs(1)..ScenarioTime::from_secs(2));
@@ -77,29 +79,34 @@ fn partition_overrides_hold() {
     );
 }
 
+/// Counts the crashes of n2 under simultaneous faults, each of which fails the disk operation with the given number.
+fn count_crashes(failing_operations: &[u64]) -> usize {
+    let at_ms = 2000;
+    let for_ms = Some(6000);
+    let to_fault = |operation: &u64| {
+        let error = DiskErrors {
+            target: Target("n2".into()),
+            at_operation: Some(*operation),
+        };
+        Fault::new(at_ms, for_ms, error)
+    };
+
+    let mut scenario = load("every-fault").unwrap();
+    scenario.nemesis = None;
+    scenario.settings.timing.duration_ms = 8000;
+    scenario.faults = failing_operations.iter().map(to_fault).collect();
+
+    let seed = 2;
+    let run = run(&scenario, RAFT, seed, &RunOptions::default()).unwrap();
+    assert_eq!(run.outcome.violations.len(), 0);
+
+    let events_of_n2 = run.trace.events.iter().filter(|event| event.host == HostId(2));
+    events_of_n2.filter(|event| event.kind == EventKind::Crash).count()
+}
+
 /// A node crashes and restarts each time its storage fails.
 #[test]
 fn each_disk_error_fails_its_own_operation() {
-    let count_crashes = |operations: &[u64]| {
-        let mut scenario = schism_core::scenario::load("every-fault").unwrap();
-        scenario.nemesis = None;
-        scenario.settings.timing.duration_ms = 8000;
-        let error = |n: &u64| DiskErrors {
-            target: Target("n2".into()),
-            at_operation: Some(*n),
-        };
-        let fault = |n: &u64| Fault::new(2000, Some(6000), error(n));
-        scenario.faults = operations.iter().map(fault).collect();
-
-        let run = run(&scenario, RAFT, 2, &RunOptions::default()).unwrap();
-        assert_eq!(run.outcome.violations.len(), 0);
-        run.trace
-            .events
-            .iter()
-            .filter(|event| event.kind == EventKind::Crash && event.host.index() == 2)
-            .count()
-    };
-
     assert_eq!(count_crashes(&[5]), 1);
     assert_eq!(count_crashes(&[100]), 1);
     assert_eq!(count_crashes(&[5, 100]), 2);
@@ -115,16 +122,22 @@ fn docs_list_default_nemesis_ranges() {
     }
 }
 
-/// The schedule contains only a membership change and its reversal.
-#[test]
-fn membership_changes_and_reverts_by_joint_consensus() {
+/// Returns a scenario whose only fault reduces the voters from five to three, and later restores them.
+fn temporary_three_voters() -> Scenario {
     let mut scenario = load("every-fault").unwrap();
     scenario.nemesis = None;
     scenario.workload.operations = 400;
-    let voters = ["n1", "n2", "n3"].map(|name| Target(name.into())).to_vec();
-    scenario.faults = vec![Fault::new(4000, Some(6000), Membership::from_voters(voters))];
 
-    let changed = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
+    let at_ms = 4000;
+    let for_ms = Some(6000);
+    let voters = ["n1", "n2", "n3"].map(|name| Target(name.into())).to_vec();
+    scenario.faults = vec![Fault::new(at_ms, for_ms, Membership::from_voters(voters))];
+    scenario
+}
+
+#[test]
+fn membership_changes_and_reverts_by_joint_consensus() {
+    let changed = run(&temporary_three_voters(), RAFT, SEED, &RunOptions::default()).unwrap();
     assert_eq!(
         changed.outcome.verdict,
         Verdict::Pass,
@@ -133,6 +146,7 @@ fn membership_changes_and_reverts_by_joint_consensus() {
     );
     assert!(changed.outcome.coverage[&CoveragePoint::MembersChanged] >= 2);
 
+    // The voters change from five to three and back, so each size occurs both alone and in a joint configuration.
     let mut uniform_sizes = BTreeSet::new();
     let mut joint_sizes = BTreeSet::new();
     for event in &changed.trace.events {
@@ -147,11 +161,18 @@ fn membership_changes_and_reverts_by_joint_consensus() {
     }
     assert_eq!(uniform_sizes, [3, 5].into());
     assert_eq!(joint_sizes, [3, 5].into());
+}
 
-    // For a system with static membership, the run is inconclusive.
-    let fixed = run(&scenario, PRIMARY_BACKUP_ASYNC, 1, &RunOptions::default())
-        .unwrap()
-        .outcome;
+#[test]
+fn membership_fault_is_inconclusive_if_the_members_are_fixed() {
+    let fixed = run(
+        &temporary_three_voters(),
+        PRIMARY_BACKUP_ASYNC,
+        SEED,
+        &RunOptions::default(),
+    )
+    .unwrap()
+    .outcome;
     assert_eq!(fixed.verdict, Verdict::Inconclusive);
     assert!(
         fixed
@@ -168,7 +189,7 @@ fn missed_coverage_point_makes_run_inconclusive() {
     scenario.workload.operations = 300;
     scenario.coverage = vec![CoveragePoint::SnapshotInstalled, CoveragePoint::LeaderPaused];
 
-    let outcome = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap().outcome;
+    let outcome = run(&scenario, RAFT, SEED, &RunOptions::default()).unwrap().outcome;
     assert_eq!(outcome.verdict, Verdict::Inconclusive);
     assert!(
         outcome
@@ -198,7 +219,16 @@ fn run_after_failover(faults: &[&str]) -> CompletedRun {
     );
 
     let scenario = Scenario::parse("roles", &text).unwrap();
-    run(&scenario, RAFT, 1, &RunOptions::default()).unwrap()
+    run(&scenario, RAFT, SEED, &RunOptions::default()).unwrap()
+}
+
+/// Returns the hosts that receive a message from `sender` during `period`.
+fn receivers_of<'a>(run: &'a CompletedRun, sender: &str, period: std::ops::Range<ScenarioTime>) -> BTreeSet<&'a str> {
+    let events = run.trace.events.iter().filter(|event| period.contains(&event.time));
+    events
+        .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if run.trace.name(from) == sender))
+        .map(|event| run.trace.name(event.host))
+        .collect()
 }
 
 /// Asserts that `faults` keep the leader's messages from the follower n1, and from no other host.
@@ -220,15 +250,9 @@ fn assert_only_follower_is_unreachable(faults: &[&str]) {
         assert_eq!(pair[1].host, "n1", "{targets:?}");
     }
 
-    let during = run
-        .trace
-        .events
-        .iter()
-        .filter(|event| (ScenarioTime::from_millis(5050)..ScenarioTime::from_secs(6)).contains(&event.time));
-    let receivers: BTreeSet<&str> = during
-        .filter(|event| matches!(event.kind, EventKind::Deliver { from, .. } if run.trace.name(from) == leader))
-        .map(|event| run.trace.name(event.host))
-        .collect();
+    // The faults last from 5 s to 6 s. The leader still reaches two hosts: the other follower and that of the clients.
+    let after_earlier_messages = ScenarioTime::from_millis(5050);
+    let receivers = receivers_of(&run, leader, after_earlier_messages..ScenarioTime::from_secs(6));
     assert_eq!(receivers.len(), 2, "{faults:?}: {receivers:?}");
     assert!(!receivers.contains("n1"), "{faults:?}: {receivers:?}");
 
@@ -270,7 +294,7 @@ faults = [
 ]
 "#;
     let scenario = Scenario::parse("wipe", text).unwrap().prefer_fast();
-    let run = run(&scenario, RAFT, 1, &RunOptions::default()).unwrap();
+    let run = run(&scenario, RAFT, SEED, &RunOptions::default()).unwrap();
 
     let at_n3 = run
         .trace

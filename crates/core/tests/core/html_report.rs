@@ -30,30 +30,37 @@ fn report_is_self_contained() {
     }
 }
 
-/// The content security policy blocks style attributes and inline event handlers, so the report must not use them.
+/// Returns the text between the first `from` in `page` and the next `to`.
+fn between<'a>(page: &'a str, from: &str, to: &str) -> &'a str {
+    let (_, rest) = page.split_once(from).unwrap();
+    let (inner, _) = rest.split_once(to).unwrap();
+    inner
+}
+
 #[test]
 fn csp_allows_only_the_embedded_script_and_style() {
     let page = render_sample("A cut");
-    let between = |from: &str, to: &str| page.split_once(from).unwrap().1.split_once(to).unwrap().0;
-    assert!(page.contains(&format!(
-        "script-src 'strict-dynamic' {} {};",
-        csp_hash_source(between("<script type=\"importmap\">", "</script>")),
-        csp_hash_source(between("<script>", "</script>"))
-    )));
-    assert!(page.contains(&format!(
-        "style-src {};",
-        csp_hash_source(between("<style>", "</style>"))
-    )));
-    assert!(!between("Content-Security-Policy", ">").contains("unsafe"));
-    let markup = schism_viewer::html_page::HTML_TEMPLATE.to_owned() + between("<div class=\"top\">", "</main>");
-    let is_handler = |rest: &str| {
-        rest.trim_start_matches(|c: char| c.is_ascii_lowercase())
-            .starts_with('=')
-    };
-    assert!(
-        !markup.contains(" style=") && !markup.split(" on").skip(1).any(is_handler),
-        "inline style or handler"
-    );
+    let import_map_hash = csp_hash_source(between(&page, "<script type=\"importmap\">", "</script>"));
+    let script_hash = csp_hash_source(between(&page, "<script>", "</script>"));
+    let style_hash = csp_hash_source(between(&page, "<style>", "</style>"));
+
+    assert!(page.contains(&format!("script-src 'strict-dynamic' {import_map_hash} {script_hash};")));
+    assert!(page.contains(&format!("style-src {style_hash};")));
+    assert!(!between(&page, "Content-Security-Policy", ">").contains("unsafe"));
+}
+
+/// The content security policy blocks style attributes and inline event handlers, so the report must not use them.
+#[test]
+fn markup_has_no_inline_style_or_handler() {
+    let page = render_sample("A cut");
+    let markup = schism_viewer::html_page::HTML_TEMPLATE.to_owned() + between(&page, "<div class=\"top\">", "</main>");
+    assert!(!markup.contains(" style="), "inline style");
+
+    // A handler is an attribute such as ` onclick=`.
+    for after_on in markup.split(" on").skip(1) {
+        let after_name = after_on.trim_start_matches(|c: char| c.is_ascii_lowercase());
+        assert!(!after_name.starts_with('='), "inline handler");
+    }
 }
 
 #[test]
@@ -89,6 +96,7 @@ fn card_shows_verdict_witness_and_digest() {
 #[test]
 fn no_verdict_is_unexpected_without_an_expectation() {
     let mut scenario = fixtures::scenario();
+    // Renders a run in which `dual-primary` violates safety, under the expectations of `scenario`.
     let render = |scenario: &Scenario| {
         let mut runs = vec![fixtures::failing_run()];
         runs[0].spec.settings = scenario.settings.clone();

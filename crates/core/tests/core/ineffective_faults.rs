@@ -69,6 +69,7 @@ fn unheld_role_matters_only_if_no_other_fault_fired() {
 
 #[test]
 fn redundant_fault_is_reported_as_having_no_effect() {
+    // Each fault starts and ends while n3 is crashed.
     let crash = r#"fault = "crash", target = "n3""#;
     let on_crashed_node = [
         crash,
@@ -83,6 +84,7 @@ fn redundant_fault_is_reported_as_having_no_effect() {
         );
     }
 
+    // These cut only links of the crashed node, delay no link, and request the existing voters.
     let changing_nothing = [
         r#"fault = "isolate", target = "n3""#,
         r#"fault = "latency", a = ["n1"], b = ["n1"], extra_ms = 900"#,
@@ -94,7 +96,12 @@ fn redundant_fault_is_reported_as_having_no_effect() {
             "{fault}"
         );
     }
+}
 
+/// The second fault of each pair starts and ends during the first.
+#[test]
+fn nested_fault_with_an_additional_effect_is_not_redundant() {
+    let crash = r#"fault = "crash", target = "n3""#;
     let both_effective = [
         (crash, r#"fault = "power_loss", target = "n3""#),
         (crash, r#"fault = "clock", target = "n3", drift_ppm = 100000"#),

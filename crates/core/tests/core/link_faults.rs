@@ -31,6 +31,13 @@ const LATENCY_MS: u64 = 10;
 /// The interval between messages of each kind.
 const SEND_INTERVAL_MS: u64 = 50;
 const UNTIL_MS: u64 = 4000;
+const MESSAGE_COUNT: u8 = (UNTIL_MS / SEND_INTERVAL_MS) as u8;
+
+const STREAM_PORT: u16 = 80;
+const DATAGRAM_PORT: u16 = 53;
+const N1: HostId = HostId(1);
+const N2: HostId = HostId(2);
+const SEED: u64 = 3;
 
 /// The arrival times of each message in milliseconds, by transport and number.
 #[derive(Clone, Default)]
@@ -65,7 +72,7 @@ async fn receive(host: Host, arrivals: Arrivals) {
     host.spawn(receive_frames(host.clone(), arrivals.clone()));
     host.spawn(receive_segments(host.clone(), arrivals.clone()));
 
-    let socket = host.bind_datagram_socket(Some(53)).unwrap();
+    let socket = host.bind_datagram_socket(Some(DATAGRAM_PORT)).unwrap();
     loop {
         let number = socket.receive().await.bytes[0];
         arrivals.record(&host, Transport::Datagram, number);
@@ -84,33 +91,35 @@ async fn receive_frames(host: Host, arrivals: Arrivals) {
 }
 
 async fn receive_segments(host: Host, arrivals: Arrivals) {
-    let mut stream = host.listen(80).unwrap().accept().await;
+    let mut stream = host.listen(STREAM_PORT).unwrap().accept().await;
     while let Ok(number) = stream.read_u8().await {
         arrivals.record(&host, Transport::Segment, number);
     }
 }
 
-/// Sends the numbered messages. Under turmoil, only frames are sent.
+/// Sends n1 each message number as a frame, a stream segment and a datagram. Under turmoil, only frames are sent.
 async fn send(host: Host, simulator: SimulatorKind) {
+    // Give n1 time to listen.
     host.sleep(Duration::from_millis(100)).await;
-    let mut stream = host.connect("n1", 80).await.unwrap();
+    let mut stream = host.connect("n1", STREAM_PORT).await.unwrap();
     let socket = host.bind_datagram_socket(None).unwrap();
 
-    for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
+    for number in 0..MESSAGE_COUNT {
         let due = TrueTime::from_millis(u64::from(number) * SEND_INTERVAL_MS);
         host.sleep(due - host.now()).await;
 
+        // The call has its own task, so that waiting for its response does not delay the next message.
         let transport = host.transport();
         host.spawn(async move {
             let timeout = Duration::from_millis(2 * LATENCY_MS + 80);
             let _ = transport
-                .call(HostId(1), MessageKind::Other, vec![number], timeout, None)
+                .call(N1, MessageKind::Other, vec![number], timeout, None)
                 .await;
         });
 
         if simulator == SimulatorKind::Fast {
             stream.write_all(&[number]).await.unwrap();
-            socket.send(&[number], (HostId(1), 53));
+            socket.send(&[number], (N1, DATAGRAM_PORT));
         }
     }
 
@@ -139,7 +148,7 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
     let scenario = Scenario::parse("links", &text).unwrap_or_else(|error| panic!("{fault}: {error:?}"));
     let shared = arrivals.clone();
     let workload = move |host: Host| -> ProcessFuture { Box::pin(process(host, shared.clone(), simulator)) };
-    let run_spec = scenario.with_simulator(simulator).generate(3).unwrap();
+    let run_spec = scenario.with_simulator(simulator).generate(SEED).unwrap();
     simulate(&RunPlan::new(&run_spec).spec, &Rc::new(workload)).unwrap();
 
     let transports = if simulator == SimulatorKind::Fast {
@@ -156,23 +165,28 @@ faults = [{{ at_ms = {}, for_ms = {}, {fault} }}]
 /// Lists the outcomes of the messages that were sent during `fault`. Asserts that those before it and long after it
 /// arrived in time.
 fn outcomes_during(fault: &str, arrivals: &Arrivals, transport: Transport) -> String {
+    const TOLERANCE_MS: u64 = 2;
+    // Messages are not checked while the connections are first established, or while they recover from the fault.
+    const STARTUP_MS: u64 = 500;
+    const RECOVERY_MS: u64 = 1500;
+
     let mut outcomes = BTreeSet::new();
-    for number in 0..(UNTIL_MS / SEND_INTERVAL_MS) as u8 {
+    for number in 0..MESSAGE_COUNT {
         let sent_ms = u64::from(number) * SEND_INTERVAL_MS;
         let times = arrivals.times(transport, number);
         let outcome = match times.as_slice() {
             [] => "dropped",
             [_, _, ..] => "duplicated",
-            [at_ms] if (LATENCY_MS..=LATENCY_MS + 2).contains(&(at_ms - sent_ms)) => "in time",
+            [at_ms] if (LATENCY_MS..=LATENCY_MS + TOLERANCE_MS).contains(&(at_ms - sent_ms)) => "in time",
             [at_ms] if *at_ms < WINDOW_MS.end => "late",
             _ => "after the fault",
         };
 
-        let is_before = (500..WINDOW_MS.start - LATENCY_MS).contains(&sent_ms);
-        let is_long_after = sent_ms > WINDOW_MS.end + 1500;
+        let is_due_before_fault = (STARTUP_MS..WINDOW_MS.start - LATENCY_MS).contains(&sent_ms);
+        let is_sent_after_recovery = sent_ms > WINDOW_MS.end + RECOVERY_MS;
         if WINDOW_MS.contains(&sent_ms) {
             outcomes.insert(outcome);
-        } else if is_before || is_long_after {
+        } else if is_due_before_fault || is_sent_after_recovery {
             assert_eq!(outcome, "in time", "{fault}: {transport:?} {number}: {times:?}");
         }
     }
@@ -274,29 +288,25 @@ fn each_link_fault_has_expected_outcomes() {
 fn datagram_under_turmoil_is_an_error() {
     let sender = |host: Host| -> ProcessFuture {
         Box::pin(async move {
-            if host.id() == HostId(1) {
-                host.bind_datagram_socket(None).unwrap().send(&[1], (HostId(2), 53));
+            if host.id() == N1 {
+                host.bind_datagram_socket(None).unwrap().send(&[1], (N2, DATAGRAM_PORT));
             }
         })
     };
 
+    // This scenario runs on turmoil.
     let scenario = schism_core::scenario::load("seat-14c").unwrap();
-    let run_spec = scenario.generate(3).unwrap();
+    let run_spec = scenario.generate(SEED).unwrap();
     let (output, ()) = simulate(&RunPlan::new(&run_spec).spec, &Rc::new(sender)).unwrap();
-    assert!(
-        output.panics[0].message.contains("turmoil carries only"),
-        "{:?}",
-        output.panics
-    );
-    assert!(
-        output.panics[0]
-            .message
-            .contains("`SystemProperties::executor` to `Fast`")
-    );
+
+    let message = &output.panics[0].message;
+    assert!(message.contains("turmoil carries only"), "{:?}", output.panics);
+    assert!(message.contains("`SystemProperties::executor` to `Fast`"));
 }
 
 #[test]
 fn clients_reach_the_majority_although_a_follower_names_the_old_leader() {
+    // The partition never ends. It leaves the first leader, n1, in the minority with n2, which refers clients to it.
     let text = r#"
         version = 1
         name = "stale-hints"
@@ -308,7 +318,8 @@ fn clients_reach_the_majority_although_a_follower_names_the_old_leader() {
     "#;
     let scenario = Scenario::parse("the test", text).unwrap();
 
-    let outcome = schism_core::run::run(&scenario, RAFT, 0, &RunOptions::default())
+    let seed = 0;
+    let outcome = schism_core::run::run(&scenario, RAFT, seed, &RunOptions::default())
         .unwrap()
         .outcome;
     assert_eq!(

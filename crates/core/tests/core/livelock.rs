@@ -21,7 +21,7 @@ fn spinning(host: Host) -> ProcessFuture {
     })
 }
 
-fn sim_config(duration_ms: u64) -> SimulationSpec {
+fn sim_config(duration: Duration) -> SimulationSpec {
     let site = SiteSpec {
         name: "here".into(),
         nodes: 2,
@@ -34,7 +34,7 @@ fn sim_config(duration_ms: u64) -> SimulationSpec {
         simulator: schism_core::sim::SimulatorKind::Turmoil,
         seed: 1,
         tick: Duration::from_millis(1),
-        duration: Duration::from_millis(duration_ms),
+        duration,
         latency: vec![Duration::from_millis(1); topology.host_count() * topology.host_count()],
         baseline: MessageChaos::default(),
         crash_model: Default::default(),
@@ -47,7 +47,8 @@ fn sim_config(duration_ms: u64) -> SimulationSpec {
 
 #[test]
 fn livelocked_node_panics() {
-    let (output, ()) = simulate(&sim_config(100), &Rc::new(spinning)).unwrap();
+    // Of the two nodes, n1 records events in an endless loop, in which time does not advance.
+    let (output, ()) = simulate(&sim_config(Duration::from_millis(100)), &Rc::new(spinning)).unwrap();
     assert_eq!(
         output.panics.len(),
         1,
@@ -85,7 +86,7 @@ fn flooding(host: Host) -> ProcessFuture {
 
 #[test]
 fn run_exceeding_event_limit_is_aborted() {
-    let error = simulate(&sim_config(3_600_000), &Rc::new(flooding))
+    let error = simulate(&sim_config(Duration::from_secs(3600)), &Rc::new(flooding))
         .err()
         .expect("the run should exceed the event limit");
 

@@ -32,22 +32,34 @@ fn every_number_is_bounded_or_harmless() {
     assert!(rejected > 500, "{rejected}");
 }
 
-/// Replaces each number in the canonical form of `file` in turn. The result must be rejected, or else run.
+fn is_digit(character: char) -> bool {
+    character.is_ascii_digit()
+}
+
+/// Returns the text before and after each number in `text`.
+fn split_around_numbers(text: &str) -> Vec<(&str, &str)> {
+    let mut splits = Vec::new();
+    for (offset, _) in text.match_indices(is_digit) {
+        let (before, rest) = text.split_at(offset);
+        let is_first_digit = !before.ends_with(is_digit);
+        if is_first_digit {
+            splits.push((before, rest.trim_start_matches(is_digit)));
+        }
+    }
+    splits
+}
+
+/// Replaces each number in the canonical form of `file` with each extreme value, and counts the rejected results. Any
+/// other result must have changed an unbounded field, and must run without a panic.
 fn count_rejected_extremes(file: &str) -> usize {
     let text = RunInput::parse("valid", file, None).unwrap().to_toml();
-    let is_digit = |character: char| character.is_ascii_digit();
-    let mut rejected = 0;
-    let number_starts = text
-        .match_indices(is_digit)
-        .map(|(start, _)| start)
-        .filter(|start| !text[..*start].ends_with(is_digit));
 
-    for start in number_starts {
-        let before = &text[..start];
-        let after = text[start..].trim_start_matches(is_digit);
-        let line = before.lines().next_back().unwrap();
-        // The digits after the point of a fraction are not an integer.
-        if line.starts_with("at_") && line.ends_with('.') {
+    let mut rejected = 0;
+    for (before, after) in split_around_numbers(&text) {
+        let line_prefix = before.lines().next_back().unwrap();
+        // The digits after the point in `at_least` or `at_most` are not an integer.
+        let is_fraction = line_prefix.starts_with("at_") && line_prefix.ends_with('.');
+        if is_fraction {
             continue;
         }
 
@@ -57,10 +69,10 @@ fn count_rejected_extremes(file: &str) -> usize {
                 continue;
             };
             assert!(
-                UNBOUNDED.iter().any(|allowed| line.contains(allowed)),
-                "`{line}{extreme}` should be rejected"
+                UNBOUNDED.iter().any(|allowed| line_prefix.contains(allowed)),
+                "`{line_prefix}{extreme}` should be rejected"
             );
-            assert_runs_without_panic(&input, &format!("{line}{extreme}"));
+            assert_runs_without_panic(&input, &format!("{line_prefix}{extreme}"));
         }
     }
     rejected

@@ -17,7 +17,7 @@ use std::time::Duration;
 /// A Raft cluster in which one follower can have an unrelated background task that panics.
 struct PanickingCluster {
     cluster: Arc<dyn Cluster>,
-    panics: bool,
+    panicking_node: Option<HostId>,
 }
 
 impl Cluster for PanickingCluster {
@@ -26,7 +26,7 @@ impl Cluster for PanickingCluster {
     }
 
     fn node_process(&self, host: Host) -> ProcessFuture {
-        if self.panics && host.id() == HostId(5) && host.local_time() < LocalTime::from_secs(1) {
+        if self.panicking_node == Some(host.id()) && host.local_time() < LocalTime::from_secs(1) {
             let task_host = host.clone();
             host.spawn(async move {
                 task_host.sleep(Duration::from_secs(1)).await;
@@ -43,18 +43,24 @@ impl Cluster for PanickingCluster {
 
 impl SystemUnderTest for PanickingCluster {}
 
-/// The node restarts before its absence has any effect, so no other check fails.
+/// A background task of the node panics once, after 1 s. The node restarts before its absence has any effect, so no
+/// other check fails.
 #[test]
 fn panic_is_a_violation_even_if_all_other_checks_pass() {
     let scenario = Scenario {
         faults: Vec::new(),
         ..fixtures::scenario()
     };
-    let spec = scenario.generate(7).unwrap();
+    let seed = 7;
+    let spec = scenario.generate(seed).unwrap();
 
-    let outcome_with = |panics| {
+    let outcome_with_panic_on = |panicking_node| {
         let cluster = RAFT.instantiate(&spec.settings).cluster;
-        let cluster = (Box::new(PanickingCluster { cluster, panics }) as Box<dyn Cluster>).into();
+        let cluster = (Box::new(PanickingCluster {
+            cluster,
+            panicking_node,
+        }) as Box<dyn Cluster>)
+            .into();
         let target = RunTarget {
             name: "raft".to_owned(),
             cluster,
@@ -65,11 +71,11 @@ fn panic_is_a_violation_even_if_all_other_checks_pass() {
             .outcome
     };
 
-    let healthy = outcome_with(false);
+    let healthy = outcome_with_panic_on(None);
     assert_eq!(healthy.verdict, Verdict::Pass, "{:?}", healthy.inconclusive);
     assert_eq!(healthy.failed_checks(), []);
 
-    let panicked = outcome_with(true);
+    let panicked = outcome_with_panic_on(Some(HostId(5)));
     assert_eq!(panicked.verdict, Verdict::Violation);
     assert_eq!(panicked.failed_checks(), [CheckName::Panic]);
 

@@ -48,6 +48,7 @@ fn outcome_round_trips_through_json() {
 prop_compose! {
     /// Generates scenarios whose settings are mostly at their lower limits, where shrinking ends. Some are invalid.
     fn extreme_scenarios()(
+        // A value that is listed repeatedly is more likely.
         nodes in select(&[1, 2, 3, 3, 3, 4][..]),
         sites in 1..=2usize,
         operations in select(&[0, 1, 1, 2, 2, 20, 20][..]),
@@ -61,6 +62,7 @@ prop_compose! {
         simulator in select(&[SimulatorKind::Turmoil, SimulatorKind::Fast][..]),
     ) -> Scenario {
         let mut scenario = load("small-cluster").unwrap().with_simulator(simulator);
+        // All nodes are at the first site. The second, if it is kept, has none.
         scenario.settings.sites[1].nodes = 0;
         scenario.settings.sites.truncate(sites);
         scenario.settings.sites[0].name = "site-1".into();
@@ -80,6 +82,8 @@ prop_compose! {
         nemesis.kinds = kinds.into_iter().filter(|kind| possible_kinds.contains(kind)).collect();
         nemesis.patterns = patterns;
         nemesis.triggered_percent = 50;
+
+        // The faults may fill all of the run that is not reserved for the failover.
         nemesis.failover_ms = if has_failover { duration_ms / 2 } else { 0 };
         nemesis.start_ms = 0;
         nemesis.until_ms = duration_ms - nemesis.failover_ms;

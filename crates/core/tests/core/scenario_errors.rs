@@ -60,6 +60,8 @@ fn parser_accepts_any_system_name() {
 fn file_is_loaded_by_path() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("lesson.toml");
+
+    // `VALID` is a recording.
     std::fs::write(&path, VALID).unwrap();
     assert_eq!(load_recording(&path).unwrap().spec.settings.name, "lesson");
     assert_eq!(
@@ -67,14 +69,23 @@ fn file_is_loaded_by_path() {
         "the file is a recording"
     );
 
-    std::fs::write(&path, VALID.split_once("[explicit]").unwrap().0).unwrap();
+    // The part before its `[explicit]` table is a scenario.
+    let (scenario, _) = VALID.split_once("[explicit]").unwrap();
+    std::fs::write(&path, scenario).unwrap();
     assert_eq!(load(path.to_str().unwrap()).unwrap().settings.name, "lesson");
     assert_eq!(
         load_recording(&path).unwrap_err().problem,
         "the file is not a recording"
     );
+}
 
-    std::fs::write(&path, b"\xff").unwrap();
+#[test]
+fn unreadable_empty_or_misspelled_file_is_explained() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("lesson.toml");
+
+    let invalid_utf8 = b"\xff";
+    std::fs::write(&path, invalid_utf8).unwrap();
     assert!(
         load(path.to_str().unwrap())
             .unwrap_err()
@@ -97,34 +108,30 @@ fn file_is_loaded_by_path() {
 
 #[test]
 fn errors_state_the_exceeded_limit() {
-    for (from, to, expected) in [
-        (
-            "name = \"east\"\n",
-            &format!("name = \"{}\"\n", "e".repeat(65)),
-            "invalid site name",
-        ),
-        (
-            "title = \"A lesson\"",
-            &format!("title = \"{}\"", "a".repeat(201)),
-            "title is too long (201 characters)",
-        ),
-        (
-            "fault = \"crash\"\ntarget = \"n2\"",
-            &format!("fault = \"hold\"\na = [{}]\nb = [\"n2\"]", "\"n1\",".repeat(100)),
-            "100 names for 7 hosts",
-        ),
-        (
-            "fault = \"crash\"\ntarget = \"n2\"",
-            &format!(
-                "fault = \"messages\"\nloss_ppm = 1\nkinds = [{}]",
-                "\"vote\",".repeat(100)
-            ),
-            "100 message kinds",
-        ),
-    ] {
-        let error = error_after_replacing(from, to);
+    let assert_error = |original: &str, replacement: &str, expected: &str| {
+        let error = error_after_replacing(original, replacement);
         assert!(error.contains(expected), "{error}");
-    }
+    };
+
+    let long_name = format!("name = \"{}\"\n", "e".repeat(65));
+    assert_error("name = \"east\"\n", &long_name, "invalid site name");
+
+    let long_title = format!("title = \"{}\"", "a".repeat(201));
+    assert_error(
+        "title = \"A lesson\"",
+        &long_title,
+        "title is too long (201 characters)",
+    );
+
+    let crash = "fault = \"crash\"\ntarget = \"n2\"";
+    let many_hosts = format!("fault = \"hold\"\na = [{}]\nb = [\"n2\"]", "\"n1\",".repeat(100));
+    assert_error(crash, &many_hosts, "100 names for 7 hosts");
+
+    let many_kinds = format!(
+        "fault = \"messages\"\nloss_ppm = 1\nkinds = [{}]",
+        "\"vote\",".repeat(100)
+    );
+    assert_error(crash, &many_kinds, "100 message kinds");
 }
 
 #[test]

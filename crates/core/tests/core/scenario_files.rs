@@ -129,19 +129,37 @@ fn builtin_scenarios_round_trip() {
     }
 }
 
+/// Asserts that `faults` are sorted and finite, and that playing them through restores the healthy state.
+fn assert_faults_are_sorted_and_heal(settings: &RunSettings, faults: Vec<Fault>) {
+    let name = &settings.name;
+    let schedule = FaultSchedule { faults };
+    assert!(schedule.faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
+    assert!(schedule.all_faults_end(), "every fault in {name} should end");
+
+    let duration_ms = settings.timing.duration_ms;
+    let topology = settings.topology();
+    let mut active = ActiveFaults::new(&topology, &schedule, settings.messages, duration_ms).unwrap();
+    let healthy = active.clone();
+
+    let any_role_holder = Some(HostId(1));
+    for edge in &FaultTimeline::from_schedule(&schedule, ScenarioTime::from_millis(duration_ms)).transitions {
+        active.apply(edge, any_role_holder);
+    }
+    assert_eq!(active, healthy, "{name} should be healthy after its last fault");
+}
+
 #[test]
 fn materialization_is_deterministic_and_fits_topology() {
-    for (name, mut scenario) in builtin_scenarios() {
+    for (_, mut scenario) in builtin_scenarios() {
         // A swarm replaces the topology and the workload, and has tests of its own.
         scenario.swarm = None;
 
-        let topology = scenario.settings.topology();
         for seed in [0, 1, 42, u64::MAX] {
             let run = scenario.generate(seed).unwrap();
             assert_eq!(run, scenario.generate(seed).unwrap());
             assert!(run.message_faults.is_none());
 
-            // Each seat is requested by one client at each of two sites.
+            // In a ticket sale, each key is a seat, which one client at each of two sites requests.
             let workload = &scenario.workload;
             let operations = if workload.sale {
                 2 * workload.keys
@@ -150,19 +168,10 @@ fn materialization_is_deterministic_and_fits_topology() {
             };
             assert_eq!(run.script.len(), operations as usize);
 
-            let schedule = FaultSchedule { faults: run.faults };
-            assert!(schedule.faults.windows(2).all(|pair| pair[0].at_ms <= pair[1].at_ms));
-            assert!(schedule.all_faults_end(), "every fault in {name} should end");
-
-            let duration_ms = scenario.settings.timing.duration_ms;
-            let mut active = ActiveFaults::new(&topology, &schedule, scenario.settings.messages, duration_ms).unwrap();
-            let idle = active.clone();
-            for edge in &FaultTimeline::from_schedule(&schedule, ScenarioTime::from_millis(duration_ms)).transitions {
-                active.apply(edge, Some(HostId(1)));
-            }
-            assert_eq!(active, idle, "{name} should be healthy after its last fault");
+            assert_faults_are_sorted_and_heal(&scenario.settings, run.faults);
         }
 
+        // Different seeds give different scripts.
         assert_ne!(
             scenario.generate(1).unwrap().script,
             scenario.generate(2).unwrap().script
@@ -211,15 +220,14 @@ fn large_recording_is_readable_and_round_trips() {
         text.lines().all(|line| line.len() <= 400),
         "no line should exceed 400 bytes"
     );
-    let rows = text
-        .lines()
-        .filter(|line| line.starts_with("  [") && line.len() < 60)
-        .count();
+    let is_short_array_row = |line: &&str| line.starts_with("  [") && line.len() < 60;
+    let rows = text.lines().filter(is_short_array_row).count();
     assert!(rows >= operations, "expected one short line per operation");
     assert_eq!(Recording::parse("chaos", &text).unwrap(), recording);
 
     // The faults and operations of a recording do not depend on the seed.
-    let reseeded = generate(recording, schism_kv::RAFT, 99).unwrap();
+    let other_seed = 99;
+    let reseeded = generate(recording, schism_kv::RAFT, other_seed).unwrap();
     assert_eq!(reseeded.faults, spec.faults);
     assert_eq!(reseeded.script, spec.script);
 }
@@ -270,32 +278,35 @@ fn test_topology() -> Topology {
     Topology::from_sites([site("a", 3, true), site("b", 3, true), site("c", 1, false)])
 }
 
+/// Returns `kind` with `number` in the field `name`, or `None` if that is not a valid fault.
+fn with_field(kind: &FaultKind, name: &str, number: i64, topology: &Topology) -> Option<FaultKind> {
+    let mut object = serde_json::to_value(kind).unwrap();
+    object[name] = number.into();
+    let changed: FaultKind = serde_json::from_value(object).ok()?;
+
+    let validator = TargetValidator {
+        topology,
+        kinds_with_roles: &[],
+    };
+    changed.validate(&validator).is_ok().then_some(changed)
+}
+
 /// Generates a fault of any kind as the nemesis does, but with numeric fields of any valid magnitude.
 fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
     // The shift makes small magnitudes as likely as large ones.
     let number = (any::<i64>(), 0..64u32).prop_map(|(number, shift)| number >> shift);
-    let numbers = prop::collection::vec(number, 8);
+    let field_values = prop::collection::vec(number, 8);
 
-    (prop::sample::select(FaultKindId::ALL), any::<u64>(), numbers).prop_map(|(kind, seed, numbers)| {
-        let sites = test_topology();
+    (prop::sample::select(FaultKindId::ALL), any::<u64>(), field_values).prop_map(|(id, seed, field_values)| {
+        let topology = test_topology();
         let mut kind = FaultKind::sample(
-            kind,
-            &mut FaultParameterSampler::new(&sites, &NemesisRanges::default(), seed),
+            id,
+            &mut FaultParameterSampler::new(&topology, &NemesisRanges::default(), seed),
         );
 
         // Put a number into each field in turn, and keep it if the fault is still valid.
-        for (field, number) in kind.descriptor().fields.iter().zip(numbers) {
-            let mut object = serde_json::to_value(&kind).unwrap();
-            object[field.name] = number.into();
-            let Ok(changed) = serde_json::from_value::<FaultKind>(object) else {
-                continue;
-            };
-
-            let check = TargetValidator {
-                topology: &sites,
-                kinds_with_roles: &[],
-            };
-            if changed.validate(&check).is_ok() {
+        for (field, number) in kind.descriptor().fields.iter().zip(field_values) {
+            if let Some(changed) = with_field(&kind, field.name, number, &topology) {
                 kind = changed;
             }
         }
@@ -305,7 +316,7 @@ fn any_generated_fault() -> impl Strategy<Value = FaultKind> {
 
 /// Generates faults for a 20 s run with sites `a` and `b` (three nodes and clients each) and `c` (one node).
 fn any_fault() -> impl Strategy<Value = Fault> {
-    let pair = || (Just(targets(&["a"])), Just(targets(&["b", "n2"])));
+    let link_ends = || (Just(targets(&["a"])), Just(targets(&["b", "n2"])));
     let groups = || {
         Just(vec![
             targets(&["n1", "b.clients"]),
@@ -314,14 +325,20 @@ fn any_fault() -> impl Strategy<Value = Fault> {
         ])
     };
 
-    let kinds = prop::sample::subsequence(MessageKind::ALL.to_vec(), 0..5);
+    let message_kinds = prop::sample::subsequence(MessageKind::ALL.to_vec(), 0..5);
+    let messages = (link_ends(), any::<bool>(), message_kinds, any_chaos());
+    let messages = messages.prop_map(|((senders, to), is_from_all, kinds, chaos)| {
+        // An empty list selects all senders.
+        let from = if is_from_all { Vec::new() } else { senders };
+        Messages { from, to, kinds, chaos }
+    });
+
+    // The numbers are weights.
     let kind = prop_oneof![
         6 => any_generated_fault(),
         1 => groups().prop_map(|groups| Partition { groups }.into()),
-        1 => pair().prop_map(|(from, to)| OneWay { from, to }.into()),
-        1 => (pair(), any::<bool>(), kinds, any_chaos()).prop_map(|((from, to), all, kinds, chaos)| {
-            Messages { from: if all { Vec::new() } else { from }, to, kinds, chaos }.into()
-        }),
+        1 => link_ends().prop_map(|(from, to)| OneWay { from, to }.into()),
+        1 => messages.prop_map(Into::<FaultKind>::into),
     ];
 
     (0u64..10_000, prop::option::of(1u64..10_000), kind)
@@ -363,17 +380,18 @@ fn any_script() -> impl Strategy<Value = Vec<ScriptedOp>> {
 
 fn any_message_fault() -> impl Strategy<Value = MessageFault> {
     let kind = prop::sample::select(MessageKind::ALL.to_vec());
-    let n = prop_oneof![
-        0u64..100_000,
-        (any::<u32>(), 0u64..9).prop_map(|(op, attempt)| u64::from(op) << 32 | attempt)
-    ];
+    // A message is identified by a counter or, if it belongs to a client's attempt, by the operation and the attempt.
+    let attempt_number = (any::<u32>(), 0u64..9).prop_map(|(op, attempt)| u64::from(op) << 32 | attempt);
+    let number = prop_oneof![0u64..100_000, attempt_number];
     let action = prop::sample::select(vec![
         MessageFaultKind::Lose,
         MessageFaultKind::Delay,
         MessageFaultKind::Duplicate,
     ]);
+    let host = || 1u16..=8;
+    let delay_us = 1u64..1_000_000;
 
-    (1u16..=8, 1u16..=8, kind, n, action, 1u64..1_000_000).prop_map(|(from, to, kind, n, action, us)| MessageFault {
+    (host(), host(), kind, number, action, delay_us).prop_map(|(from, to, kind, n, action, delay_us)| MessageFault {
         key: MessageKey {
             from: HostId(from),
             to: HostId(to),
@@ -381,11 +399,12 @@ fn any_message_fault() -> impl Strategy<Value = MessageFault> {
             n,
         },
         action,
-        us: if action == MessageFaultKind::Lose { 0 } else { us },
+        us: if action == MessageFaultKind::Lose { 0 } else { delay_us },
     })
 }
 
 prop_compose! {
+    /// Generates a recording of a violation. The seed also serves to vary its optional parts.
     fn any_recording()(
         scenario in any_scenario(),
         origin in prop::sample::select(&[Origin::Listed, Origin::Generated, Origin::Background, Origin::Enumerated]),
@@ -399,14 +418,19 @@ prop_compose! {
     ) -> Recording {
         let verdict =
             RecordedVerdict { verdict: Verdict::Violation, checks, ended_early_ms: None, digest: Some(Digest(digest)) };
-        let programs = (0..seed % 3).map(|index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest))).collect();
-        let test_executable = (seed % 2 == 0).then_some(Digest(digest));
+
+        let program_count = seed % 3;
+        let has_test_executable = seed % 2 == 0;
+        let program = |index| (format!("/opt/my \"store\"/{index}.py"), Digest(digest));
+        let programs = (0..program_count).map(program).collect();
+        let test_executable = has_test_executable.then_some(Digest(digest));
         let inputs = RecordedInputs { test_executable, programs, ..RecordedInputs::default() };
 
+        let skipped_count = (seed % 3) as usize;
         let skipped = SkippedFault { kind: FaultKindId::Crash, origin, reason: "never triggered".into() };
         let mut spec = RunSpec {
             faults: schedule.into_iter().map(|fault| Fault { origin, ..fault }).collect(),
-            skipped_faults: vec![skipped; (seed % 3) as usize],
+            skipped_faults: vec![skipped; skipped_count],
             script,
             message_faults,
             ends_on_failure,
@@ -414,7 +438,9 @@ prop_compose! {
         };
 
         let system = "dual-primary";
-        let nodes = (0..seed % 40).map(|index| ["", "n2"][index as usize % 2].to_owned()).collect();
+        // Every other fault has no recorded leader, which is an empty name.
+        let leader_count = (seed % 40) as usize;
+        let nodes = ["", "n2"].into_iter().cycle().take(leader_count).map(str::to_owned).collect();
         spec.requirements.recorded_leaders = Some(RecordedLeaders { system: system.into(), nodes });
 
         Recording { verdict, inputs, ..Recording::without_result(spec, system) }
@@ -430,30 +456,30 @@ prop_compose! {
     }
 }
 
+/// Generates a nemesis for a 20 s run. Remainders of the number of faults vary the fields that have no strategy.
 fn any_nemesis() -> impl Strategy<Value = Nemesis> {
-    (
-        1u32..20,
-        prop::sample::subsequence(FaultKindId::ALL[..13].to_vec(), 0..5),
-    )
-        .prop_map(|(faults, kinds)| Nemesis {
-            excluded_kinds: Vec::new(),
-            faults,
-            start_ms: 999,
-            until_ms: 19_999,
-            min_ms: 1,
-            max_ms: 19_000,
-            // Cover both the default value, which is omitted from the file, and another.
-            ranges: NemesisRanges {
-                drift_ppm: 600_000 - u64::from(faults % 2),
-                ..NemesisRanges::default()
-            },
-            triggered_percent: 30,
-            correlated_percent: u64::from(faults % 3),
-            torn_percent: u64::from(faults % 5),
-            failover_ms: u64::from(faults % 2),
-            patterns: Vec::new(),
-            kinds,
-        })
+    let fault_count = 1u32..20;
+    let kinds = prop::sample::subsequence(FaultKindId::ALL[..13].to_vec(), 0..5);
+
+    (fault_count, kinds).prop_map(|(faults, kinds)| Nemesis {
+        excluded_kinds: Vec::new(),
+        faults,
+        start_ms: 999,
+        until_ms: 19_999,
+        min_ms: 1,
+        max_ms: 19_000,
+        // Cover both the default value, which is omitted from the file, and another.
+        ranges: NemesisRanges {
+            drift_ppm: 600_000 - u64::from(faults % 2),
+            ..NemesisRanges::default()
+        },
+        triggered_percent: 30,
+        correlated_percent: u64::from(faults % 3),
+        torn_percent: u64::from(faults % 5),
+        failover_ms: u64::from(faults % 2),
+        patterns: Vec::new(),
+        kinds,
+    })
 }
 
 prop_compose! {
@@ -503,6 +529,7 @@ prop_compose! {
         let bound = |site: &str, at_least, at_most| AvailabilityBound { site: site.into(), at_least, at_most };
         let tolerance = SweepTolerance { unavailable_percent: 5, inconclusive_percent: 0, because: "Known.".into() };
 
+        // `live` also serves to vary two unrelated fields.
         SystemExpectation {
             safety,
             live,
@@ -564,6 +591,7 @@ prop_compose! {
             faults,
             nemesis,
             coverage: vec![CoveragePoint::SnapshotInstalled],
+            // `witness` also serves to vary this unrelated field.
             required_leader: witness.then(|| "a".into()),
             ..Scenario::new(settings, WorkloadConfig { start_ms: 0, ..workload })
         }
@@ -590,23 +618,30 @@ proptest! {
     }
 }
 
+/// Returns the name in backticks with which a row of a Markdown table starts, if `line` is such a row.
+fn table_row_name(line: &str) -> Option<&str> {
+    let (name, _) = line.strip_prefix("| `")?.split_once('`')?;
+    Some(name)
+}
+
 /// The tables in `docs/` must list exactly the names that the code defines.
 #[test]
 fn docs_list_every_fault_trigger_event_and_coverage_point() {
     let document =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/faults.md")).unwrap();
-    let row = |line: &str| Some(line.strip_prefix("| `")?.split_once('`')?.0.to_owned());
+
+    // Two sections have tables of other names.
     let describes_fields = |section: &&str| {
         let title = section.lines().next().unwrap_or_default();
         title.ends_with(" Fault origins") || title.ends_with(" Recordings")
     };
     let sections = document.split("\n##").filter(|section| !describes_fields(section));
-    let rows: Vec<String> = sections.flat_map(str::lines).filter_map(row).collect();
+    let documented: Vec<&str> = sections.flat_map(str::lines).filter_map(table_row_name).collect();
 
     let points = CoveragePoint::ALL.iter().map(|point| point.name());
     let events = TriggerEvent::ALL.iter().map(|event| event.name());
-    let names: Vec<&str> = FaultKind::NAMES.iter().copied().chain(events).chain(points).collect();
-    assert_eq!(rows, names);
+    let defined: Vec<&str> = FaultKind::NAMES.iter().copied().chain(events).chain(points).collect();
+    assert_eq!(documented, defined);
 
     for event in TriggerEvent::ALL {
         assert!(
@@ -645,11 +680,11 @@ fn fault_reference_shows_the_default_values() {
     let (file, _) = file.split_once("```").unwrap();
     let shown = Scenario::parse("docs/reference/faults.md", file).unwrap();
 
-    // The first nine lines have the required fields.
+    // The first nine lines have only the required fields, so parsing them gives the default of every other field.
     let minimal: Vec<&str> = file.lines().take(9).collect();
     let defaults = Scenario::parse("docs/reference/faults.md", &minimal.join("\n")).unwrap();
 
-    // These fields have no default value.
+    // These fields have no default value, so the comparison takes them from the example.
     let TimingConfig {
         takeover_after_ms,
         failover_ms,

@@ -59,6 +59,11 @@ fn assert_cited_operations_are_listed(spec: &RunSpec, system: System, check: Che
             .iter()
             .find(|op| op.id == *id)
             .expect("the file should list each cited operation");
-        assert!(listed.op.written_value() <= Some(script.len() as u64), "{script:?}");
+        if let Some(value) = listed.op.written_value() {
+            assert!(
+                value <= script.len() as u64,
+                "values should not exceed the number of operations: {script:?}"
+            );
+        }
     }
 }

@@ -18,6 +18,11 @@ use std::time::Duration;
 
 const SIMULATORS: [SimulatorKind; 2] = [SimulatorKind::Turmoil, SimulatorKind::Fast];
 
+/// The difference in availability that counts as agreement, in percentage points.
+const TOLERANCE_POINTS: f64 = 1.0;
+/// The number of seeds that can show a systematic difference. A single run depends on which node wins the election.
+const MIN_SEEDS_FOR_STATISTICS: u64 = 10;
+
 fn run_on(simulator: SimulatorKind, scenario: &Scenario, system: System, seed: u64) -> CompletedRun {
     let run = run(
         &scenario.clone().with_simulator(simulator),
@@ -30,49 +35,58 @@ fn run_on(simulator: SimulatorKind, scenario: &Scenario, system: System, seed: u
     run
 }
 
-/// Runs every built-in scenario on both simulators and compares verdicts and availability.
+/// Returns the outcomes of each seed, on turmoil and on the fast simulator.
+fn run_on_both(scenario: &Scenario, system: System, seeds: SeedRange) -> Vec<[RunOutcome; 2]> {
+    seeds
+        .iter()
+        .map(|seed| SIMULATORS.map(|simulator| run_on(simulator, scenario, system, seed).outcome))
+        .collect()
+}
+
+/// Runs every built-in scenario on both simulators. Each run must be as expected, no scenario may show a significant
+/// difference in availability, and at least two thirds of them must agree within the tolerance.
 fn assert_simulators_agree(system: System) {
     let seeds = SeedRange::from_env(1).expect("SCHISM_SEEDS should be a range or a count");
     let scenarios = built_in_scenarios();
-    let run_seeds = |scenario| -> Vec<[RunOutcome; 2]> {
-        seeds
-            .iter()
-            .map(|seed| SIMULATORS.map(|simulator| run_on(simulator, scenario, system, seed).outcome))
-            .collect()
-    };
-    let results: Vec<_> = scenarios.par_iter().with_max_len(1).map(run_seeds).collect();
+    let results: Vec<_> = scenarios
+        .par_iter()
+        .with_max_len(1)
+        .map(|scenario| run_on_both(scenario, system, seeds))
+        .collect();
 
-    let mut errors = Vec::new();
-    let mut gaps = Vec::new();
+    let mut problems = Vec::new();
+    let mut mean_differences = Vec::new();
     for (scenario, outcomes) in scenarios.into_iter().zip(results) {
         let mut differences = Vec::new();
         for [on_turmoil, on_fast] in &outcomes {
-            errors.extend(describe_problems(&scenario, on_turmoil));
-            errors.extend(describe_problems(&scenario, on_fast));
+            problems.extend(describe_problems(&scenario, on_turmoil));
+            problems.extend(describe_problems(&scenario, on_fast));
             differences.push(served_percent(on_turmoil) - served_percent(on_fast));
         }
-        let (mean, error) = mean_and_standard_error(&differences);
+        let (mean, std_error) = mean_and_standard_error(&differences);
+        mean_differences.push(mean.abs());
 
-        // The result of a single run depends on which node wins the election, so a systematic difference shows only
-        // over many seeds.
-        if seeds.count() >= 10 {
-            let line = format!(
-                "{system} in {}: availability on turmoil minus fast is {mean:+.1} points (standard error {error:.1})",
-                scenario.settings.name
-            );
+        if seeds.count() >= MIN_SEEDS_FOR_STATISTICS {
+            let name = &scenario.settings.name;
+            let difference = format!("{mean:+.1} points (standard error {std_error:.1})");
+            let line = format!("{system} in {name}: availability on turmoil minus fast is {difference}");
             println!("{line}");
-            if mean.abs() > 1.0 + 4.0 * error {
-                errors.push(line);
+
+            let is_significant = mean.abs() > TOLERANCE_POINTS + 4.0 * std_error;
+            if is_significant {
+                problems.push(line);
             }
         }
-        gaps.push(mean.abs());
     }
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
 
-    assert!(errors.is_empty(), "{}", errors.join("\n"));
-    let close = gaps.iter().filter(|gap| **gap <= 1.0).count();
+    let agreeing = mean_differences
+        .iter()
+        .filter(|points| **points <= TOLERANCE_POINTS)
+        .count();
     assert!(
-        3 * close >= 2 * gaps.len(),
-        "availability is within one point in only {close} scenarios: {gaps:.1?}"
+        3 * agreeing >= 2 * mean_differences.len(),
+        "availability is within one point in only {agreeing} scenarios: {mean_differences:.1?}"
     );
 }
 
@@ -136,33 +150,41 @@ fn dual_primary_meets_expectations_on_both_simulators() {
     assert_simulators_agree(DUAL_PRIMARY);
 }
 
+/// Returns, for each node that is a leader at `time`, the number of nodes at its site.
+fn site_sizes_of_leaders(run: &CompletedRun, time: ScenarioTime) -> Vec<u16> {
+    let mut sizes = Vec::new();
+    for tenure in tenures(&run.trace) {
+        if (tenure.from..tenure.until).contains(&time) {
+            let site = run.plan.spec.topology.site_index(tenure.node).unwrap();
+            sizes.push(run.spec.settings.sites[site].nodes);
+        }
+    }
+    sizes
+}
+
 #[test]
 fn split_brain_scenario_isolates_raft_leader_and_majority_elects_another() {
+    const SEED: u64 = 7;
+    const MINORITY: u16 = 2;
+    const MAJORITY: u16 = 3;
+
+    // The partition separates a site of two nodes from one of three, for 12 s.
     let scenario = load("split-brain").unwrap();
     let partition = &scenario.faults[0];
-    let from = partition.start();
-    let until = partition.end().unwrap();
+    let just_before_healing = partition.end().unwrap() - Duration::from_nanos(1);
 
     for simulator in SIMULATORS {
-        let raft = run_on(simulator, &scenario, RAFT, 7);
-        let site_sizes_of_leaders = |time: ScenarioTime| -> Vec<u16> {
-            let leaders = tenures(&raft.trace)
-                .into_iter()
-                .filter(|tenure| (tenure.from..tenure.until).contains(&time));
-            leaders
-                .map(|tenure| scenario.settings.sites[raft.plan.spec.topology.site_index(tenure.node).unwrap()].nodes)
-                .collect()
-        };
-
-        assert_eq!(site_sizes_of_leaders(from), [2]);
+        let raft = run_on(simulator, &scenario, RAFT, SEED);
+        assert_eq!(site_sizes_of_leaders(&raft, partition.start()), [MINORITY]);
         assert_eq!(
-            site_sizes_of_leaders(until - Duration::from_nanos(1)),
-            [2, 3],
+            site_sizes_of_leaders(&raft, just_before_healing),
+            [MINORITY, MAJORITY],
             "expected a stale leader and a new one"
         );
         assert_eq!(raft.outcome.two_writers_s, 0.0);
 
-        let two_writers_s = run_on(simulator, &scenario, DUAL_PRIMARY, 7).outcome.two_writers_s;
+        // In contrast, both primaries acknowledge writes for most of the partition.
+        let two_writers_s = run_on(simulator, &scenario, DUAL_PRIMARY, SEED).outcome.two_writers_s;
         assert!((10.0..12.0).contains(&two_writers_s), "{two_writers_s}");
     }
 }
@@ -186,17 +208,20 @@ fn two_sites(faults: &str) -> Scenario {
 
 #[test]
 fn turmoil_delivers_each_message_after_exactly_its_latency() {
-    let scenario = two_sites("");
-    let run = run_on(SimulatorKind::Turmoil, &scenario, RAFT, 1);
+    let no_faults = "";
+    let scenario = two_sites(no_faults);
+    let seed = 1;
+    let run = run_on(SimulatorKind::Turmoil, &scenario, RAFT, seed);
+
+    // Earlier messages may also wait for their connection to be established.
+    let steady_period = ScenarioTime::from_secs(3)..ScenarioTime::from_secs(6);
     let mut sent_at = BTreeMap::new();
     let mut delivered = 0;
-
-    // Earlier messages also wait for their connection.
     for event in run
         .trace
         .events
         .iter()
-        .filter(|event| (ScenarioTime::from_secs(3)..ScenarioTime::from_secs(6)).contains(&event.time))
+        .filter(|event| steady_period.contains(&event.time))
     {
         match event.kind {
             EventKind::Send { message, .. } => {
@@ -228,22 +253,25 @@ fn turmoil_drops_and_records_one_direction_of_one_way_partition() {
             r#"{{ at_ms = 2000, for_ms = 2000, fault = "one_way", from = ["n{}"], to = ["n{}"] }}"#,
             from.0, to.0
         );
-        let run = run_on(SimulatorKind::Turmoil, &two_sites(&fault), RAFT, 1);
+        let seed = 1;
+        let run = run_on(SimulatorKind::Turmoil, &two_sites(&fault), RAFT, seed);
+        let blocked_link = (from, to);
 
+        // Nothing arrives over the blocked link during the fault, and the partition drops nothing on any other link.
         let mut dropped = 0;
         for event in &run.trace.events {
             match event.kind {
                 EventKind::Deliver { from: sender, .. } | EventKind::Discard { from: sender, .. }
                     if is_during(event.time) =>
                 {
-                    assert_ne!((sender, event.host), (from, to), "{event:?}");
+                    assert_ne!((sender, event.host), blocked_link, "{event:?}");
                 }
                 EventKind::Drop {
                     to: receiver,
                     reason: DropReason::Partition,
                     ..
                 } => {
-                    assert_eq!((event.host, receiver), (from, to), "{event:?}");
+                    assert_eq!((event.host, receiver), blocked_link, "{event:?}");
                     dropped += 1;
                 }
                 _ => {}

@@ -13,7 +13,7 @@ use schism_core::scenario::find_built_in;
 use schism_core::trace::time::ScenarioTime;
 use schism_kv::{DUAL_PRIMARY, RAFT};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 /// A simulated class, derived from a seed. For ten seconds the students buy seats, sometimes simultaneously, while the
@@ -25,6 +25,9 @@ struct SimulatedClass {
 }
 
 const UNTIL_MS: u64 = 10_000;
+const STUDENTS: u64 = 6;
+/// The time for which each seat is on sale.
+const SEAT_INTERVAL_MS: u64 = 500;
 
 /// A fault that the teacher injects.
 struct TeacherFault {
@@ -51,9 +54,9 @@ fn teacher_faults() -> [TeacherFault; 3] {
     ]
 }
 
-impl InteractiveCustomers for SimulatedClass {
-    fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
-        let now_ms = now.as_millis();
+impl SimulatedClass {
+    /// Starts the teacher's faults whose period has begun, and ends those whose period is over.
+    fn update_faults(&self, now_ms: u64, sim_state: &SimState) {
         for (index, fault) in teacher_faults().into_iter().enumerate() {
             let mut active_faults = self.active_faults.borrow_mut();
             if fault.period_ms.contains(&now_ms) {
@@ -64,14 +67,21 @@ impl InteractiveCustomers for SimulatedClass {
                 sim_state.end_fault(fault);
             }
         }
+    }
+}
 
-        // Each of four bytes decides whether one of the six students buys the seat that is now on sale.
+impl InteractiveCustomers for SimulatedClass {
+    fn poll_purchases(&self, now: ScenarioTime, sim_state: &SimState) -> Vec<(u32, Key)> {
+        let now_ms = now.as_millis();
+        self.update_faults(now_ms, sim_state);
+
+        // Each of four random bytes causes a purchase of the current seat, with a probability of 3 in 256.
         let random = rng::hash(self.seed, &[now_ms]);
-        let seat = Key((now_ms / 500) as u32);
+        let seat = Key((now_ms / SEAT_INTERVAL_MS) as u32);
         let mut purchases = Vec::new();
         for (slot, byte) in random.to_le_bytes().into_iter().take(4).enumerate() {
             if byte < 3 {
-                let client = ((random >> slot) % 6) as u32;
+                let client = ((random >> slot) % STUDENTS) as u32;
                 purchases.push((client, seat));
             }
         }
@@ -106,32 +116,27 @@ fn run_with_class(system: System, seed: u64) -> (CompletedRun, Rc<SimulatedClass
     (run, class)
 }
 
+/// Returns the client and the seat of each successful purchase.
+fn sold_seats(run: &CompletedRun) -> BTreeSet<(u32, Key)> {
+    let operations = run.history.operations.iter();
+    let sales = operations.filter(|op| op.outcome() == Some(Response::Swapped));
+    sales.map(|op| (op.client, op.key())).collect()
+}
+
 #[test]
 fn interactive_run_replays_identically() {
     for system in [DUAL_PRIMARY, RAFT] {
         for seed in 0..10 {
             let (live, class) = run_with_class(system, seed);
-            assert!(
-                live.plan.load.script.len() > 50,
-                "too few purchases: {}",
-                live.plan.load.script.len()
-            );
-            assert_eq!(live.plan.faults().len(), 3);
+            let purchases = live.plan.load.script.len();
+            assert!(purchases > 50, "too few purchases: {purchases}");
+            assert_eq!(live.plan.faults().len(), teacher_faults().len());
 
             let replayed = replay(&live, system);
             assert_eq!(replayed.outcome.digest, live.outcome.digest, "{system} {seed}");
 
             // The responses that the customers received match the history.
-            let sold = |run: &CompletedRun| {
-                let sold = run
-                    .history
-                    .operations
-                    .iter()
-                    .filter(|op| op.outcome() == Some(Response::Swapped));
-                sold.map(|op| (op.client, op.key()))
-                    .collect::<std::collections::BTreeSet<_>>()
-            };
-            assert_eq!(sold(&replayed), class.receipts.borrow().iter().copied().collect());
+            assert_eq!(sold_seats(&replayed), class.receipts.borrow().iter().copied().collect());
         }
     }
 }

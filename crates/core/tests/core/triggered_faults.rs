@@ -73,7 +73,8 @@ fn five_triggered_faults() -> Vec<Fault> {
         chaos,
     };
 
-    // Listed out of order on purpose: the recording is sorted by start time.
+    // Each fault has the time from which it waits, its event and a delay, in milliseconds. They are out of order on
+    // purpose, because the recording must sort them by start time.
     vec![
         triggered_fault(1500, after(TriggerEvent::Candidacy, 10), clock),
         triggered_fault(1400, after(TriggerEvent::CommandAcknowledged, 7), power_loss),
@@ -94,7 +95,7 @@ fn assert_faults_are_fixed(run: &CompletedRun, tick_ms: u64) {
     assert!(fired.iter().all(|fault| !fault.kind.targets_trigger_node()));
     assert!(fired.is_sorted_by_key(|fault| fault.at_ms));
 
-    // The fault starts at the first tick after the event.
+    // The first fault waits for an election, and starts at the first tick after it.
     let elected = run
         .trace
         .events
@@ -108,15 +109,15 @@ fn assert_faults_are_fixed(run: &CompletedRun, tick_ms: u64) {
         "{fired:?}"
     );
 
-    // The trace has the positions in the sorted list, and no role.
-    let starts = run.trace.events.iter().filter_map(|event| match event.kind {
-        EventKind::FaultStart { fault, resolved } => Some((fault, resolved)),
-        _ => None,
-    });
-    assert_eq!(
-        starts.collect::<Vec<_>>(),
-        (0..fired.len() as u32).map(|fault| (fault, None)).collect::<Vec<_>>()
-    );
+    // The events refer to the faults by their positions in the sorted list, and none has a role left to resolve.
+    let kinds = run.trace.events.iter().map(|event| event.kind);
+    let starts: Vec<EventKind> = kinds
+        .filter(|kind| matches!(kind, EventKind::FaultStart { .. }))
+        .collect();
+    let expected: Vec<EventKind> = (0..fired.len() as u32)
+        .map(|fault| EventKind::FaultStart { fault, resolved: None })
+        .collect();
+    assert_eq!(starts, expected);
 }
 
 #[test]
@@ -141,8 +142,10 @@ fn fault_starts_at_trigger_and_recording_replays_without_trigger() {
     }
 }
 
-#[test]
-fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
+const NEMESIS_END_MS: u64 = 9_003;
+
+/// Returns a scenario whose nemesis has patterns, but draws no individual faults.
+fn scenario_with_patterns() -> Scenario {
     let mut scenario = Scenario {
         swarm: None,
         ..load("service").unwrap()
@@ -151,21 +154,31 @@ fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
     scenario.workload.operations = 200;
     let nemesis = scenario.nemesis.as_mut().unwrap();
     nemesis.faults = 0;
-    nemesis.until_ms = 9_003;
+    nemesis.until_ms = NEMESIS_END_MS;
+    scenario
+}
 
+#[test]
+fn patterns_are_recorded_as_timed_faults_that_replay_exactly() {
+    let scenario = scenario_with_patterns();
     for (simulator, seed) in [(SimulatorKind::Turmoil, 0), (SimulatorKind::Fast, 1)] {
         let first = run_raft(&scenario.clone().with_simulator(simulator), seed);
         let faults = first.plan.faults();
         assert!(faults.len() > 3, "{faults:?}");
         assert!(
-            faults.iter().all(|fault| fault.end_ms().unwrap() <= 9_003),
+            faults.iter().all(|fault| fault.end_ms().unwrap() <= NEMESIS_END_MS),
             "{faults:?}"
         );
 
         let replayed = replay(&first, RAFT);
         assert_eq!(replayed.outcome, first.outcome);
     }
+}
 
+#[test]
+fn patterns_need_three_nodes() {
+    // The first site alone has too few.
+    let mut scenario = scenario_with_patterns();
     scenario.settings.sites.truncate(1);
     assert!(
         scenario
@@ -206,10 +219,12 @@ fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
     let cluster = RAFT.instantiate(&scenario.settings).cluster;
     let generator = create_generator(scenario.into(), &*cluster, &runner).unwrap();
 
+    // The measured failover reflects the long election timeouts.
     let profile = generator.profile().unwrap();
     assert!(profile.failover_ms > Some(4000), "{profile}");
     assert!(profile.records_log, "{profile}");
-    assert_eq!(profile.assumptions.nodes, [3, 2, 4, 1, 5], "{profile}");
+    let supported_cluster_sizes = [3, 2, 4, 1, 5];
+    assert_eq!(profile.assumptions.nodes, supported_cluster_sizes, "{profile}");
 
     for seed in 1..=8 {
         let first = runner.execute(&generator.generate(seed).unwrap()).unwrap();
@@ -217,6 +232,10 @@ fn adaptive_runs_are_scaled_to_the_system_and_replay_exactly() {
         assert_eq!(replayed.outcome.digest, first.outcome.digest);
         assert_eq!(first.outcome.safety_violations().count(), 0);
     }
+}
+
+fn timed_fault(period_ms: std::ops::Range<u64>, kind: impl Into<FaultKind>) -> Fault {
+    Fault::new(period_ms.start, Some(period_ms.end - period_ms.start), kind)
 }
 
 /// Returns timed faults that together cause every trigger event of the Raft store.
@@ -235,11 +254,11 @@ fn eventful_faults() -> Vec<Fault> {
     };
 
     vec![
-        Fault::new(1500, Some(2000), slow_disk),
-        Fault::new(2000, Some(4000), isolated_follower),
-        Fault::new(5000, Some(1300), isolated_leader),
-        Fault::new(8000, Some(500), Crash { target: "n2".into() }),
-        Fault::new(9000, Some(2000), Membership::from_voters(vec!["east.nodes".into()])),
+        timed_fault(1500..3500, slow_disk),
+        timed_fault(2000..6000, isolated_follower),
+        timed_fault(5000..6300, isolated_leader),
+        timed_fault(8000..8500, Crash { target: "n2".into() }),
+        timed_fault(9000..11_000, Membership::from_voters(vec!["east.nodes".into()])),
     ]
 }
 
@@ -250,20 +269,25 @@ fn are_all_reached(events: &[TriggerEvent]) -> bool {
     scenario.nemesis = None;
     scenario.faults = eventful_faults();
 
+    // Each event triggers a fault that hardly affects the run.
+    let waits_from_ms = 1000;
     for &event in events {
         let negligible = Latency {
             a: vec!["n1".into()],
             b: vec!["n2".into()],
             extra_ms: 1,
         };
+        // For this trigger, the delay is the length of the silence, and must not be zero.
         let delay_ms = if event == TriggerEvent::LeaderSilence { 150 } else { 0 };
         scenario
             .faults
-            .push(triggered_fault(1000, after(event, delay_ms), negligible));
+            .push(triggered_fault(waits_from_ms, after(event, delay_ms), negligible));
     }
     scenario.validate().unwrap();
 
-    run_raft(&scenario, 1).plan.faults().len() == scenario.faults.len()
+    // The plan of a completed run omits the faults that were never triggered.
+    let seed = 1;
+    run_raft(&scenario, seed).plan.faults().len() == scenario.faults.len()
 }
 
 /// Every trigger event must occur in one of these runs; otherwise no fault could ever wait for it.
@@ -301,19 +325,23 @@ fn invalid_triggers_are_rejected() {
         scenario.faults = vec![fault];
         scenario.validate().unwrap_err().to_string()
     };
-    let crash_on = |trigger| triggered_fault(1000, trigger, Crash { target: trigger_host() });
-    let valid = crash_on(after(TriggerEvent::Candidacy, 0));
+    let waits_from_ms = 1000;
+    let no_delay = 0;
+    let crash_on = |trigger| triggered_fault(waits_from_ms, trigger, Crash { target: trigger_host() });
+    let valid = crash_on(after(TriggerEvent::Candidacy, no_delay));
 
+    // The crash still targets the host on which its trigger fires.
     let untriggered = Fault {
         when: None,
         ..valid.clone()
     };
     assert!(error_for(untriggered).contains("only valid in a triggered fault"));
 
-    let too_late = crash_on(after(TriggerEvent::Candidacy, 4001));
+    let run_duration_ms = 4000;
+    let too_late = crash_on(after(TriggerEvent::Candidacy, run_duration_ms + 1));
     assert!(error_for(too_late).contains("longer than the run"));
 
-    let no_silence = crash_on(after(TriggerEvent::LeaderSilence, 0));
+    let no_silence = crash_on(after(TriggerEvent::LeaderSilence, no_delay));
     assert!(error_for(no_silence).contains("the `leader_silence` trigger requires a nonzero duration"));
 
     let text = small_scenario(vec![valid]).to_toml().replace("candidacy", "candidate");

@@ -74,6 +74,8 @@ fn untested_outcome(seed: u64) -> RunOutcome {
 
 #[test]
 fn one_seed_is_enough_to_test_an_item_in_any_order() {
+    // Each seed leaves the checks `catch_up` and `read_index`, and the faults `crash` and `pause`, untested, with the
+    // reason "seed N". Only seed 1 is changed to test `crash` and `read_index`.
     let mut outcomes = [0, 1, 2].map(untested_outcome);
     outcomes[1].untested_faults.remove(&FaultKindId::Crash);
     outcomes[1].properties.0.insert(
@@ -90,6 +92,7 @@ fn one_seed_is_enough_to_test_an_item_in_any_order() {
             untested.add(&outcomes[seed]);
         }
 
+        // The other two items remain, with the reason of the lowest seed.
         assert_eq!(untested.describe_checks(), ["catch_up: seed 0"], "{order:?}");
         assert_eq!(untested.describe_faults(), ["pause: seed 0"], "{order:?}");
     }

@@ -7,8 +7,8 @@ use flate2::read::ZlibDecoder;
 use schism_core::history::Operation;
 use schism_core::kv::Response;
 use schism_core::report::html::viewer_data::{encode_runs, runs_to_json};
-use schism_core::trace::EventKind;
 use schism_core::trace::time::ScenarioTime;
+use schism_core::trace::{Event, EventKind};
 use schism_viewer::columnar_encoding::split_variant;
 use schism_viewer::event_templates::event_template;
 use serde_json::Value;
@@ -46,39 +46,49 @@ fn all_trace_events_are_embedded() {
 
     for (run, system) in runs.iter().zip(data["systems"].as_array().unwrap()) {
         let embedded = &system["events"];
-        let unit = embedded["unit_ns"].as_i64().unwrap();
-        let times: Vec<_> = delta_decode(&embedded["t"])
-            .into_iter()
-            .map(|t| ScenarioTime::from_nanos((t.unwrap() * unit) as u64))
-            .collect();
-        assert_eq!(
-            times,
-            run.trace.events.iter().map(|event| event.time).collect::<Vec<_>>()
-        );
-
-        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-        for (index, event) in run.trace.events.iter().enumerate() {
-            assert_eq!(embedded["host"][index], event.host.0);
-
-            let kind_index = embedded["kind"][index].as_u64().unwrap() as usize;
-            let kind = &embedded["kinds"][kind_index];
-            assert_eq!(kind["template"], event_template(&event.kind));
-
-            let kind = kind["name"].as_str().unwrap();
-            assert_eq!(kind, split_variant(&event.kind).0);
-            *counts.entry(kind).or_default() += 1;
-        }
-        for (kind, rows) in counts {
-            assert_eq!(embedded["tables"][kind]["rows"], rows, "{kind}");
-        }
-
-        let keys = delta_decode(&embedded["tables"]["acknowledge"]["columns"]["key"]["numbers"]);
-        let recorded = run.trace.events.iter().filter_map(|event| match event.kind {
-            EventKind::Acknowledge { key, .. } => Some(Some(i64::from(key.0))),
-            _ => None,
-        });
-        assert_eq!(keys, recorded.collect::<Vec<_>>());
+        assert_times_are_embedded(embedded, &run.trace.events);
+        assert_hosts_and_kinds_are_embedded(embedded, &run.trace.events);
+        assert_acknowledged_keys_are_embedded(embedded, &run.trace.events);
     }
+}
+
+fn assert_times_are_embedded(embedded: &Value, events: &[Event]) {
+    let unit = embedded["unit_ns"].as_i64().unwrap();
+    let times: Vec<_> = delta_decode(&embedded["t"])
+        .into_iter()
+        .map(|t| ScenarioTime::from_nanos((t.unwrap() * unit) as u64))
+        .collect();
+    assert_eq!(times, events.iter().map(|event| event.time).collect::<Vec<_>>());
+}
+
+/// Also asserts that the table of each kind has one row for each of its events.
+fn assert_hosts_and_kinds_are_embedded(embedded: &Value, events: &[Event]) {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for (index, event) in events.iter().enumerate() {
+        assert_eq!(embedded["host"][index], event.host.0);
+
+        let kind_index = embedded["kind"][index].as_u64().unwrap() as usize;
+        let kind = &embedded["kinds"][kind_index];
+        assert_eq!(kind["template"], event_template(&event.kind));
+
+        let (name, _fields) = split_variant(&event.kind);
+        let embedded_name = kind["name"].as_str().unwrap();
+        assert_eq!(embedded_name, name);
+        *counts.entry(embedded_name).or_default() += 1;
+    }
+
+    for (kind, rows) in counts {
+        assert_eq!(embedded["tables"][kind]["rows"], rows, "{kind}");
+    }
+}
+
+fn assert_acknowledged_keys_are_embedded(embedded: &Value, events: &[Event]) {
+    let keys = delta_decode(&embedded["tables"]["acknowledge"]["columns"]["key"]["numbers"]);
+    let recorded = events.iter().filter_map(|event| match event.kind {
+        EventKind::Acknowledge { key, .. } => Some(Some(i64::from(key.0))),
+        _ => None,
+    });
+    assert_eq!(keys, recorded.collect::<Vec<_>>());
 }
 
 #[test]
@@ -137,7 +147,7 @@ fn spans_of_each_operation_add_up_to_its_latency() {
                 .iter()
                 .map(|field| field.as_i64().unwrap() as u64)
                 .collect();
-            let [start_us, end_us, _, spans @ ..] = row.as_slice() else {
+            let [start_us, end_us, _is_served, spans @ ..] = row.as_slice() else {
                 panic!("{row:?} is too short");
             };
             assert_eq!(*start_us, operation.planned.as_micros());

@@ -41,27 +41,13 @@ impl CourseDirArg {
     pub(crate) fn load_steps<'a>(
         &self,
         course: &'a Course,
-        steps: &[String],
-        trials: &[String],
+        step_names: &[String],
+        trial_names: &[String],
     ) -> Result<Vec<LoadedStep<'a>>, CliError> {
-        for name in steps {
-            find_step(course, name)?;
-        }
-        let steps = course
-            .steps
-            .iter()
-            .filter(|step| steps.is_empty() || steps.contains(&step.name));
+        let steps = select_steps(course, step_names)?;
+        ensure_trials_exist(&steps, trial_names)?;
 
-        let known: BTreeSet<&str> = steps
-            .clone()
-            .flat_map(|step| &step.trials)
-            .map(|trial| &*trial.name)
-            .collect();
-        if let Some(name) = trials.iter().find(|name| !known.contains(name.as_str())) {
-            return Err(unknown_name_error("trial", name, known.into_iter()));
-        }
-
-        let is_selected = |trial: &&Trial| trials.is_empty() || trials.contains(&trial.name);
+        let is_selected = |trial: &&Trial| trial_names.is_empty() || trial_names.contains(&trial.name);
         let mut loaded = Vec::new();
         for step in steps {
             let mut loaded_trials = Vec::new();
@@ -96,6 +82,26 @@ impl CourseDirArg {
             format!("{program} course {arguments} --course {}", quote_path(&self.course))
         }
     }
+}
+
+/// Returns the named steps in the order of the course, or all if `names` is empty. An unknown name is an error.
+fn select_steps<'a>(course: &'a Course, names: &[String]) -> Result<Vec<&'a CourseStep>, CliError> {
+    for name in names {
+        find_step(course, name)?;
+    }
+
+    let is_selected = |step: &&CourseStep| names.is_empty() || names.contains(&step.name);
+    Ok(course.steps.iter().filter(is_selected).collect())
+}
+
+/// Returns an error if one of `names` is not a trial of any of `steps`.
+fn ensure_trials_exist(steps: &[&CourseStep], names: &[String]) -> Result<(), CliError> {
+    let trials = steps.iter().flat_map(|step| &step.trials);
+    let known: BTreeSet<&str> = trials.map(|trial| &*trial.name).collect();
+    if let Some(name) = names.iter().find(|name| !known.contains(name.as_str())) {
+        return Err(unknown_name_error("trial", name, known.into_iter()));
+    }
+    Ok(())
 }
 
 /// Quotes a path for the shell, if necessary.

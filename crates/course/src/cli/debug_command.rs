@@ -61,6 +61,7 @@ impl DebugArgs {
     /// Runs the seed as `course grade` does, in the same sandbox, and prints the minimized failure.
     pub(crate) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let course = self.course_dir.read()?;
+        // One step and one trial are named, so exactly one of each is loaded.
         let loaded = self
             .course_dir
             .load_steps(&course, from_ref(&self.step), from_ref(&self.trial))?
@@ -75,7 +76,7 @@ impl DebugArgs {
             return Ok(CommandStatus::Expected);
         };
 
-        // Without the salt, any other seed may be a held-out one.
+        // The held-out seeds depend on a salt that is not known here, so any seed that is not for practice may be one.
         let is_practice = trial.practice_seeds().is_ok_and(|seeds| seeds.contains(&self.seed));
         let set = if is_practice {
             SeedSet::Practice

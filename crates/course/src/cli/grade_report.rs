@@ -163,6 +163,7 @@ impl<'a> Gradebook<'a> {
         }
 
         let style = self.terminal.style;
+        // The first row follows the student's name, and later ones the count of any rows omitted before them.
         let mut text = if rows.is_empty() {
             format!("{}\n", style.paint(Highlight::Strong, &escape_control_chars(name)))
         } else {
@@ -177,7 +178,8 @@ impl<'a> Gradebook<'a> {
         self.terminal.print(&style.replace_unsupported_chars(&text));
 
         if !is_repeated {
-            self.terminal.print(&row.feedback.to_terminal_text(style, 6));
+            let indent = 6;
+            self.terminal.print(&row.feedback.to_terminal_text(style, indent));
         }
     }
 

@@ -258,6 +258,7 @@ impl Grader {
         }
     }
 
+    /// Waits for the grader's next response. A grader that stays silent or exits is reported as a problem.
     fn receive<T: DeserializeOwned>(&mut self) -> Result<T, GradingProblem> {
         // Allow for a run and for the replay of one of its nodes.
         let run_timeout = self.limit + response_timeout().map_err(grader_ended)?;
@@ -373,6 +374,11 @@ fn serve_trial<T: Serialize>(
     setup: &GraderSetup,
     work: impl FnOnce(&TrialRunner) -> Result<T, RunError>,
 ) -> Result<(), CliError> {
+    // A response without a result tells the parent that one more run has finished.
+    let report_progress = || {
+        // If the parent has stopped reading, it is about to terminate this process.
+        let _ = worker_process::send_reply(&TrialResponse::<()>::None);
+    };
     let runner = TrialRunner {
         scenario: Scenario::parse("the scenario of a trial", &trial.scenario)?,
         system: System::from_trusted_name(&trial.system).map_err(CliError::input)?,
@@ -381,8 +387,7 @@ fn serve_trial<T: Serialize>(
         timeout: setup.limit,
         jobs: setup.jobs,
         debug_command: trial.debug_command,
-        // If the parent has stopped reading, it is about to terminate this process.
-        on_run: &|| drop(worker_process::send_reply(&TrialResponse::<()>::None)),
+        on_run: &report_progress,
     };
 
     let result = work(&runner).map_err(|error| Rejection(error.to_string()));

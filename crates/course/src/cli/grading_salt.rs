@@ -25,10 +25,12 @@ pub(crate) fn load_salt(file: Option<&Path>) -> Result<Option<String>, CliError>
     Ok(salt)
 }
 
+/// Reads the salt from `file`, or else from the environment. If `/proc` would reveal its source, this process is
+/// executed again, and then takes the salt from its standard input.
 fn read_salt(file: Option<&Path>) -> Result<Option<String>, CliError> {
     let variable = std::env::var_os(SALT_VAR);
 
-    // This is how `reexec` passes the salt.
+    // This process was started by the `reexec` below. Empty input means that there is no salt.
     if variable.as_deref() == Some(OsStr::new(STDIN_NAME)) {
         let text = std::io::read_to_string(std::io::stdin())?;
         return if text.is_empty() {

@@ -51,23 +51,26 @@ pub(crate) fn write_report(
 /// Checks that `path` is not in another student's submission, and that this student cannot redirect the write. Both
 /// are possible if the grader was started inside a submission.
 fn check_destination(path: &Path, submission: &Submission, class: &[Submission]) -> io::Result<()> {
+    let reject = |part: &Path, problem: &str| {
+        io::Error::other(format!("{} {problem}; use another working directory", part.display()))
+    };
+
     for part in path.ancestors() {
-        let problem = if part.starts_with(&submission.root) {
+        let is_in_own_submission = part.starts_with(&submission.root);
+        if is_in_own_submission {
             let is_special = part
                 .symlink_metadata()
                 .is_ok_and(|entry| !entry.is_dir() && !entry.is_file());
-            is_special.then_some("is a link or a special file")
+            if is_special {
+                return Err(reject(part, "is a link or a special file"));
+            }
         } else {
             let is_classmate = class.iter().any(|other| other.root == part);
-            let has_other_manifest = part.join(MANIFEST_FILE).is_file() && !submission.root.starts_with(part);
-            (is_classmate || has_other_manifest).then_some("is another submission")
-        };
-
-        if let Some(problem) = problem {
-            return Err(io::Error::other(format!(
-                "{} {problem}; use another working directory",
-                part.display()
-            )));
+            let contains_own_submission = submission.root.starts_with(part);
+            let has_other_manifest = part.join(MANIFEST_FILE).is_file() && !contains_own_submission;
+            if is_classmate || has_other_manifest {
+                return Err(reject(part, "is another submission"));
+            }
         }
     }
     Ok(())

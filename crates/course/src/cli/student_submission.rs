@@ -130,6 +130,7 @@ fn find_manifest_dirs(root: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
+/// Reads the submission in `root`. Its manifest may be in a subdirectory, but there must be only one.
 fn read_submission(given_path: PathBuf, root: PathBuf) -> Submission {
     let name = |dir: &PathBuf| {
         dir.file_name()

@@ -143,6 +143,8 @@ impl Diagnosis {
 
     /// Returns the diagnosis of `run`, or `None` if it passed.
     pub(crate) fn from_run(run: &CompletedRun, limits: &Limits) -> Option<Diagnosis> {
+        // The diagnosis describes the cause, or the symptom if no cause was found. With both, the symptom is added as a
+        // note.
         let (cause, symptom) = find_cause_and_symptom(&run.outcome.violations);
         let violation = cause.or(symptom);
 
@@ -160,7 +162,7 @@ impl Diagnosis {
             return diagnose_inconclusive(run);
         };
 
-        let symptom = match (cause, symptom) {
+        let symptom_note = match (cause, symptom) {
             // A process that has ended serves no client, which needs no explanation.
             (Some(cause), Some(symptom)) if cause.check != CheckName::Panic => {
                 let explanation = symptom.certificate.to_string();
@@ -173,7 +175,7 @@ impl Diagnosis {
             reason: FailureReason::Check(*check),
             message: certificate.to_string(),
             rule: certificate.finding.rule().map(str::to_owned),
-            symptom,
+            symptom: symptom_note,
             fragment: format_fragment(run, certificate).unwrap_or_default(),
         })
     }
@@ -225,6 +227,7 @@ fn diagnose_unserved(run: &CompletedRun) -> Option<Diagnosis> {
     Some(Diagnosis::new(FailureReason::Unserved, message))
 }
 
+/// Explains why a run is inconclusive, or returns `None` if it is not. Nondeterminism precedes all other reasons.
 fn diagnose_inconclusive(run: &CompletedRun) -> Option<Diagnosis> {
     if let Some(divergence) = run
         .reasons

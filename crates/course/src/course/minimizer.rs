@@ -86,19 +86,19 @@ pub(crate) fn minimize(runner: &TrialRunner, seed: u64, budget_ms: u64) -> Resul
 /// Replaces `diagnosed` with a minimized run that fails for the same cause. Leaves it unchanged and returns `None` if
 /// it is not a violation, or if the program does not repeat it.
 fn reduce(runner: &TrialRunner, diagnosed: &mut DiagnosedRun, budget_ms: u64) -> Option<Reduction> {
-    let run = diagnosed.run.as_ref()?;
+    let original_run = diagnosed.run.as_ref()?;
     let original = &diagnosed.diagnosis;
     let FailureReason::Check(check) = original.reason else {
         return None;
     };
 
-    let recording = run.to_recording();
+    let recording = original_run.to_recording();
     let oracle = SameCauseOracle {
         runner,
         original,
         check,
-        nodes: run.outcome.nodes,
-        max_events: count_events_until(run, check),
+        nodes: original_run.outcome.nodes,
+        max_events: count_events_until(original_run, check),
         has_timed_out: AtomicBool::new(false),
     };
     let limits = ShrinkLimits {
@@ -107,7 +107,9 @@ fn reduce(runner: &TrialRunner, diagnosed: &mut DiagnosedRun, budget_ms: u64) ->
     };
     let shrunk = shrink::shrink(&recording, Failure::Check(check), &oracle, &limits).ok()?;
 
-    let run = runner.run(&shrunk.recording.spec, &|| true).ok()?;
+    // Run the minimized recording again, to diagnose it.
+    let is_needed = || true;
+    let run = runner.run(&shrunk.recording.spec, &is_needed).ok()?;
     let diagnosis = Diagnosis::from_run(&run, &runner.limits)?;
     if !diagnosis.has_same_cause(original) {
         return None;
@@ -155,12 +157,15 @@ struct SameCauseOracle<'a> {
 }
 
 impl ShrinkOracle for SameCauseOracle<'_> {
+    /// Runs `candidate`. It counts as failing only if it has as many nodes as the original, and fails for the same
+    /// cause after no more events. The default result has no failure, so it rejects the candidate.
     fn run(&self, candidate: &RunSpec) -> TrialResult {
         if candidate.settings.topology().node_count != self.nodes {
             return TrialResult::default();
         }
 
-        let run = match self.runner.run(candidate, &|| true) {
+        let is_needed = || true;
+        let run = match self.runner.run(candidate, &is_needed) {
             Ok(run) => run,
             Err(error) => {
                 if Diagnosis::from_timeout(&error).is_some() {

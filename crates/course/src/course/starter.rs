@@ -61,6 +61,7 @@ impl Starter {
             text.push('\n');
         }
 
+        // Append the reference without its omitted sections, each of which extends to the next `##` or deeper heading.
         let mut is_omitted = false;
         for line in reference.lines() {
             if line.starts_with("##") {

@@ -141,13 +141,15 @@ impl TrialRunner<'_> {
         results.into_inner().expect("the scope passes on any panic")
     }
 
-    /// Runs `first_seed`, and seeds derived from it while the runs are inconclusive.
+    /// Runs `first_seed`, and seeds derived from it while the runs are inconclusive. Inconclusive runs are counted by
+    /// who is responsible, and the one that reaches the limit of its count is a failure.
     fn run_until_conclusive(&self, first_seed: u64, is_needed: &dyn Fn() -> bool) -> Result<SeedResult, RunError> {
         let mut seed = first_seed;
         let mut redrawn = 0;
         let mut inconclusive_runs = BTreeMap::new();
         loop {
             let Some(DiagnosedRun { mut diagnosis, run }) = self.diagnose(seed, is_needed)? else {
+                // A run without a diagnosis has passed.
                 return Ok(SeedResult { redrawn, failed: None });
             };
 
@@ -198,12 +200,17 @@ impl TrialRunner<'_> {
 
         let limits = self.limits.clone();
         let is_store = self.service == NodeService::LinKv;
-        let is_required = spec.settings.requires_raft_state;
+        let requires_raft_state = spec.settings.requires_raft_state;
         let has_failed = move |progress: &SimProgress<'_>, history: &History, _| {
             let trace = &progress.trace();
             let bytes = progress.sim_state.network().bytes_between_nodes();
-            limits.find_excess(trace, bytes).is_some()
-                || check_reported(trace, is_store.then_some(history), is_required).is_some()
+            if limits.find_excess(trace, bytes).is_some() {
+                return true;
+            }
+
+            let store_history = is_store.then_some(history);
+            let raft_violation = check_reported(trace, store_history, requires_raft_state);
+            raft_violation.is_some()
         };
 
         let options = RunOptions::default().with_message_descriptions(self.debug_command.is_some());

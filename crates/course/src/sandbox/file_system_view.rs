@@ -211,7 +211,8 @@ fn expose(path: &Path) -> io::Result<()> {
     let (Ok(metadata), Some(parent)) = (path.symlink_metadata(), staged.parent()) else {
         return Ok(());
     };
-    if staged.symlink_metadata().is_ok() {
+    let is_already_exposed = staged.symlink_metadata().is_ok();
+    if is_already_exposed {
         return Ok(());
     }
 
@@ -220,6 +221,7 @@ fn expose(path: &Path) -> io::Result<()> {
         return symlink(fs::read_link(path)?, staged);
     }
 
+    // Create a mount point of the same kind as the source. A dangling link has nothing to mount.
     match path.metadata() {
         Ok(metadata) if metadata.is_dir() => fs::create_dir(&staged)?,
         Ok(_) => drop(File::create(&staged)?),

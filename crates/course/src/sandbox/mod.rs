@@ -98,7 +98,7 @@ pub(crate) fn exec(mut argv: impl Iterator<Item = OsString>) -> u8 {
     let mut command = Command::new(&program);
     command.args(argv);
     if geteuid().is_root() && !is_mapped_root() {
-        // The inode number of the PID namespace is unique to the cell.
+        // Give up root for a user ID of this cell, derived from the unique inode number of its PID namespace.
         let cell = fs::metadata("/proc/self/ns/pid").map_or(0, |cell| cell.ino() as u32);
         command.uid(CELL_UID_BASE + cell % CELL_UID_BASE).gid(NOBODY_ID);
     }
@@ -150,11 +150,13 @@ fn confine() -> io::Result<()> {
     seccomp_filters::install_filters()
 }
 
+/// Limits the memory, tasks and core dumps of this process and its descendants.
 fn set_resource_limits() -> io::Result<()> {
     // Raise the task limit by the number of existing tasks, because kernels before 5.14 count all of the user's tasks
     // on the machine towards the limit.
     let load = fs::read_to_string("/proc/loadavg")?;
-    let running_tasks = load
+    // The file reads like `0.10 0.20 0.30 2/345 6789`, where 345 tasks exist.
+    let existing_tasks = load
         .split(['/', ' '])
         .nth(4)
         .and_then(|tasks| tasks.parse().ok())
@@ -162,14 +164,16 @@ fn set_resource_limits() -> io::Result<()> {
 
     let limits = [
         (Resource::Data, MAX_DATA_BYTES),
-        (Resource::Nproc, MAX_TASKS + running_tasks),
+        (Resource::Nproc, MAX_TASKS + existing_tasks),
         (Resource::Core, 0),
     ];
-    for (resource, limit) in limits {
-        let limit = getrlimit(resource).maximum.map_or(limit, |maximum| maximum.min(limit));
+    for (resource, wanted) in limits {
+        let allowed = getrlimit(resource)
+            .maximum
+            .map_or(wanted, |maximum| maximum.min(wanted));
         let limit = Rlimit {
-            current: Some(limit),
-            maximum: Some(limit),
+            current: Some(allowed),
+            maximum: Some(allowed),
         };
         setrlimit(resource, limit)?;
     }

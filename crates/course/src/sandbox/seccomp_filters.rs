@@ -20,6 +20,15 @@ const ARCHITECTURE: TargetArch = if cfg!(target_arch = "aarch64") {
 /// The number of `cachestat` (Linux 6.5), which is the same on all architectures.
 const SYS_CACHESTAT: i64 = 451;
 
+// The positions of the arguments that the filters inspect.
+const FCNTL_COMMAND: u8 = 1;
+const MADVISE_ADVICE: u8 = 2;
+const PREADV2_FLAGS: u8 = 5;
+
+/// A call without rules matches regardless of its arguments.
+const ANY_ARGUMENTS: Vec<SeccompRule> = Vec::new();
+const NO_ERROR: i32 = 0;
+
 /// Irreversibly installs the filters for this process and its descendants.
 ///
 /// # Errors
@@ -44,15 +53,18 @@ fn ignore_calls() -> io::Result<()> {
     let page_advice = [libc::MADV_COLD, libc::MADV_PAGEOUT];
 
     let no_ops = [
-        (libc::SYS_flock, Vec::new()),
-        (libc::SYS_fcntl, locks.map(|lock| arg_equals(1, lock)).into()),
-        (libc::SYS_fadvise64, Vec::new()),
+        (libc::SYS_flock, ANY_ARGUMENTS),
+        (
+            libc::SYS_fcntl,
+            locks.map(|lock| arg_equals(FCNTL_COMMAND, lock)).into(),
+        ),
+        (libc::SYS_fadvise64, ANY_ARGUMENTS),
         (
             libc::SYS_madvise,
-            page_advice.map(|advice| arg_equals(2, advice)).into(),
+            page_advice.map(|advice| arg_equals(MADVISE_ADVICE, advice)).into(),
         ),
     ];
-    install_filter(no_ops, 0)
+    install_filter(no_ops, NO_ERROR)
 }
 
 /// Installs a filter that denies the calls through which cells could communicate:
@@ -78,11 +90,11 @@ fn deny_calls() -> io::Result<()> {
         SYS_CACHESTAT,
     ];
     let denied_by_argument = [
-        (libc::SYS_fcntl, vec![arg_equals(1, libc::F_NOTIFY)]),
-        (libc::SYS_preadv2, vec![arg_has_flag(5, libc::RWF_NOWAIT)]),
+        (libc::SYS_fcntl, vec![arg_equals(FCNTL_COMMAND, libc::F_NOTIFY)]),
+        (libc::SYS_preadv2, vec![arg_has_flag(PREADV2_FLAGS, libc::RWF_NOWAIT)]),
     ];
 
-    let always_denied = denied.into_iter().map(|call| (call, Vec::new()));
+    let always_denied = denied.into_iter().map(|call| (call, ANY_ARGUMENTS));
     install_filter(always_denied.chain(denied_by_argument), libc::EPERM)
 }
 

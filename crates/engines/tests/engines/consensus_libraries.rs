@@ -121,13 +121,16 @@ fn reads_without_read_index_are_detected() {
 
 #[test]
 fn raft_paper_passes_under_faults_and_votes_once_per_term() {
-    let run = run_scenario("power-loss", systems::RAFT_PAPER, 3);
+    const NO_CANDIDATE: HostId = HostId::WORLD;
+
+    let seed = 3;
+    let run = run_scenario("power-loss", systems::RAFT_PAPER, seed);
     assert_passes(&run.outcome);
 
     let mut votes = BTreeMap::new();
     for event in &run.trace.events {
         if let EventKind::Vote { term, candidate, .. } = event.kind
-            && candidate != HostId::WORLD
+            && candidate != NO_CANDIDATE
         {
             let first_vote = *votes.entry((event.host, term)).or_insert(candidate);
             assert_eq!(first_vote, candidate, "{event:?}");
@@ -156,10 +159,11 @@ fn message_fields_are_recorded_on_request_and_leave_the_digest_unchanged() {
     let scenario = load("raft-basics").unwrap();
     let plain_options = RunOptions::default().with_message_descriptions(false);
     let describing_options = RunOptions::default().with_message_descriptions(true);
+    let seed = 0;
 
     for system in [RAFT, systems::RAFT_RS, systems::RAFT_PAPER] {
-        let plain = run(&scenario, system, 0, &plain_options).unwrap();
-        let described = run(&scenario, system, 0, &describing_options).unwrap();
+        let plain = run(&scenario, system, seed, &plain_options).unwrap();
+        let described = run(&scenario, system, seed, &describing_options).unwrap();
         assert!(plain.trace.message_fields.is_empty());
         assert_eq!(plain.outcome.digest, described.outcome.digest);
 

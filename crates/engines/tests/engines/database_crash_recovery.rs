@@ -41,6 +41,7 @@ impl StorageBackend for SimulatedBackend {
 
 /// Increments a start counter in the database and returns its previous value.
 fn increment_start_count(host: &Host) -> Result<u32, redb::Error> {
+    let counter_key = 0;
     let database = Database::builder()
         .set_cache_size(1 << 20)
         .create_with_backend(SimulatedBackend(host.disk()))?;
@@ -48,8 +49,8 @@ fn increment_start_count(host: &Host) -> Result<u32, redb::Error> {
     let transaction = database.begin_write()?;
     let count = {
         let mut table = transaction.open_table(ROWS)?;
-        let count = table.get(0)?.map_or(0, |row| row.value());
-        table.insert(0, count + 1)?;
+        let count = table.get(counter_key)?.map_or(0, |row| row.value());
+        table.insert(counter_key, count + 1)?;
         count
     };
     transaction.commit()?;

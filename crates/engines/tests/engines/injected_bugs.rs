@@ -201,6 +201,8 @@ fn single_disk_error_hits_snapshot_installation() {
     scenario.nemesis = None;
     scenario.settings.timing.duration_ms = 12_000;
 
+    // n3 is down from 3 s to 7 s, and then needs a snapshot. `@there` is the receiver of that snapshot, whose next
+    // disk operation fails.
     let crash = Crash {
         target: Target("n3".into()),
     };
@@ -219,9 +221,10 @@ fn single_disk_error_hits_snapshot_installation() {
         },
     ];
 
-    let correct = run_seed(&scenario, RAFT, 2).outcome;
+    let seed = 2;
+    let correct = run_seed(&scenario, RAFT, seed).outcome;
     assert!(!correct.violates(CheckName::LogDurability));
 
-    let buggy = run_seed(&scenario, Bug::FailedInstallTaken.system(), 2).outcome;
+    let buggy = run_seed(&scenario, Bug::FailedInstallTaken.system(), seed).outcome;
     assert!(buggy.violates(CheckName::LogDurability));
 }

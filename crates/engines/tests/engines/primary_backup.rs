@@ -159,19 +159,22 @@ fn node_restarts_after_a_disk_failure() {
         at_operation: None,
     };
     let mut broken = fault_free_scenario();
-    broken.faults = vec![Fault::new(3000, Some(1500), disk_errors)];
+    let at_ms = 3000;
+    let for_ms = Some(1500);
+    broken.faults = vec![Fault::new(at_ms, for_ms, disk_errors)];
+    let seed = 1;
 
     for policy in POLICIES {
-        let run = run(&broken, policy, 1);
+        let run = run(&broken, policy, seed);
         assert_clean(&run);
 
-        let starts = run
+        let starts_of_n1 = run
             .trace
             .events
             .iter()
             .filter(|event| event.host.0 == 1 && event.kind == EventKind::Start)
             .count();
-        assert!(starts >= 2, "{policy:?}: {starts}");
+        assert!(starts_of_n1 >= 2, "{policy:?}: {starts_of_n1}");
     }
 }
 

@@ -60,7 +60,7 @@ fn reads_and_writes_are_linearizable_without_faults() {
 
 #[test]
 fn reads_and_writes_are_linearizable_under_network_process_and_clock_faults() {
-    let links = [
+    let network_and_process_faults = [
         FaultKindId::Partition,
         FaultKindId::OneWay,
         FaultKindId::MajoritiesRing,
@@ -70,7 +70,7 @@ fn reads_and_writes_are_linearizable_under_network_process_and_clock_faults() {
         FaultKindId::Crash,
         FaultKindId::Pause,
     ];
-    let power = [
+    let disk_and_clock_faults = [
         FaultKindId::Partition,
         FaultKindId::Crash,
         FaultKindId::SlowDisk,
@@ -81,8 +81,8 @@ fn reads_and_writes_are_linearizable_under_network_process_and_clock_faults() {
     ];
 
     for seed in SeedRange::from_env(5).unwrap().iter() {
-        assert_no_violation(&with_nemesis("chaos", &links), seed);
-        assert_no_violation(&with_nemesis("power-loss", &power), seed);
+        assert_no_violation(&with_nemesis("chaos", &network_and_process_faults), seed);
+        assert_no_violation(&with_nemesis("power-loss", &disk_and_clock_faults), seed);
     }
 }
 

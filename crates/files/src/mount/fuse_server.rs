@@ -52,6 +52,9 @@ impl FuseServer {
         request: &mut FuseRequest,
         reply_buffer: &mut FuseReply,
     ) -> Result<(), Errno> {
+        const NO_HANDLE: u64 = 0;
+        const NO_OPEN_FLAGS: u64 = 0;
+
         let id = request.id;
 
         match request.operation {
@@ -63,10 +66,10 @@ impl FuseServer {
             Operation::SetAttr => set_attributes(files, request, reply_buffer)?,
             Operation::ReadLink => reply_buffer.0.extend(files.read_link(id)?),
 
-            Operation::Open => reply_buffer.push_u64s(&[0, FOPEN_KEEP_CACHE]),
+            Operation::Open => reply_buffer.push_u64s(&[NO_HANDLE, FOPEN_KEEP_CACHE]),
             Operation::Create => {
                 handle_namespace_op(files, request, reply_buffer)?;
-                reply_buffer.push_u64s(&[0, FOPEN_KEEP_CACHE]);
+                reply_buffer.push_u64s(&[NO_HANDLE, FOPEN_KEEP_CACHE]);
             }
             Operation::Flush => files.close(id),
             Operation::Read | Operation::Write | Operation::FAllocate | Operation::LSeek => {
@@ -76,7 +79,7 @@ impl FuseServer {
 
             Operation::OpenDir => {
                 self.last_handle += 1;
-                reply_buffer.push_u64s(&[self.last_handle, 0]);
+                reply_buffer.push_u64s(&[self.last_handle, NO_OPEN_FLAGS]);
             }
             Operation::ReadDir => self.read_dir(files, request, reply_buffer)?,
             Operation::ReleaseDir => drop(self.listings.remove(&request.read_u64())),
@@ -106,7 +109,8 @@ impl FuseServer {
 
         let listing = self.listings.get(&handle).ok_or(Errno::EBADF)?;
         for (index, entry) in listing.iter().enumerate().skip(from as usize) {
-            let fits = reply_buffer.push_dir_entry(entry, index as u64 + 1, max_bytes);
+            let next_offset = index as u64 + 1;
+            let fits = reply_buffer.push_dir_entry(entry, next_offset, max_bytes);
             if !fits {
                 break;
             }
@@ -185,9 +189,11 @@ fn handle_namespace_op(
         }
         Operation::Unlink => return files.remove(dir, request.read_name(), EntryKind::File),
         Operation::RmDir => return files.remove(dir, request.read_name(), EntryKind::Directory),
+        // Only the two kinds of rename remain.
         _ => return rename(files, request),
     };
 
+    // The kernel refers to the inode in this reply until it sends `Forget`.
     files.retain_inode(found);
     reply_buffer.push_entry(Some(&files.stat(found)?));
     Ok(())
@@ -231,20 +237,20 @@ fn rename(files: &mut SimFileSystem, request: &mut FuseRequest) -> Result<(), Er
     const NO_REPLACE: u64 = 1;
     const EXCHANGE: u64 = 2;
 
-    let to = request.read_u64();
+    let new_dir = request.read_u64();
     // The flags are followed by four bytes of padding.
     let flags = if request.operation == Operation::Rename2 {
         request.read_u64() & 0xffff_ffff
     } else {
         0
     };
-    let old = request.read_name();
-    let new = request.read_name();
+    let old_name = request.read_name();
+    let new_name = request.read_name();
 
     if flags & !(NO_REPLACE | EXCHANGE) != 0 {
         return Err(Errno::EINVAL);
     }
-    if flags & NO_REPLACE != 0 && files.lookup(to, new).is_ok() {
+    if flags & NO_REPLACE != 0 && files.lookup(new_dir, new_name).is_ok() {
         return Err(Errno::EEXIST);
     }
 
@@ -253,7 +259,7 @@ fn rename(files: &mut SimFileSystem, request: &mut FuseRequest) -> Result<(), Er
     } else {
         RenameMode::Replace
     };
-    files.rename((request.id, old), (to, new), mode)
+    files.rename((request.id, old_name), (new_dir, new_name), mode)
 }
 
 /// Handles requests on the contents of a file.
@@ -279,9 +285,11 @@ fn handle_data_op(
             let _lock_owner = request.read_u64();
             let _flags_and_padding = request.read_u64();
             files.write(id, offset, &request.rest()[..length as usize])?;
-            reply_buffer.push_u32s(&[length, 0]);
+            let padding = 0;
+            reply_buffer.push_u32s(&[length, padding]);
         }
         Operation::FAllocate => allocate(files, request, offset)?,
+        // Only `LSeek` remains.
         _ => {
             let whence = request.read_u32();
             let found = match whence {

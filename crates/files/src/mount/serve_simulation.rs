@@ -107,7 +107,8 @@ impl<'a> SimulationServer<'a> {
         }
     }
 
-    /// Defers, skips or handles one request.
+    /// Defers, skips or handles one request. `simulation_thread` is set if the simulation runs in this process. In that
+    /// case, the kernel's write-backs are deferred until the next synchronous request.
     fn dispatch(&mut self, bytes: &[u8], simulation_thread: Option<u32>) {
         let request = FuseRequest::new(bytes);
         let is_in_process = simulation_thread.is_some();
@@ -118,19 +119,21 @@ impl<'a> SimulationServer<'a> {
         }
 
         if request.operation.is_asynchronous() {
-            // A deferred write needs its inode. If that is never forgotten, the next power loss frees it.
-            if self.deferred.is_empty() || !request.operation.is_forget() {
+            // A deferred write needs its inode, so `Forget` is skipped. The next power loss frees the inode instead.
+            let may_free_needed_inode = request.operation.is_forget() && !self.deferred.is_empty();
+            if !may_free_needed_inode {
                 self.handle(bytes);
             }
             return;
         }
 
         self.apply_deferred();
+
         let is_from_other_thread = simulation_thread.is_some_and(|thread| thread != request.thread);
         if is_from_other_thread {
             match thread_name(request.thread) {
                 Some(name) if name != THREAD_NAME => {
-                    // Only the first such thread is reported.
+                    // Another thread of this process uses the disk. Only the first such thread is reported.
                     let _ = self.shared.other_thread.set(name);
                 }
                 // A serving thread or a child process closes its copy of a descriptor, so the file is still open.

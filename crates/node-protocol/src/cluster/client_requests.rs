@@ -126,7 +126,7 @@ impl RequestTracker {
         (msg_id, exchange.request.clone())
     }
 
-    /// Interprets a response, or returns the reason why it is invalid.
+    /// Interprets a response and stores its outcome with the operation, or returns the reason why it is invalid.
     fn interpret_response(
         &self,
         invocation: ClientInvocation,
@@ -145,6 +145,8 @@ impl RequestTracker {
         if kind == "error" {
             // Maelstrom's Go library omits code 0, a timeout.
             let code = body["code"].as_u64().unwrap_or(0);
+
+            // To the workload, some errors complete the operation, such as the read of a missing key.
             exchange.outcome = self.workload.parse_error(invocation, code, &body)?;
             return match exchange.outcome {
                 Some(response) => Ok(AttemptOutcome::Completed(response)),
@@ -204,6 +206,7 @@ fn send_request(
         class: MessageKind::Request,
         cause: None,
         attempt_number: Some(attempt.id().to_message_number()),
+        // Only nodes have terms.
         term: 0,
     };
     cluster
@@ -263,27 +266,31 @@ mod tests {
         let (msg_id, _) = requests.register_attempt(invocation);
         assert_eq!(msg_id, 1);
 
+        let responder = HostId(1);
         let parse_reply = |body: &str| {
             let envelope = Envelope::new("n1", "c1", &serde_json::from_str(body).unwrap());
-            requests.interpret_response(invocation, HostId(1), &envelope)
+            requests.interpret_response(invocation, responder, &envelope)
         };
         let error = |code: u64| parse_reply(&format!(r#"{{"type":"error","code":{code}}}"#)).unwrap();
-        for code in [10, 12, 20, 21, 22] {
+
+        let definite_failures = [10, 12, 20, 21, 22];
+        for code in definite_failures {
             assert_eq!(error(code), AttemptOutcome::Failed, "{code}");
         }
-        for code in [1, 11, 14, 30] {
+        let retryable_failures = [1, 11, 14, 30];
+        for code in retryable_failures {
             assert_eq!(error(code), AttemptOutcome::Retry(None), "{code}");
         }
-        for code in [0, 13, 1000] {
+        let timeout_crash_and_custom = [0, 13, 1000];
+        for code in timeout_crash_and_custom {
             assert_eq!(error(code), AttemptOutcome::Indeterminate, "{code}");
         }
 
         let hint = parse_reply(r#"{"type":"error","code":11,"leader":"n2"}"#).unwrap();
         assert_eq!(hint, AttemptOutcome::Retry(Some("n2".to_owned())));
-        assert_eq!(
-            parse_reply(r#"{"type":"error","text":"no"}"#),
-            Ok(AttemptOutcome::Indeterminate)
-        );
+
+        let without_code = parse_reply(r#"{"type":"error","text":"no"}"#);
+        assert_eq!(without_code, Ok(AttemptOutcome::Indeterminate));
 
         let wrong_type = parse_reply(r#"{"type":"read_ok","value":1}"#).unwrap_err();
         assert!(wrong_type.to_string().contains("neither `write_ok` nor `error`"));
@@ -293,8 +300,8 @@ mod tests {
             Ok(AttemptOutcome::Completed(Response::Done))
         );
         assert_eq!(
-            requests.exchanges()[&5].response,
-            Some((HostId(1), r#"{"type":"write_ok"}"#.into()))
+            requests.exchanges()[&invocation.operation].response,
+            Some((responder, r#"{"type":"write_ok"}"#.into()))
         );
     }
 }

@@ -41,6 +41,7 @@ impl NodeWorkload for LinKvWorkload {
         })
     }
 
+    /// Returns the result that an error code stands for, or `None` if the error does not complete the operation.
     fn parse_error(
         &self,
         invocation: ClientInvocation,
@@ -111,24 +112,30 @@ mod tests {
         assert!(error.to_string().contains("invalid `value`"));
     }
 
-    /// Error code 22 means that the cas was executed and its comparison failed.
+    /// `PRECONDITION_FAILED` means that the cas was executed and its comparison failed.
     #[test]
     fn cas_mismatch_is_a_completed_operation() {
+        const TEMPORARILY_UNAVAILABLE: u64 = 11;
+
         let error = |op, code, response: Value| LinKvWorkload.parse_error(invoke(op), code, &response);
         let cas = |code, response| error(CAS, code, response);
 
-        assert_eq!(cas(20, json!({})), Ok(Some(Response::Mismatch { found: None })));
-        assert_eq!(cas(21, json!({})), Ok(None));
-        assert_eq!(cas(22, json!({})), Ok(Some(Response::Unmatched)));
+        // `CAS` expects the value 1. `Ok(None)` means that the error does not complete the operation.
         assert_eq!(
-            cas(22, json!({ "found": 9 })),
+            cas(KEY_DOES_NOT_EXIST, json!({})),
+            Ok(Some(Response::Mismatch { found: None }))
+        );
+        assert_eq!(cas(KEY_ALREADY_EXISTS, json!({})), Ok(None));
+        assert_eq!(cas(PRECONDITION_FAILED, json!({})), Ok(Some(Response::Unmatched)));
+        assert_eq!(
+            cas(PRECONDITION_FAILED, json!({ "found": 9 })),
             Ok(Some(Response::Mismatch { found: Some(9) }))
         );
         assert!(
-            cas(22, json!({ "found": 1 })).is_err(),
+            cas(PRECONDITION_FAILED, json!({ "found": 1 })).is_err(),
             "`found` equals the expected value"
         );
-        assert_eq!(cas(11, json!({})), Ok(None));
+        assert_eq!(cas(TEMPORARILY_UNAVAILABLE, json!({})), Ok(None));
 
         let cas_on_absent_key = Op::Cas {
             key: KEY,
@@ -136,14 +143,17 @@ mod tests {
             new: 2,
         };
         assert_eq!(
-            error(cas_on_absent_key, 20, json!({})),
+            error(cas_on_absent_key, KEY_DOES_NOT_EXIST, json!({})),
             Ok(Some(Response::Value(None))),
             "the node may not support a cas on an absent key"
         );
-        assert_eq!(error(cas_on_absent_key, 21, json!({})), Ok(Some(Response::Unmatched)));
+        assert_eq!(
+            error(cas_on_absent_key, KEY_ALREADY_EXISTS, json!({})),
+            Ok(Some(Response::Unmatched))
+        );
 
         assert_eq!(
-            error(Op::Get { key: KEY }, 20, json!({})),
+            error(Op::Get { key: KEY }, KEY_DOES_NOT_EXIST, json!({})),
             Ok(Some(Response::Value(None)))
         );
     }

@@ -197,16 +197,20 @@ impl RunningNode<'_> {
         )
     }
 
+    /// Formats the first event of a process, with the node names, everything that the node has saved, and the timing.
     fn init_event(&self) -> String {
         let name = json_string(self.host.name());
         let names = serde_json::json!(self.cluster.router.node_names());
         let body = format!(r#"{{"type":"init","msg_id":0,"node_id":{name},"node_ids":{names}}}"#);
 
-        // Keys and values were valid UTF-8 when they were saved.
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let pair = |(key, value): (&Vec<u8>, &Vec<u8>)| format!("{}:{}", json_string(&text(key)), text(value));
-        let disk: Vec<String> = self.disk.read(|rows| rows.iter().map(pair).collect());
-        let disk = disk.join(",");
+        // Keys and values were valid UTF-8 when they were saved. The values are JSON already.
+        let to_member = |(key, value): (&Vec<u8>, &Vec<u8>)| {
+            let key = json_string(&String::from_utf8_lossy(key));
+            let value = String::from_utf8_lossy(value);
+            format!("{key}:{value}")
+        };
+        let members: Vec<String> = self.disk.read(|rows| rows.iter().map(to_member).collect());
+        let disk = members.join(",");
 
         let (election_min, election_max) = self.cluster.deployment.election_timeout;
         let timing = format!(
@@ -320,15 +324,19 @@ impl RunningNode<'_> {
             .raft
             .apply(report, lock(&cluster.raft_logs).entry(node).or_default(), &context)?;
 
-        let mut commit = Vec::new();
+        let mut deferred = Vec::new();
         for event in events {
             match event {
-                EventKind::Commit { .. } | EventKind::Purge { .. } => commit.push(event),
-                EventKind::Role { term, .. } => self.record_role(&self.raft.role.clone().unwrap_or_default(), term),
+                EventKind::Commit { .. } | EventKind::Purge { .. } => deferred.push(event),
+                EventKind::Role { term, .. } => {
+                    // Record the role under the program's own name for it.
+                    let name = self.raft.role.clone().unwrap_or_default();
+                    self.record_role(&name, term);
+                }
                 _ => self.host.record(event),
             }
         }
-        Ok(commit)
+        Ok(deferred)
     }
 
     /// Updates the size of the saved data for a change of `key`, if the disk has a limit.

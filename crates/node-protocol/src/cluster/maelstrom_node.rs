@@ -114,7 +114,8 @@ impl MaelstromNode<'_> {
     async fn write_input(&self, mut stdin: PipeWriter) -> ! {
         let mut id = 0u64;
         loop {
-            // Once clients have started, a request from another node may also result from their operations.
+            // No client operation may reach a node before its setup is complete. Once clients have started, a request
+            // from another node may result from such an operation too, so all requests stay in the mailbox.
             let holds_requests = self.pending_setup_request().is_some() && self.cluster.requests.has_started();
             let next = if holds_requests {
                 self.mailbox.pop_local_or_response()
@@ -126,6 +127,7 @@ impl MaelstromNode<'_> {
                 continue;
             };
 
+            // Only a message that has crossed the network has `meta`.
             if let Some(meta) = meta {
                 self.host.record(meta.deliver_event());
             }
@@ -167,6 +169,7 @@ impl MaelstromNode<'_> {
         }
     }
 
+    /// Passes a message of the process to the setup, directly to a service, or to the network.
     fn route(&self, message: RawMessage) -> Result<(), ProgramError> {
         let MaelstromNode { cluster, host, mailbox } = *self;
         if message.to == SETUP_CLIENT {
@@ -186,13 +189,15 @@ impl MaelstromNode<'_> {
             return Ok(());
         }
 
+        // A Maelstrom node reports neither its term nor which message it is handling.
+        let cause = None;
         let outbox = Outbox {
             cluster,
             host,
             mailbox,
             term: 0,
         };
-        outbox.send(message, None)
+        outbox.send(message, cause)
     }
 
     fn pending_setup_request(&self) -> Option<SetupRequest> {

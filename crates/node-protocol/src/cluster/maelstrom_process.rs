@@ -54,6 +54,7 @@ pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentEr
         return Err(EnvironmentError::CannotSimulate { command, error });
     }
 
+    // The node stores here whether the program wrote output or exited. The simulation runs until then, or times out.
     let result = Rc::new(RefCell::new(None));
     let node_result = result.clone();
     let node = move |host: Host| -> ProcessFuture {
@@ -72,6 +73,7 @@ pub(super) fn check_startup(argv: &'static [String]) -> Result<(), EnvironmentEr
     match result.take() {
         Some(Ok(())) => Ok(()),
         Some(Err(exit)) => Err(EnvironmentError::ExitAtStartup { command, exit }),
+        // The simulation itself has failed, so the program's silence proves nothing.
         None if simulated.is_err() => Ok(()),
         None => Err(EnvironmentError::SilentAtStartup {
             command,

@@ -171,6 +171,7 @@ struct SequentialStore {
 }
 
 impl SequentialStore {
+    /// Serves a request. States are numbered by their updates, and the random `sample` selects how stale a read is.
     fn handle(&mut self, client: &str, request: StoreRequest, sample: u64) -> Value {
         let seen = self.seen.entry(client.to_owned()).or_default();
         let versions = self.versions.entry(request.key.clone()).or_default();
@@ -183,25 +184,29 @@ impl SequentialStore {
         };
 
         // A request that changes nothing may be served from a random recent state.
-        let oldest = (*seen).max(self.latest.saturating_sub(SEQ_KV_WINDOW - 1));
-        let chosen = oldest + rng::scale_below(sample, self.latest - oldest + 1);
+        let window_start = self.latest.saturating_sub(SEQ_KV_WINDOW - 1);
+        let oldest_allowed = window_start.max(*seen);
+        let allowed_count = self.latest - oldest_allowed + 1;
+        let chosen = oldest_allowed + rng::scale_below(sample, allowed_count);
+
         let (change, body) = request.evaluate(value_at(chosen));
-        if change.is_none() || change.as_ref() == value_at(chosen) {
+        let changes_nothing = change.is_none() || change.as_ref() == value_at(chosen);
+        if changes_nothing {
             *seen = chosen;
             return body;
         }
 
-        // An update applies to the latest state.
+        // An update is evaluated again, against the latest state.
         let (change, body) = request.evaluate(value_at(self.latest));
         if let Some(value) = change {
             self.latest += 1;
             versions.push((self.latest, value));
             // Of the versions older than the window, keep only the newest.
-            let old = versions
+            let expired_count = versions
                 .iter()
                 .filter(|(since, _)| since + SEQ_KV_WINDOW <= self.latest)
                 .count();
-            versions.drain(..old.saturating_sub(1));
+            versions.drain(..expired_count.saturating_sub(1));
         }
         *seen = self.latest;
         body
@@ -277,25 +282,23 @@ mod tests {
             let services = &mut BuiltinServices::default();
             let code = |response: Value| response["code"].as_u64();
             let mut send = |body| call(services, "n1", service, body);
-            let cas = |from: Value, creates: bool| {
-                json!({
-                    "type": "cas",
-                    "key": "k",
-                    "from": from,
-                    "to": [1],
-                    "create_if_not_exists": creates,
-                })
-            };
+            let cas_from = |from: Value| json!({ "type": "cas", "key": "k", "from": from, "to": [1], "create_if_not_exists": false });
+            let creating_cas_from = |from: Value| json!({ "type": "cas", "key": "k", "from": from, "to": [1], "create_if_not_exists": true });
 
-            assert_eq!(code(send(json!({ "type": "read", "key": "k" }))), Some(20));
-            assert_eq!(code(send(cas(json!(null), false))), Some(20));
-            assert_eq!(send(cas(json!(null), true)), json!({ "type": "cas_ok" }));
-            assert_eq!(code(send(cas(json!([2]), true))), Some(22));
+            assert_eq!(
+                code(send(json!({ "type": "read", "key": "k" }))),
+                Some(KEY_DOES_NOT_EXIST)
+            );
+            assert_eq!(code(send(cas_from(json!(null)))), Some(KEY_DOES_NOT_EXIST));
+
+            // This creates the key with the value `[1]`.
+            assert_eq!(send(creating_cas_from(json!(null))), json!({ "type": "cas_ok" }));
+            assert_eq!(code(send(creating_cas_from(json!([2])))), Some(PRECONDITION_FAILED));
             assert_eq!(
                 send(json!({ "type": "read", "key": "k" })),
                 json!({ "type": "read_ok", "value": [1] })
             );
-            assert_eq!(code(send(json!({ "type": "ts" }))), Some(10));
+            assert_eq!(code(send(json!({ "type": "ts" }))), Some(NOT_SUPPORTED));
         }
     }
 
@@ -327,15 +330,22 @@ mod tests {
 
     #[test]
     fn sequential_reads_may_lag_but_are_monotonic() {
+        // One node writes 1 to 200. `observed_values` lists, by node, what it reads after each write.
+        const WRITER: usize = 0;
+        const OTHER_NODE: usize = 1;
+
         let sequential = observed_values("seq-kv");
         assert!(sequential.iter().all(|values| values.is_sorted()));
         assert_eq!(
-            sequential[0],
+            sequential[WRITER],
             (1..=200).collect::<Vec<_>>(),
             "a node reads its own writes"
         );
         assert!(
-            sequential[1].iter().zip(1..).any(|(seen, written)| *seen < written),
+            sequential[OTHER_NODE]
+                .iter()
+                .zip(1..)
+                .any(|(seen, written)| *seen < written),
             "other nodes may lag"
         );
 

@@ -322,7 +322,8 @@ impl MessageBody for InFlightMessage {
         let Some(router) = self.router.upgrade() else { return };
         let host = current_host();
         let recorder = host.sim_state().recorder();
-        if meta.to == HostId::WORLD {
+        let is_for_service = meta.to == HostId::WORLD;
+        if is_for_service {
             return router.call_service(host.sim_state(), meta, &self.envelope);
         }
 

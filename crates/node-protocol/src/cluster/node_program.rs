@@ -94,6 +94,7 @@ impl NodeProgram {
         let is_maelstrom = self.protocol == NodeProtocol::Maelstrom;
 
         // Maelstrom's values are small, so a node may store them in signed 32-bit integers.
+        // Larger values are mapped into the range from `FIRST_REDUCED_VALUE` to twice that.
         if is_maelstrom
             && let Op::Put { value, .. } | Op::Cas { new: value, .. } = &mut op
             && *value >= FIRST_REDUCED_VALUE
@@ -109,12 +110,14 @@ impl NodeProgram {
             };
         }
 
-        // Maelstrom has no delete, and no cas that expects an absent key. Generated scripts never write 0.
+        // Maelstrom has no delete, and no cas that expects an absent key. Such a cas expects a value instead that
+        // generated scripts never write.
+        let never_written = 0;
         match op {
             Op::Delete { key } if is_maelstrom => Op::Get { key },
             Op::Cas { key, expected, new } if is_maelstrom => Op::Cas {
                 key,
-                expected: expected.or(Some(0)),
+                expected: expected.or(Some(never_written)),
                 new,
             },
             _ => op,

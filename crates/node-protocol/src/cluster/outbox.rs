@@ -38,6 +38,7 @@ impl Outbox<'_> {
         } else if let Some(node) = router.node_by_name(dest) {
             self.send_to_peer(node, envelope, cause);
         } else if is_service(dest) {
+            // The built-in services run on no node.
             self.send_to_peer(HostId::WORLD, envelope, cause);
         } else if dest == "schism" {
             // The response to `init` has no receiver and can be dropped.
@@ -130,15 +131,15 @@ fn infer_message_kind(header: &BodyHeader) -> MessageKind {
         ("sync", MessageKind::AntiEntropy),
     ];
 
-    let kind = header.kind.to_ascii_lowercase();
+    let type_name = header.kind.to_ascii_lowercase();
     let inferred = KEYWORDS
         .iter()
-        .find(|(keyword, _)| kind.contains(keyword))
-        .map_or(MessageKind::Other, |(_, class)| *class);
+        .find(|(keyword, _)| type_name.contains(keyword))
+        .map_or(MessageKind::Other, |(_, kind)| *kind);
 
     let is_response = ["_ok", "_reply", "_response", "_result", "_ack"]
         .iter()
-        .any(|suffix| kind.ends_with(suffix));
+        .any(|suffix| type_name.ends_with(suffix));
     if header.in_reply_to.is_some() || is_response {
         inferred.reply()
     } else {

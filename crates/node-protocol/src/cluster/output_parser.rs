@@ -205,6 +205,7 @@ impl OutputLine {
 
         match self.log {
             Some(text) => Ok(NodeAction::Log(text)),
+            // `sync` is the only kind that remains.
             None => Ok(NodeAction::Sync),
         }
     }
@@ -305,8 +306,10 @@ mod tests {
             }
         );
 
-        assert!(matches!(&output.actions[2], NodeAction::Timer { after: None, .. }));
-        assert!(matches!(&output.actions[4], NodeAction::Save { value: None, .. }));
+        let timer_without_delay = &output.actions[2];
+        assert!(matches!(timer_without_delay, NodeAction::Timer { after: None, .. }));
+        let save_without_value = &output.actions[4];
+        assert!(matches!(save_without_value, NodeAction::Save { value: None, .. }));
     }
 
     #[test]

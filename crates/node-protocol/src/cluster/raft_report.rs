@@ -217,7 +217,8 @@ impl ReportedLog {
         Ok(events)
     }
 
-    /// Applies a later report of a process.
+    /// Applies a report other than the first of its process. A new snapshot that ends at an entry of this log is a
+    /// compaction, and any other has been installed.
     fn update(&mut self, report: &RaftReport, context: &ReportContext) -> Result<LogChanges, ReportError> {
         let mut events = Vec::new();
         let mut purge = None;
@@ -233,13 +234,19 @@ impl ReportedLog {
 
         if let Some(entries) = &report.log {
             let old_last = self.last_index();
-            let unchanged = self.replace_entries(report.log_from.unwrap_or(snapshot.index + 1), entries)?;
-            if unchanged < old_last {
+            let replaced_from = report.log_from.unwrap_or(snapshot.index + 1);
+            let last_unchanged = self.replace_entries(replaced_from, entries)?;
+            if last_unchanged < old_last {
                 // Entries that conflict with a snapshot must be gone when it is installed, and one report shows both at
                 // once.
-                events.insert(0, EventKind::Truncate { from: unchanged + 1 });
+                events.insert(
+                    0,
+                    EventKind::Truncate {
+                        from: last_unchanged + 1,
+                    },
+                );
             }
-            events.extend(self.appends_after(unchanged, context));
+            events.extend(self.appends_after(last_unchanged, context));
         }
         Ok(LogChanges { events, purge })
     }
@@ -385,6 +392,7 @@ impl ReportedState {
         let old_role = self.role.clone();
         let old_term = self.term;
 
+        // A field that the report omits is unchanged. A `voted_for` that is null or empty clears the vote.
         self.term = report.term.unwrap_or(self.term);
         if let Some(role) = report.role.take() {
             self.role = Some(role);
@@ -401,7 +409,8 @@ impl ReportedState {
 
         let mut events = Vec::new();
         let vote = self.vote_event(context.node);
-        if old_role.is_none() || vote != old_vote {
+        let is_first_report = old_role.is_none();
+        if is_first_report || vote != old_vote {
             events.push(vote);
         }
         if self.role != old_role || self.term != old_term {
@@ -510,18 +519,25 @@ mod tests {
 
     #[test]
     fn only_changes_become_events() {
+        // Each report follows `START`, in which n1 is a follower in term 2. Its entries 1 to 3 have the terms 1, 1 and
+        // 2.
         for (report, expected) in [
             (START, ""),
+            // A vote is summarized as term/candidate. The role is recorded again in each term.
             (r#"{"term":3,"voted_for":"n2"}"#, "vote 3/2, Follower"),
+            // Entry 2 is unchanged, and entry 3 is replaced.
             (
                 r#"{"log_from":2,"log":[[1,"b"],{"term":3}],"commit_index":2}"#,
                 "truncate 3, append 3, commit 2",
             ),
+            // A snapshot that matches entry 2 is a compaction.
             (r#"{"snapshot_index":2,"snapshot_term":1}"#, "commit 2, purge 2"),
+            // One that has another term was installed.
             (
                 r#"{"snapshot_index":2,"snapshot_term":2,"log":[]}"#,
                 "truncate 3, install 2, commit 2",
             ),
+            // Only a leader's indices count, and only those for other nodes.
             (r#"{"next_index":{"n2":4},"match_index":{"n2":1}}"#, ""),
             (
                 r#"{"role":"Leader","next_index":{"n1":4,"n2":4},"match_index":{"n1":3,"n2":1}}"#,
@@ -534,6 +550,8 @@ mod tests {
 
     #[test]
     fn first_report_after_a_restart_shows_what_survived() {
+        // Each inner list holds the reports of one process. `START` is a follower in term 2, with three entries.
+        // `found N` means that N entries have survived, and `vote T/0` that the node has not voted in term T.
         assert_eq!(
             last_events(&[&[START], &[START]]).unwrap(),
             "found 3, vote 2/0, Follower"
@@ -545,12 +563,14 @@ mod tests {
             "found 0, vote 0/0, Follower"
         );
 
+        // Entry 3 was replaced before the restart, so the old entry 3 counts as appended again.
         let replaced = r#"{"log_from":3,"log":[[3,"d"]]}"#;
         assert_eq!(
             last_events(&[&[START, replaced], &[START]]).unwrap(),
             "found 2, append 3, vote 2/0, Follower"
         );
 
+        // A first report cannot build on the log of the previous process.
         let inherited = r#"{"role":"follower","term":2,"voted_for":null,"log_from":4,"log":[]}"#;
         assert!(error_message(&[&[START], &[inherited]]).contains("the whole log"));
     }

@@ -18,13 +18,15 @@ pub(super) fn find_unsuccessful_requests(exchanges: &BTreeMap<u32, RequestExchan
         *has_succeeded.entry(format!("`{kind}`")).or_default() |= is_success;
     }
 
-    // A cas that creates a key says nothing about one that replaces a value, unless all of those were answered.
+    // The only cas that succeeded may have created a key. If a cas that replaces a value went unanswered, those
+    // requests count as a kind of their own.
     let replacing = || {
         exchanges
             .values()
             .filter(|cas| cas.request_type() == "cas" && !cas.request["from"].is_null())
     };
-    if has_succeeded.get("`cas`") == Some(&true) && replacing().any(|cas| cas.outcome.is_none()) {
+    let has_any_cas_succeeded = has_succeeded.get("`cas`") == Some(&true);
+    if has_any_cas_succeeded && replacing().any(|cas| cas.outcome.is_none()) {
         let has_swapped = replacing().any(|cas| cas.outcome == Some(Response::Swapped));
         has_succeeded.insert("value-replacing `cas`".to_owned(), has_swapped);
     }

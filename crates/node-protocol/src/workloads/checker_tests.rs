@@ -22,7 +22,13 @@ fn violations(service: NodeService, calls: &[(Value, Option<Value>)]) -> Vec<Str
     violations_with(service, calls, &context)
 }
 
+/// Returns the violations in `calls`, which are requests and their responses, if any. They start one second apart.
 fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], context: &CheckContext) -> Vec<String> {
+    // All calls share a client and a node. The request is in the JSON, so the history's operation is a placeholder.
+    let client = 0;
+    let responder = HostId(1);
+    let placeholder = Op::Get { key: Key(0) };
+
     let mut history = History::default();
     let mut exchanges = BTreeMap::new();
     for (id, (request, response)) in (0..).zip(calls) {
@@ -33,13 +39,13 @@ fn violations_with(service: NodeService, calls: &[(Value, Option<Value>)], conte
         };
         history.operations.push(Operation {
             id,
-            ..Operation::new(0, Op::Get { key: Key(0) }, start..end, status)
+            ..Operation::new(client, placeholder, start..end, status)
         });
 
         let exchange = RequestExchange {
             request: request.clone(),
             outcome: None,
-            response: response.as_ref().map(|body| (HostId(1), body.to_string().into())),
+            response: response.as_ref().map(|body| (responder, body.to_string().into())),
         };
         exchanges.insert(id, exchange);
     }
@@ -100,25 +106,27 @@ fn final_set_reads_contain_exactly_the_added_elements() {
         (NodeService::Broadcast, "broadcast", "message", "messages"),
         (NodeService::GSet, "add", "element", "value"),
     ];
-    for (service, add, element, elements) in cases {
-        let request = |value: u64| json!({ "type": add, element: value });
-        let sent = |value| (request(value), Some(json!({})));
-        let read = |values: &[u64]| (json!({ "type": "read" }), Some(json!({ elements: values })));
+    for (service, add_type, add_field, read_field) in cases {
+        let request = |value: u64| json!({ "type": add_type, add_field: value });
+        let added = |value| (request(value), Some(json!({})));
+        let unanswered = |value| (request(value), None);
+        let read = |values: &[u64]| (json!({ "type": "read" }), Some(json!({ read_field: values })));
 
-        assert_passes(service, &[sent(1), read(&[]), sent(2), read(&[2, 1])]);
-        assert_passes(service, &[sent(1), (request(2), None), read(&[1])]);
-        assert_passes(service, &[sent(1), (request(2), None), read(&[1, 2])]);
+        // Only the last call is a final read. Earlier reads may lag.
+        assert_passes(service, &[added(1), read(&[]), added(2), read(&[2, 1])]);
+        assert_passes(service, &[added(1), unanswered(2), read(&[1])]);
+        assert_passes(service, &[added(1), unanswered(2), read(&[1, 2])]);
 
         assert_violation(
             service,
-            &[sent(1), sent(2), read(&[2])],
+            &[added(1), added(2), read(&[2])],
             "is missing from the final read",
         );
-        assert_violation(service, &[read(&[2]), sent(2), read(&[2])], "no client had sent");
-        assert_violation(service, &[sent(1), read(&[1, 1])], "twice");
+        assert_violation(service, &[read(&[2]), added(2), read(&[2])], "no client had sent");
+        assert_violation(service, &[added(1), read(&[1, 1])], "twice");
 
-        let read_null = (json!({ "type": "read" }), Some(json!({ elements: null })));
-        assert_violation(service, &[sent(1), read_null], "is missing from the final read");
+        let read_null = (json!({ "type": "read" }), Some(json!({ read_field: null })));
+        assert_violation(service, &[added(1), read_null], "is missing from the final read");
     }
 }
 

@@ -77,6 +77,7 @@ impl ModelChecker for WorkloadChecker {
         let mut violations = self
             .workload
             .check(&recorded_calls(history, &self.cluster.exchanges()), &context);
+        // This verdict covers only the workload's own model, not the unanswered reads below.
         let linearizable = Some(violations.is_empty());
 
         for (read, node) in self.cluster.unanswered_final_reads() {
@@ -184,6 +185,7 @@ fn check_eventual_consistency<Op, Ret>(
     parse_call: impl Fn(&RecordedCall) -> Option<(Op, Option<Ret>)>,
     check: EventualCheck<Op, Ret>,
 ) -> Vec<Violation> {
+    // Find the period of the final reads.
     let reads: Vec<&Operation> = calls
         .iter()
         .map(|call| call.operation)
@@ -192,26 +194,28 @@ fn check_eventual_consistency<Op, Ret>(
     let reads_start = reads.iter().map(|read| read.start).min().unwrap_or(ScenarioTime::NEVER);
     let reads_end = reads.iter().map(|read| read.end).max().unwrap_or(ScenarioTime::NEVER);
 
+    // The checker refers to calls by their index in `history`. `operations` has the same indices.
     let mut operations = Vec::new();
     let mut history = Vec::new();
     let mut final_reads = Vec::new();
     for call in calls {
-        let Some((op, mut ret)) = parse_call(call) else {
+        let Some((op, mut response)) = parse_call(call) else {
             continue;
         };
 
         if let Some(node) = context.final_reads.get(&call.operation.id) {
-            final_reads.push((history.len(), node.clone()));
+            let index = history.len();
+            final_reads.push((index, node.clone()));
         } else if call.operation.start >= reads_end {
-            // The requests of the liveness check follow the final reads.
+            // Omit the requests of the liveness check, which follow the final reads.
             continue;
         } else if call.operation.end > reads_start {
-            // A final read need not show an update that was still in flight.
-            ret = None;
+            // A final read need not show an update that was still in flight, so treat that as unanswered.
+            response = None;
         }
 
         operations.push(call.operation);
-        history.push(Invocation::from_operation(call.operation, op, ret));
+        history.push(Invocation::from_operation(call.operation, op, response));
     }
 
     let evidence = check(&history, &final_reads);

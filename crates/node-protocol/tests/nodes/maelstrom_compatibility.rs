@@ -18,6 +18,7 @@ def at_first(handler):
 
 #[test]
 fn messages_keep_the_sender_that_the_program_specifies() {
+    // `@at_first` forwards a request to n1 with the client as its sender, so n1 acknowledges all 120 operations.
     let (_dir, command) = write_python_program(&format!(
         r#"{FORWARD_TO_FIRST}
 store = {{}}
@@ -36,7 +37,9 @@ def write(message):
 node.run()"#
     ));
 
-    let run = run_program(&format!("{THREE_NODES}cas = 0\n"), &command, NodeService::LinKv, 3).expect("the run failed");
+    let without_cas = format!("{THREE_NODES}cas = 0\n");
+    let seed = 3;
+    let run = run_program(&without_cas, &command, NodeService::LinKv, seed).expect("the run failed");
 
     assert_passes(&run);
     assert_eq!(run.outcome.acks_by_node["n1"], 120, "{:?}", run.outcome.acks_by_node);
@@ -45,6 +48,7 @@ node.run()"#
 /// Stateless nodes that proxy to a built-in service have exactly that service's consistency.
 #[test]
 fn builtin_services_provide_exactly_their_consistency() {
+    let seed = 3;
     let run_with = |service: &str| {
         let (_dir, command) = write_python_program(&format!(
             r#"
@@ -58,7 +62,7 @@ for kind in ("read", "write", "cas"):
     node.on(kind)(forward)
 node.run()"#
         ));
-        run_program(&format!("{THREE_NODES}{PARTITION}"), &command, NodeService::LinKv, 3).expect("the run failed")
+        run_program(&format!("{THREE_NODES}{PARTITION}"), &command, NodeService::LinKv, seed).expect("the run failed")
     };
 
     let linearizable = run_with("lin-kv");

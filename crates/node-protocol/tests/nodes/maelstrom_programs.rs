@@ -70,6 +70,7 @@ require("readline").createInterface({ input: process.stdin }).on("line", (line) 
 
 #[test]
 fn crashes_and_clock_faults_expose_duplicate_ids() {
+    // `id` is the JavaScript expression with which a node generates an ID. In it, `dest` is the node's name.
     let run_with = |id: &str, fault: &str| {
         Project::new("node", &UNIQUE_IDS.replace("ID", id), &with_fault(fault)).run(NodeService::UniqueIds)
     };
@@ -81,12 +82,14 @@ fn crashes_and_clock_faults_expose_duplicate_ids() {
     assert_passes(&correct);
     assert_eq!(random().outcome.digest, correct.outcome.digest);
 
+    // A crash resets the counter.
     assert_eq!(
         failed_checks(&run_with("dest + ' ' + counter++", crash)),
         [CheckName::Service]
     );
 
-    // The sequence number starts again whenever the time differs from that of the last ID.
+    // This ID is the node, a sequence number, and the time in units of 512 ms. The sequence number starts again
+    // whenever that time changes, so IDs repeat if the clock jumps back, but not after a crash.
     let timestamp =
         "[dest, (counter = (Date.now() >> 9) == this.last ? counter + 1 : 0), (this.last = Date.now() >> 9)]";
     assert_eq!(run_with(timestamp, crash).outcome.verdict, Verdict::Pass);
@@ -132,6 +135,8 @@ fn run_after_setup(service: NodeService, code: &str, scenario: &str) -> Complete
 
 #[test]
 fn requests_wait_for_the_setup() {
+    // `receive` raises an exception, which is reported as a panic, if the next message has another type. That would
+    // happen if a client's request arrived before the reply to `topology`.
     let code = r#"
 topology = receive("topology")
 assert topology["body"]["topology"] == {"n0": ["n2", "n1"], "n1": ["n0"], "n2": ["n0"]}

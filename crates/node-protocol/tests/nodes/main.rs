@@ -78,9 +78,10 @@ fn assert_passes(run: &CompletedRun) {
 #[test]
 fn python_raft_passes_where_dual_primary_fails() {
     let text = format!("{THREE_NODES}{PARTITION}");
+    let seed = 3;
     let run_file = |file: &str| {
         let command = format!("python3 '{}'", example_path(file));
-        run_program(&text, &command, NodeService::LinKv, 3).expect("the run failed")
+        run_program(&text, &command, NodeService::LinKv, seed).expect("the run failed")
     };
 
     let raft = run_file(COURSE_RAFT);
@@ -183,22 +184,25 @@ node.run()"#
 
 #[test]
 fn saved_data_survives_a_crash_and_synced_data_a_power_loss() {
-    let fault = |name: &str| {
-        format!("{ONE_NODE}\n[[faults]]\nat_ms = 1500\nfor_ms = 500\nfault = \"{name}\"\ntarget = \"n1\"\n")
-    };
-    let run_with = |sync: &str, name: &str| {
+    const SYNC: &str = "node.sync()";
+    const NO_SYNC: &str = "pass";
+
+    let seed = 1;
+    let run_with = |sync: &str, fault: &str| {
+        let scenario =
+            format!("{ONE_NODE}\n[[faults]]\nat_ms = 1500\nfor_ms = 500\nfault = \"{fault}\"\ntarget = \"n1\"\n");
         let (_dir, command) = single_node_store(sync);
-        run_program(&fault(name), &command, NodeService::LinKv, 1).expect("the run failed")
+        run_program(&scenario, &command, NodeService::LinKv, seed).expect("the run failed")
     };
 
-    for (sync, fault) in [("node.sync()", "power_loss"), ("pass", "crash")] {
+    for (sync, fault) in [(SYNC, "power_loss"), (NO_SYNC, "crash")] {
         let run = run_with(sync, fault);
         assert_passes(&run);
         assert!(run.outcome.violations.is_empty(), "{}", diagnostics(&run));
         assert!(run.outcome.inconclusive.is_empty(), "{}", diagnostics(&run));
     }
 
-    let unsynced = run_with("pass", "power_loss");
+    let unsynced = run_with(NO_SYNC, "power_loss");
     assert_eq!(unsynced.outcome.verdict, Verdict::Violation);
     let failed = failed_checks(&unsynced);
     assert!(failed.contains(&CheckName::LostWrite), "{failed:?}");
@@ -217,7 +221,8 @@ fn assert_panic_message(code: &str, expected: &[&str]) {
     );
 
     let (_dir, command) = write_python_program(&format!("{code}\nnode.run()"));
-    let run = run_program(&short, &command, NodeService::LinKv, 1).expect("the run failed");
+    let seed = 1;
+    let run = run_program(&short, &command, NodeService::LinKv, seed).expect("the run failed");
 
     let panic = run
         .outcome
@@ -264,14 +269,16 @@ fn program_errors_are_reported_with_the_offending_line() {
 
 #[test]
 fn nondeterministic_node_is_reported_with_the_first_difference() {
+    // The response to the first `echo`, which is event 2 after `init`, includes the real time as `at`.
     let responder = "node.on('echo')(lambda message: \
         node.reply(message, type='echo_ok', echo=message['body']['echo'], at=time.time_ns()))\nnode.run()";
     // The difference must be found even after a large amount of output.
     let large_output = "for _ in range(17):\n    print('{\"log\": \"' + 'x' * 3_000_000 + '\"}', flush=True)\n";
 
+    let seed = 1;
     for code in [responder.to_owned(), format!("{large_output}{responder}")] {
         let (_dir, command) = write_python_program(&code);
-        let run = run_program(ONE_NODE, &command, NodeService::Echo, 1).expect("the run failed");
+        let run = run_program(ONE_NODE, &command, NodeService::Echo, seed).expect("the run failed");
 
         let reason = run
             .reasons
@@ -375,6 +382,7 @@ fn assert_model_distinguishes(service: NodeService, correct: &str, faulty: &str)
 
 #[test]
 fn each_service_is_checked_against_its_own_model() {
+    // Each assertion takes a correct program, and then a faulty one that the model must reject.
     let echo = |response: &str| {
         format!("node.on('echo')(lambda message: node.reply(message, type='echo_ok', echo={response}))\nnode.run()")
     };

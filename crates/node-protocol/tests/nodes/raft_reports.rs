@@ -78,8 +78,10 @@ fn build(library: &str, file: &str, code: &str, compile: &[&str]) -> TempDir {
     dir
 }
 
+/// Runs a program that appends and commits one entry per request, and compacts its log three entries at a time.
 fn assert_reports_each_entry_once(command: &str) {
-    let run = run_program(ONE_SECOND, command, NodeService::Echo, 1).expect("the run failed");
+    let seed = 1;
+    let run = run_program(ONE_SECOND, command, NodeService::Echo, seed).expect("the run failed");
     assert_eq!(run.outcome.verdict, Verdict::Pass, "{:?}", run.outcome.violations);
 
     let mut appended = Vec::new();

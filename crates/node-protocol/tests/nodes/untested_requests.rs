@@ -92,6 +92,7 @@ fn store_whose_cas_only_creates_keys_is_inconclusive() {
 
 #[test]
 fn every_node_must_answer_a_final_read() {
+    // Runs a correct broadcast, except that n2 ignores a read whenever the Python `condition` holds.
     let run_ignoring_reads_if = |condition: &str| {
         let read = format!("def read(message):\n    if node.id == 'n2' and {condition}: return\n");
         let code = format!(
@@ -101,6 +102,7 @@ fn every_node_must_answer_a_final_read() {
         run_code(THREE_NODES, NodeService::Broadcast, &code).outcome
     };
 
+    // The final reads take place after 5000 ms.
     let silent = run_ignoring_reads_if("node.now > 5000");
     let explanations: Vec<_> = silent
         .violations
@@ -112,6 +114,7 @@ fn every_node_must_answer_a_final_read() {
         "{explanations:?}"
     );
 
+    // `skips` is exhausted after nine reads, and n2 then answers.
     let late = run_ignoring_reads_if("node.now > 5000 and next(skips, None) is not None");
     assert_eq!(
         late.verdict,

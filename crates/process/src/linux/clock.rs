@@ -218,6 +218,7 @@ impl Timer {
                     return;
                 }
 
+                // Each whole interval by which the task is late counts as a further expiry.
                 let lateness = task_clock.uptime() - task_clock.resolve(deadline);
                 let expiries = 1 + lateness.whole_nanos() / interval.whole_nanos();
                 let reading = deadline.reading + Duration::from_nanos(expiries * interval.whole_nanos());

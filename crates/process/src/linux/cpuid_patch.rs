@@ -168,6 +168,8 @@ fn unwind_table_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usiz
         let function = entry.parse(EhFrame::cie_from_offset).ok()?;
         let start = function.initial_address();
         let segment = segments
+            // Find the segment that contains the address. For one that begins later, the difference wraps and is too
+            // large.
             .iter()
             .find(|segment| start.wrapping_sub(segment.p_vaddr) < segment.p_filesz);
         if let Some(segment) = segment {
@@ -178,8 +180,11 @@ fn unwind_table_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usiz
     Some(functions)
 }
 
-/// Returns the beginnings of the functions of a Go program that may contain `cpuid`. The format of Go's own table
-/// changes between releases, but its linker always aligns functions to 16 bytes, and pads them with `int3`.
+/// Returns, for each occurrence of the bytes of `cpuid` in a Go program, the range of offsets from the start of its
+/// function to the end of those bytes.
+///
+/// The format of Go's own table changes between releases, but its linker always aligns functions to 16 bytes, and
+/// pads them with `int3`.
 fn go_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usize>>> {
     // Only short assembly functions use the instruction, but one may follow another without padding.
     const MAX_DISTANCE_BYTES: usize = 1024;
@@ -192,13 +197,22 @@ fn go_functions(elf: &ElfBytes<LittleEndian>) -> Option<Vec<Range<usize>>> {
     }
     let header = section(".text")?;
     let (code, _) = elf.section_data(&header).ok()?;
-    let offset = header.sh_offset as usize;
+    let text_offset = header.sh_offset as usize;
 
-    let is_function_start = |at: &usize| (offset + at).is_multiple_of(16) && code[..*at].ends_with(&[INT3]);
-    let candidates = code.windows(2).enumerate().filter(|(_, bytes)| *bytes == CPUID);
-    let functions = candidates.filter_map(|(found, _)| {
-        let start = (found.saturating_sub(MAX_DISTANCE_BYTES)..=found).rfind(is_function_start)?;
-        Some(offset + start..offset + found + CPUID.len())
-    });
-    Some(functions.collect())
+    let is_function_start =
+        |index: &usize| (text_offset + index).is_multiple_of(16) && code[..*index].ends_with(&[INT3]);
+    let occurrences = code
+        .windows(CPUID.len())
+        .enumerate()
+        .filter(|(_, bytes)| *bytes == CPUID);
+
+    let mut functions = Vec::new();
+    for (cpuid_start, _) in occurrences {
+        let earliest_start = cpuid_start.saturating_sub(MAX_DISTANCE_BYTES);
+        if let Some(function_start) = (earliest_start..=cpuid_start).rfind(is_function_start) {
+            let cpuid_end = cpuid_start + CPUID.len();
+            functions.push(text_offset + function_start..text_offset + cpuid_end);
+        }
+    }
+    Some(functions)
 }

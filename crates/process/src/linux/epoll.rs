@@ -104,6 +104,7 @@ impl Epoll {
         let mut entries = self.entries.borrow_mut();
         entries.retain(|entry| entry.file.strong_count() > 0);
 
+        // Every operation finds or creates an entry. The descriptor is registered only while that entry has an event.
         let file = Rc::downgrade(&file);
         let is_same = |entry: &Entry| entry.fd == fd && entry.file.ptr_eq(&file);
         let index = match entries.iter().position(is_same) {
@@ -122,6 +123,8 @@ impl Epoll {
             (EPOLL_CTL_MOD | EPOLL_CTL_DEL, None) => return Err(Errno::ENOENT),
             _ => return Err(Errno::EINVAL),
         };
+
+        // Have the next wait check whether the file is ready.
         entry.is_disabled = false;
         entry.candidate.wake_by_ref();
         Ok(())

@@ -79,12 +79,16 @@ impl FileTimes {
         let is_writable = stat[DEVICE] == self.device || Some(stat[DEVICE]) == self.disk_device.get();
         let mode = stat[MODE] as u32;
         if is_writable && let Some(owner) = owner {
+            // The user ID is the upper half of the word that holds the mode.
             stat[MODE] = (u64::from(owner.user.effective) << 32) | u64::from(mode);
             stat[GROUP] = owner.group.effective.into();
         }
 
+        // A time takes two words: seconds and nanoseconds.
         let mut modified = [stat[MODIFIED], stat[MODIFIED + 1]];
-        // Any new file changes the time of its directory, and Python then lists the directory again at the next import.
+
+        // Replace a time that can differ between runs. Any new file changes the time of a directory of the machine, and
+        // Python then lists the directory again at the next import.
         let is_machine_directory = mode & S_IFMT == S_IFDIR && !is_writable;
         let is_stamped_by_real_clock = modified >= self.real_start;
         if is_machine_directory || is_stamped_by_real_clock {

@@ -51,23 +51,32 @@ pub(super) fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
     // The real processor executes `xsave`, so the area must hold the state of any, including the tiles of AMX.
     const XSAVE_BYTES: u32 = 11_008;
     const BRAND: [u8; 48] = *b"Simulated x86-64-v3 processor                  \0";
+    const SIGNATURE: u32 = 0x0080_0f12;
+
     // "AuthenticAMD", in EBX, EDX and ECX.
     let with_vendor = |max_leaf| [max_leaf, 0x6874_7541, 0x444d_4163, 0x6974_6e65];
 
     match (leaf, subleaf) {
+        // The highest basic leaf.
         (0, _) => with_vendor(0xd),
-        (1, _) => [0x0080_0f12, 0x800, FEATURES[0], 0x078b_fbff],
+        // The family and model, the size of a cache line, and feature flags.
+        (1, _) => [SIGNATURE, 0x800, FEATURES[0], 0x078b_fbff],
         (7, 0) => [0, FEATURES[1], 0, 0],
+        // `xsave` covers x87, SSE and AVX.
         (0xd, 0) => [0b111, XSAVE_BYTES, XSAVE_BYTES, 0],
         // The size and the offset of the state of AVX.
         (0xd, 2) => [256, 576, 0, 0],
+        // The highest extended leaf, and the extended feature flags.
         (0x8000_0000, _) => with_vendor(0x8000_0008),
-        (0x8000_0001, _) => [0x0080_0f12, 0, FEATURES[2], 0x2810_0800],
+        (0x8000_0001, _) => [SIGNATURE, 0, FEATURES[2], 0x2810_0800],
+        // Each of these leaves returns a third of the name.
         (0x8000_0002..=0x8000_0004, _) => bytemuck::cast::<_, [[u32; 4]; 3]>(BRAND)[leaf as usize - 0x8000_0002],
         // Caches of 32 KiB, 512 KiB and 8 MiB.
         (0x8000_0005, _) => [0, 0, 0x2008_0140, 0x2008_0140],
         (0x8000_0006, _) => [0, 0, 0x0200_6140, 0x0040_8140],
+        // Physical and virtual addresses of 48 bits, and the number of further cores.
         (0x8000_0008, _) => [0x3030, 0, CPU_COUNT - 1, 0],
+        // All other leaves are empty, including the one that would announce an invariant time stamp counter.
         // Without an invariant time stamp counter, libraries prefer the clock, which is much faster than a trap.
         _ => [0; 4],
     }

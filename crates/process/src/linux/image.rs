@@ -39,8 +39,14 @@ pub(super) fn prepare(tracee: Tracee, random_bytes: [u8; 16]) -> Result<(), Proc
 
     let injector = Injector::new(tracee)?;
     let clock_code = map_clock(&injector)?;
-    if !*cpuid_patch::IS_NEEDED {
-        injector.call("trap `cpuid`", Sysno::arch_prctl, &[Int(ARCH_SET_CPUID.into()), Int(0)])?;
+    let can_trap_cpuid = !*cpuid_patch::IS_NEEDED;
+    if can_trap_cpuid {
+        let disabled = Int(0);
+        injector.call(
+            "trap `cpuid`",
+            Sysno::arch_prctl,
+            &[Int(ARCH_SET_CPUID.into()), disabled],
+        )?;
     }
     injector.restore()?;
 

@@ -78,10 +78,11 @@ impl Injector {
     /// Performs a system call. Returns its result and the process that it created, if any. A successful `execve`
     /// returns 0 at [`Stop::Exec`].
     pub(super) fn run(&self, syscall: Sysno, args: &[Arg]) -> io::Result<(u64, Option<Tracee>)> {
-        let mut free = self.scratch_end;
+        // Strings and buffers are copied to the thread's scratch memory, and passed by address.
+        let mut free_end = self.scratch_end;
         let mut values = Vec::new();
         for arg in args {
-            let value = self.place(*arg, &mut free)?;
+            let value = self.place(*arg, &mut free_end)?;
             values.push(value);
         }
         let registers = user_regs_struct {

@@ -142,13 +142,16 @@ pub(super) fn respond(host: HostId, request: &[u8]) -> Option<Vec<u8>> {
     for interface in interfaces(host) {
         let message = match kind {
             libc::RTM_GETLINK => netlink_message(libc::RTM_NEWLINK, sequence, &interface.describe_link()),
+            // The interfaces have no IPv6 addresses.
             libc::RTM_GETADDR if family == libc::AF_INET6 => continue,
             libc::RTM_GETADDR => netlink_message(libc::RTM_NEWADDR, sequence, &interface.describe_address()),
             _ => return None,
         };
         response.extend(message);
     }
-    response.extend(netlink_message(libc::NLMSG_DONE as u16, sequence, &[0; 4]));
+
+    let no_error = [0; 4];
+    response.extend(netlink_message(libc::NLMSG_DONE as u16, sequence, &no_error));
     Some(response)
 }
 

@@ -103,6 +103,9 @@ pub(super) struct Machine {
 
 impl Machine {
     pub(super) fn new(host: &Host) -> Result<Machine, ProcessError> {
+        const SCHEDULING_STREAM: u64 = 0;
+        const ENTROPY_STREAM: u64 = 1;
+
         let sandbox = Sandbox::new(host.name(), &hosts_file(host))?;
         let clock = Clock::new(host, &sandbox.outside_path(CLOCK_FILE)).map_err(cannot("create the clock"))?;
         let root = sandbox
@@ -124,8 +127,8 @@ impl Machine {
             unix_sockets: RefCell::default(),
             exit_count: Cell::new(0),
             processes: RefCell::default(),
-            scheduling: TimedRandom::new(host, 0),
-            entropy: TimedRandom::new(host, 1),
+            scheduling: TimedRandom::new(host, SCHEDULING_STREAM),
+            entropy: TimedRandom::new(host, ENTROPY_STREAM),
             assertions: AssertionFile::new(&sandbox)?,
             sandbox,
         })
@@ -165,10 +168,14 @@ impl Machine {
             Some(pipe) => Object::PipeWriter(pipe),
             None => Object::Output(ends.output.clone()),
         };
+        let no_flags = 0;
         let descriptors = BTreeMap::from([
-            (STDIN_FILENO, Descriptor::new(Object::PipeReader(ends.stdin), 0)),
-            (STDOUT_FILENO, Descriptor::new(stdout, 0)),
-            (STDERR_FILENO, Descriptor::new(Object::Output(ends.output.clone()), 0)),
+            (STDIN_FILENO, Descriptor::new(Object::PipeReader(ends.stdin), no_flags)),
+            (STDOUT_FILENO, Descriptor::new(stdout, no_flags)),
+            (
+                STDERR_FILENO,
+                Descriptor::new(Object::Output(ends.output.clone()), no_flags),
+            ),
         ]);
 
         let leader = self.sandbox.exec(command)?;
@@ -228,7 +235,8 @@ impl Machine {
 
         // The output of a wrapper such as `env` takes the name of the program that replaces it.
         let previous_program = process.program.replace(program.display().to_string());
-        if !previous_program.is_empty() && process.is_started_by_command() {
+        let replaces_program = !previous_program.is_empty();
+        if replaces_program && process.is_started_by_command() {
             process.output.program.replace(file_name(&program));
         }
 

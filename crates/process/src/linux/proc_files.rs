@@ -33,6 +33,7 @@ pub(super) fn contents(path: &str, clock: &Clock, process: &Process, thread: Tra
         "uptime" => format!("{0}.{1:02} {0}.{1:02}\n", uptime / 100, uptime % 100),
         "loadavg" => "0.00 0.00 0.00 1/100 100\n".to_owned(),
         "stat" => {
+            // All time is in the fourth column, which counts idle time.
             let cpus: String = (0..CPU_COUNT)
                 .map(|id| format!("cpu{id} 0 0 0 {uptime} 0 0 0 0 0 0\n"))
                 .collect();
@@ -87,7 +88,9 @@ fn state(real: &str) -> &'static str {
     }
 }
 
+/// Rewrites a process's `stat` so that it is the same in every run. Fields that vary become constants, mostly 0.
 fn describe_stat(real: &str) -> Option<String> {
+    // The numbers of the fields in proc_pid_stat(5).
     const STATE: usize = 3;
     const PRIORITY: usize = 18;
     const ADDRESS_SPACE_BYTES: usize = 23;
@@ -105,6 +108,7 @@ fn describe_stat(real: &str) -> Option<String> {
         _ => "0",
     };
 
+    // The file starts with `pid (name) `, and the state is the first field after that.
     let (name, fields) = real.rsplit_once(") ")?;
     let fields: Vec<&str> = (STATE..).zip(fields.split_ascii_whitespace()).map(stabilize).collect();
     Some(format!("{name}) {}\n", fields.join(" ")))

@@ -127,9 +127,10 @@ impl Sandbox {
 
     /// Mounts the file systems and files that hide those of the machine.
     fn mount_own_file_systems(&self, hosts: &str) -> io::Result<()> {
+        let no_flags = 0;
         self.mount_dev()?;
-        self.mount("tmpfs", WRITABLE_ROOT, 0, "size=4g,nr_inodes=1m")?;
-        self.mount("tmpfs", FIXED_ROOT, 0, "size=64m")?;
+        self.mount("tmpfs", WRITABLE_ROOT, no_flags, "size=4g,nr_inodes=1m")?;
+        self.mount("tmpfs", FIXED_ROOT, no_flags, "size=64m")?;
         self.mount_sys()?;
         self.mount(
             "proc",
@@ -207,6 +208,7 @@ impl Sandbox {
         call(Sysno::chdir, &[Str("/")])?;
         call(Sysno::umask, &[Int(0o022)])?;
 
+        // Make addresses repeatable, and make `rdtsc` trap so that it can be emulated.
         call(Sysno::personality, &[Int(libc::ADDR_NO_RANDOMIZE.into())])?;
         call(
             Sysno::prctl,
@@ -217,6 +219,7 @@ impl Sandbox {
 
         self.reset_signals()?;
 
+        // Close all descriptors. The three new sockets then get the numbers 0, 1 and 2.
         call(Sysno::close_range, &[Int(0), Int(i32::MAX.into())])?;
         for _placeholder_of_standard_stream in 0..3 {
             call(

@@ -67,8 +67,9 @@ fn if_equal(value: u32, body: &[Instruction]) -> Vec<Instruction> {
     [&[skip_body], body].concat()
 }
 
-/// Returns the program of the filter.
+/// Returns the program of the filter. `ALLOW`, `TRACE` and `REFUSE` end it, and a `skip_if` skips one instruction.
 pub(super) fn filter() -> Vec<Instruction> {
+    // Refuse calls of other architectures, and load the number of the call.
     let mut program = vec![LOAD_ARCH, skip_if_equal(ARCH_X86_64), REFUSE, LOAD_NUMBER];
 
     let trace_if_sigsegv = [load_argument(0), skip_if_equal(SIGSEGV as u32), ALLOW, TRACE];

@@ -50,6 +50,7 @@ pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, linger_s]: [
         (SOL_SOCKET, SO_LINGER) => options.resets_on_close = value != 0 && linger_s == 0,
         (SOL_SOCKET, SO_SNDBUF | SO_SNDBUFFORCE) => options.send_buffer_bytes = buffer_bytes(value),
         (SOL_SOCKET, SO_RCVBUF | SO_RCVBUFFORCE) => options.receive_buffer_bytes = buffer_bytes(value),
+        // Only the default of one byte is implemented.
         (SOL_SOCKET, SO_RCVLOWAT) => return Ok(value <= 1),
 
         (SOL_TCP, TCP_NODELAY) => options.is_nodelay = value != 0,
@@ -61,7 +62,7 @@ pub(super) fn set(options: &mut TcpOptions, key: OptionKey, [value, linger_s]: [
         (SOL_TCP, TCP_KEEPCNT) => options.keep_alive_probes = positive(MAX_KEEP_ALIVE_PROBES)?,
         (SOL_TCP, TCP_USER_TIMEOUT) if value == 0 => options.user_timeout = None,
         (SOL_TCP, TCP_USER_TIMEOUT) => options.user_timeout = Some(Duration::from_millis(positive(i32::MAX)?.into())),
-        // Turning a feature off changes nothing.
+        // Accept the options that only need to be stored, and turning off any other feature, which changes nothing.
         _ => return Ok(STORED.contains(&key) || value == 0),
     }
     Ok(true)

@@ -142,20 +142,20 @@ impl TcpSocket {
 
     /// Starts to connect, or reports the result of an earlier attempt. See connect(2).
     pub(super) fn connect(self: &Rc<Self>, host: &Host, peer: SocketAddr) -> Result<(), Errno> {
-        let socket = match &mut *self.state.borrow_mut() {
-            State::New(socket) => Ok(std::mem::take(socket)),
-            State::Failed(error) => Err(error.unwrap_or(Errno::ECONNABORTED)),
-            State::Connecting(_) => return Err(Errno::EALREADY),
-            State::Connected(_) | State::Listening(..) => return Err(Errno::EISCONN),
-        };
-        let socket = match socket {
-            Ok(socket) => socket,
-            // Once the program has seen the failure, it can try again.
-            Err(error) => {
+        let mut state = self.state.borrow_mut();
+        let socket = match &mut *state {
+            State::New(socket) => std::mem::take(socket),
+            State::Failed(error) => {
+                let error = error.unwrap_or(Errno::ECONNABORTED);
+                drop(state);
+                // Once the program has seen the failure, it can try again.
                 self.set_state(State::default());
                 return Err(error);
             }
+            State::Connecting(_) => return Err(Errno::EALREADY),
+            State::Connected(_) | State::Listening(..) => return Err(Errno::EISCONN),
         };
+        drop(state);
 
         let this = Rc::downgrade(self);
         let bound_address = socket.local_addr();

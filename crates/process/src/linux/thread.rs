@@ -279,12 +279,14 @@ impl Thread {
         self.seen_events != self.machine.signals.events.notifications()
     }
 
-    /// Returns an error if a pending signal interrupts `wait`.
+    /// Returns an error if a pending signal interrupts `wait`. A wait may have its own signal mask, as in ppoll(2),
+    /// which then replaces that of the thread.
     fn check_signals(&mut self, wait: Wait, waker: &Waker) -> Result<(), SyscallError> {
         let events = self.machine.signals.events.register(waker);
         let has_new_events = events != self.seen_events;
         self.seen_events = events;
-        if !has_new_events && wait.mask_address == 0 {
+        let has_own_mask = wait.mask_address != 0;
+        if !has_new_events && !has_own_mask {
             return Ok(());
         }
 
@@ -296,7 +298,7 @@ impl Thread {
             return Ok(());
         }
 
-        if wait.mask_address != 0 {
+        if has_own_mask {
             // This returns at once, and makes the kernel run the handler with the mask and then restore the old one.
             let result = self.execute(Sysno::rt_sigsuspend, &[wait.mask_address, SIGNAL_SET_BYTES as u64]);
             if let Err(error) = result

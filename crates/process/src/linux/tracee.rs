@@ -124,6 +124,7 @@ impl Tracee {
             libc::PTRACE_EVENT_SECCOMP => Stop::Syscall,
             libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
                 let child = Tracee(Pid::from_raw(message()?));
+                // A new tracee starts with a stop of its own.
                 child.wait()?;
                 Stop::Cloned(child)
             }

@@ -163,6 +163,8 @@ impl<F: Clone> UnixSocket<F> {
         self.inbox.writers.register(waker);
     }
 
+    /// Connects to `to`. A datagram socket only remembers its peer. Any other is joined to a new socket, which waits in
+    /// the backlog of `to` until it is accepted.
     pub(super) fn connect(&self, to: &UnixSocket<F>) -> Result<(), Errno> {
         if to.socket_type != self.socket_type {
             return Err(Errno::EPROTOTYPE);
@@ -175,8 +177,9 @@ impl<F: Clone> UnixSocket<F> {
         if self.peer.borrow().is_some() {
             return Err(Errno::EISCONN);
         }
-        let capacity = to.capacity.get().ok_or(Errno::ECONNREFUSED)?;
-        if to.backlog.borrow().len() >= capacity {
+        // Only a listening socket has a capacity.
+        let backlog_capacity = to.capacity.get().ok_or(Errno::ECONNREFUSED)?;
+        if to.backlog.borrow().len() >= backlog_capacity {
             return Err(Errno::EAGAIN);
         }
 
@@ -209,6 +212,7 @@ impl<F: Clone> UnixSocket<F> {
             return Err(Errno::EAGAIN);
         }
 
+        // A stream takes as many bytes as fit. Other sockets send the whole message or nothing.
         let length = match self.socket_type {
             SOCK_STREAM if bytes.is_empty() => return Ok(0),
             SOCK_STREAM => bytes.len().min(CAPACITY_BYTES - peer.unread_bytes.get()),
@@ -254,7 +258,8 @@ impl<F: Clone> UnixSocket<F> {
         }
     }
 
-    /// Returns the first message of an inbox that has one. A stream instead joins its messages up to `max_bytes`.
+    /// Reads from the inbox, which must not be empty. A stream joins its messages up to `max_bytes`. Any other socket
+    /// returns its first message whole.
     fn read_messages(&self, max_bytes: usize, mode: ReadMode) -> Message<F> {
         let is_stream = self.socket_type == SOCK_STREAM;
         let mut messages = self.inbox.messages.borrow_mut();
@@ -312,25 +317,24 @@ impl<F: Clone> UnixSocket<F> {
         let peer = self.peer.borrow();
         let peer = peer.as_ref();
 
-        match peer {
-            None if self.is_listening() => {
-                let would_accept_block = self.backlog.borrow().is_empty() && !self.inbox.is_closed.get();
-                return if would_accept_block {
-                    PollFlags::empty()
-                } else {
-                    READABLE
-                };
-            }
-            None if self.socket_type != SOCK_DGRAM => return WRITABLE | PollFlags::POLLHUP,
-            None => {}
-            Some(peer) => {
-                peer.writers.register(waker);
-            }
+        if let Some(peer) = peer {
+            peer.writers.register(waker);
+        } else if self.is_listening() {
+            let would_accept_block = self.backlog.borrow().is_empty() && !self.inbox.is_closed.get();
+            return if would_accept_block {
+                PollFlags::empty()
+            } else {
+                READABLE
+            };
+        } else if self.socket_type != SOCK_DGRAM {
+            // The socket needs a connection, but has none.
+            return WRITABLE | PollFlags::POLLHUP;
         }
 
         let is_write_closed = peer.is_some_and(|peer| peer.is_closed.get());
         socket_events(Readiness {
             has_data: !self.inbox.messages.borrow().is_empty(),
+            // A write to a closed peer fails instead of blocking.
             has_room: is_write_closed || peer.is_none_or(|peer| !peer.is_full()),
             is_read_closed: self.inbox.is_closed.get(),
             is_write_closed,

@@ -61,8 +61,8 @@ fn start() -> Arc<Mutex<Activity>> {
 
 /// Samples the running thread at intervals, and kills it if it exceeds a limit within one wait of the simulator.
 fn poll(watched: &Weak<Mutex<Activity>>) {
-    let mut last_wait = 0;
-    let mut first_ticks = 0;
+    let mut measured_wait = 0;
+    let mut cpu_ticks_at_start = 0;
     let mut slept = Duration::ZERO;
 
     loop {
@@ -70,20 +70,21 @@ fn poll(watched: &Weak<Mutex<Activity>>) {
         let Some(shared) = watched.upgrade() else { return };
         let mut activity = lock(&shared);
         let Some(thread) = activity.running else { continue };
-        let Some((is_asleep, ticks)) = sample(thread) else {
+        let Some((is_asleep, cpu_ticks)) = sample(thread) else {
             continue;
         };
 
-        if activity.waits != last_wait {
-            last_wait = activity.waits;
-            first_ticks = ticks;
+        let is_new_wait = activity.waits != measured_wait;
+        if is_new_wait {
+            measured_wait = activity.waits;
+            cpu_ticks_at_start = cpu_ticks;
             slept = Duration::ZERO;
         }
         if is_asleep {
             slept += POLL_INTERVAL;
         }
 
-        if ticks - first_ticks >= MAX_CPU_TIME.as_secs() * TICKS_PER_SECOND {
+        if cpu_ticks - cpu_ticks_at_start >= MAX_CPU_TIME.as_secs() * TICKS_PER_SECOND {
             activity.error = Some(ProcessError::Spinning(MAX_CPU_TIME));
         } else if slept >= MAX_SLEEP {
             activity.error = Some(ProcessError::Blocked(MAX_SLEEP));

@@ -46,6 +46,8 @@ fn resources() -> Resources {
     }
 }
 
+/// Checks that runs leave no process or other resource behind. They end in turn with a background process still
+/// running, with an error, and with a panic.
 fn run_repeatedly(program: &str) {
     // The first run starts the thread's watchdog.
     Run::new(&["true"]).output();
@@ -67,11 +69,12 @@ fn run_repeatedly(program: &str) {
                 assert!(std::panic::catch_unwind(panicking).is_err());
             }
         }
-        assert_eq!(descendants(Path::new("/proc/thread-self")), [] as [&Path; 0]);
+        let survivors = descendants(Path::new("/proc/thread-self"));
+        assert!(survivors.is_empty(), "{survivors:?}");
     }
 
     assert_eventually(|| resources() == before);
-    // A new process would crash if `rdtsc` still faulted.
+    // A run makes `rdtsc` fault. If that setting remained, a new process would crash.
     stdout(&mut Command::new("date"));
 }
 
@@ -113,6 +116,7 @@ fn run_until_killed(program: &str) {
 
 #[test]
 fn processes_die_with_the_simulator() {
+    // The test starts itself again, and that process is the simulator.
     if let Some(path) = rerun_argument() {
         return run_until_killed(&path);
     }

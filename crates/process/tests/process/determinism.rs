@@ -19,6 +19,7 @@ fn probe(path: &str) -> String {
 
 #[test]
 fn seed_determines_everything_that_a_program_observes() {
+    // The last step starts this test again, in a process that only prints what the probe observes.
     if let Some(path) = rerun_argument() {
         return print!("{}", probe(&path));
     }
@@ -30,12 +31,14 @@ fn seed_determines_everything_that_a_program_observes() {
         assert!(!expected.contains("exit status"), "{expected}");
         assert!(!expected.contains("signal:"), "{expected}");
 
+        // Concurrent runs observe the same.
         std::thread::scope(|scope| {
             for _ in 0..3 {
                 scope.spawn(|| snapbox::assert_data_eq!(probe(&path), snapbox::IntoData::raw(expected.as_str())));
             }
         });
 
+        // So does a run with another directory, time zone, priority and limits. These are arguments of env(1).
         let elsewhere = [
             "-C",
             "/",
@@ -57,7 +60,8 @@ fn seed_determines_everything_that_a_program_observes() {
 #[test]
 fn only_directories_on_the_simulated_disk_change_their_time() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    // The machine's directory gets a file when the program prints its path.
+    // The script prints the modification times of a directory of the machine (`$0`) and of one on the simulated disk
+    // (`.`), before and after each gets a file. `on_line` adds the machine's file when the script prints that path.
     let script = r#"stat -c %y "$0" .; echo "$0"; sleep 1; : > file; stat -c %y "$0" .; ls "$0""#;
     let run = Run {
         has_simulated_disk: true,
@@ -72,7 +76,7 @@ fn only_directories_on_the_simulated_disk_change_their_time() {
     let output = run.output();
 
     let lines: Vec<&str> = output.lines().collect();
-    let [machine, disk, _, machine_later, disk_later, "unrelated"] = lines[..] else {
+    let [machine, disk, _path, machine_later, disk_later, "unrelated"] = lines[..] else {
         panic!("{output}")
     };
     assert_eq!(machine, machine_later, "{output}");
@@ -137,25 +141,31 @@ fn seeds_vary_entropy_and_thread_order_and_expose_a_lost_update() {
         assert_eq!(lines.len(), outputs.len(), "{lines:?}");
     }
 
+    // The probe's threads increment a counter 60 times in total, without a lock.
     let has_lost_update = distinct_lines("counter").iter().any(|line| *line != "counter: 60");
     assert!(has_lost_update);
 }
 
 #[test]
 fn program_observes_neither_the_machine_nor_its_own_lookups() {
+    // The program's argument is the number of extra lookups.
+    let observe = |path: &str, lookups: &str| Run::new(&[path, lookups]).output();
+
+    // The last step starts this test again, in a process that only prints what the program observes.
     if let Some(path) = rerun_argument() {
-        return print!("{}", Run::new(&[&path, "0"]).output());
+        return print!("{}", observe(&path, "0"));
     }
 
     let first = Executable::compile("machine.c", &[]);
-    let expected = Run::new(&[&first.path(), "0"]).output();
+    let expected = observe(&first.path(), "0");
     let machine = "/dev/host/0/bin/program, Simulated x86-64-v3 processor, Linux 5.12.0, 4096 files\n";
     assert!(expected.starts_with(machine), "{expected}");
 
     // This copy is in another directory, and makes more lookups.
     let second = Executable::compile("machine.c", &[]);
-    assert_eq!(Run::new(&[&second.path(), "500"]).output(), expected);
+    assert_eq!(observe(&second.path(), "500"), expected);
 
+    // These arguments of env(1) imitate another machine.
     let elsewhere = [
         "SCHISM_PATCH_CPUID=1",
         "prlimit",

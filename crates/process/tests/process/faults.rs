@@ -189,23 +189,25 @@ fn overlapping_sync(way: &str, fault: &str, crash_model: CrashModel) -> String {
 
 #[test]
 fn every_way_of_syncing_covers_only_earlier_changes_and_is_subject_to_faults() {
+    // The program prints the result of its sync, the seconds that it took, and what survived a later power loss.
+    // `a` is the change that preceded the sync.
+    const SLOW_BUT_DURABLE: &str = "ok 0.5\na\n";
+    const SILENTLY_LOST: &str = "ok 0.0\nnone\n";
+    const FAILED: &str = "EIO 0.0\nnone\n";
+
     let slow_disk = r#""fault": "slow_disk", "extra_ms": 500"#;
     for way in ["fsync", "fdatasync", "directory", "msync", "dsync", "sync", "syncfs"] {
         let output = |fault| overlapping_sync(way, fault, CrashModel::Ext4);
-        assert_eq!(output(slow_disk), "ok 0.5\na\n", "{way}");
-        assert_eq!(output(r#""fault": "lost_sync""#), "ok 0.0\nnone\n", "{way}");
+        assert_eq!(output(slow_disk), SLOW_BUT_DURABLE, "{way}");
+        assert_eq!(output(r#""fault": "lost_sync""#), SILENTLY_LOST, "{way}");
 
         // sync(2) cannot report an error.
-        let failure = if way == "sync" {
-            "ok 0.0\nnone\n"
-        } else {
-            "EIO 0.0\nnone\n"
-        };
+        let failure = if way == "sync" { SILENTLY_LOST } else { FAILED };
         assert_eq!(output(r#""fault": "disk_errors""#), failure, "{way}");
     }
 
     assert_eq!(
         overlapping_sync("directory", slow_disk, CrashModel::Posix),
-        "ok 0.5\na\n"
+        SLOW_BUT_DURABLE
     );
 }

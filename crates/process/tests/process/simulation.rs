@@ -132,6 +132,8 @@ impl Run {
         }
     }
 
+    /// Returns a simulation of one site, whose duration just covers the faults. A fault without an end counts as one
+    /// tick.
     fn spec(&self) -> SimulationSpec {
         let site = SiteSpec {
             name: "site".into(),
@@ -209,6 +211,7 @@ impl SimWorkload for Workload {
             }
             let start_time = interpose::simulated_start_time().as_secs_f64().to_string();
             let mut child = run.command.env("START_TIME", start_time).spawn(&host);
+            // Every node runs the program, but only the output and the exit of n1 are observed.
             if host.name() != "n1" {
                 return;
             }

@@ -248,7 +248,8 @@ impl<'a> TomlDocument<'a> {
 
         T::deserialize(ValueDeserializer(value)).map_err(|error| {
             let span = error.span.unwrap_or(value_span);
-            let siblings = if key_spans.contains(&span) { siblings } else { &[] };
+            let is_own_field = key_spans.contains(&span);
+            let siblings = if is_own_field { siblings } else { &[] };
             let help = match error.kind {
                 TypeErrorKind::UnknownName(name, allowed) => allowed_names_help(&name, [allowed, siblings].concat()),
                 TypeErrorKind::MissingField(name) => format!("write `{name} = ...` here"),
@@ -268,6 +269,7 @@ impl<'a> TomlDocument<'a> {
 /// case, returns the span of the closest ancestor.
 fn span_of_path(root: &DeTable, path: &[PathSegment]) -> Range<usize> {
     let mut span = 0..0;
+    // The value reached so far, if it is a table or an array. At most one of the two is set.
     let mut table = Some(root);
     let mut array: Option<&DeArray> = None;
 

@@ -308,10 +308,10 @@ fn validate_system_name(path: Vec<PathSegment>, name: &str, systems: Option<&[&s
 
 /// Validates the size of a schedule and each of its faults.
 fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) -> Result<(), ScheduleError> {
-    let limit_error = |fault: usize, problem: String, max: u64| {
-        let Fault { at_ms, kind, .. } = &schedule[fault];
+    let limit_error = |blamed_index: usize, problem: String, max: u64| {
+        let Fault { at_ms, kind, .. } = &schedule[blamed_index];
         Err(ScheduleError {
-            fault,
+            fault: blamed_index,
             kind: kind.name(),
             at_ms: *at_ms,
             field: "fault",
@@ -321,8 +321,9 @@ fn validate_schedule(schedule: &[Fault], topology: &Topology, duration_ms: u64) 
     };
 
     if schedule.len() > size_limits::MAX_FAULTS {
+        let first_excess_index = size_limits::MAX_FAULTS;
         return limit_error(
-            size_limits::MAX_FAULTS,
+            first_excess_index,
             format!("too many faults ({})", schedule.len()),
             size_limits::MAX_FAULTS as u64,
         );
@@ -452,20 +453,21 @@ fn validate_timing(settings: &RunSettings) -> ValidationResult {
     let timing = &settings.timing;
     let field_path = |field| path!["timing", field];
     let durations = [
-        ("tick_ms", timing.tick_ms),
-        ("duration_ms", timing.duration_ms),
-        ("heartbeat_ms", timing.heartbeat_ms),
-        ("election_min_ms", timing.election_min_ms),
-        ("election_max_ms", timing.election_max_ms),
-        ("takeover_after_ms", timing.takeover_after_ms.unwrap_or(1)),
-        ("failover_ms", timing.failover_ms.unwrap_or(1)),
-        ("response_ms", timing.response_ms.unwrap_or(1)),
-        ("attempt_timeout_ms", timing.attempt_timeout_ms),
-        ("operation_timeout_ms", timing.operation_timeout_ms),
-        ("late_refusal_ms", timing.late_refusal_ms.unwrap_or(1)),
+        ("tick_ms", Some(timing.tick_ms)),
+        ("duration_ms", Some(timing.duration_ms)),
+        ("heartbeat_ms", Some(timing.heartbeat_ms)),
+        ("election_min_ms", Some(timing.election_min_ms)),
+        ("election_max_ms", Some(timing.election_max_ms)),
+        ("takeover_after_ms", timing.takeover_after_ms),
+        ("failover_ms", timing.failover_ms),
+        ("response_ms", timing.response_ms),
+        ("attempt_timeout_ms", Some(timing.attempt_timeout_ms)),
+        ("operation_timeout_ms", Some(timing.operation_timeout_ms)),
+        ("late_refusal_ms", timing.late_refusal_ms),
     ];
 
     for (field, ms) in durations {
+        let Some(ms) = ms else { continue };
         if !(1..=DAY_MS).contains(&ms) {
             return invalid(
                 field_path(field),

@@ -378,6 +378,7 @@ impl AdaptiveSampler<'_> {
 
     /// Takes the scenario's nemesis, fits it to the system and the run, and samples a variant of it.
     fn sample_kinds_and_intensities(&mut self) -> Nemesis {
+        // The faults start after the run's long outage, if it has one, and end shortly before the run.
         let remaining_ms = self.scenario.settings.timing.duration_ms - self.outage_end_ms;
         let base = self.scenario.nemesis.take().unwrap_or_default();
         let all_kinds = Nemesis {
@@ -398,6 +399,7 @@ impl AdaptiveSampler<'_> {
         }
         let mut nemesis = bounds.sample_nemesis(&self.scenario, &all_kinds, &mut self.sampler);
 
+        // In half of the runs, pauses last about as long as a lease.
         if let Some(lease_ms) = self.profile.lease_ms
             && self.sampler.one_in(2)
         {
@@ -532,6 +534,7 @@ impl AdaptiveSampler<'_> {
         let index = self.sampler.uniform_between(0, others.len() as u64 - 1) as usize;
         let target = others.remove(index);
 
+        // The replacement starts in the first half of the time that remains after any long outage.
         let window_ms = until_ms - self.outage_end_ms;
         let at_ms = self.outage_end_ms + self.sampler.uniform_between(window_ms / 8, window_ms / 2);
 
@@ -545,7 +548,8 @@ impl AdaptiveSampler<'_> {
             let for_ms = self.sampler.uniform_between(window_ms / 8, window_ms / 3);
             let removal = Membership::from_voters(others);
             self.scenario.faults.push(background_fault(at_ms, for_ms, removal));
-            self.sample_outage_during_change(at_ms, at_ms + for_ms, window_ms / 8);
+            let end_ms = at_ms + for_ms;
+            self.sample_outage_during_change(at_ms, end_ms, window_ms / 8);
         }
     }
 
@@ -573,6 +577,7 @@ impl AdaptiveSampler<'_> {
 
     /// Gives each clock its own error within the assumptions, if the configuration says so.
     fn sample_clocks(&mut self, until_ms: u64) {
+        // The error of a clock is constant within each period.
         let periods = if self.configuration.has(Setting::JumpingClocks) {
             self.sampler.uniform_between(3, 8)
         } else if self.configuration.has(Setting::SkewedClocks) {
@@ -584,14 +589,14 @@ impl AdaptiveSampler<'_> {
         for target in self.node_targets() {
             let boundaries_ms = self.sample_period_boundaries(periods, until_ms);
             for period in boundaries_ms.windows(2) {
+                let start_ms = period[0];
+                let for_ms = period[1] - start_ms;
                 let clock = Clock {
                     target: target.clone(),
                     offset_ms: self.sample_clock_error(self.profile.assumptions.max_offset_ms),
                     drift_ppm: self.sample_clock_error(self.profile.assumptions.max_drift_ppm),
                 };
-                self.scenario
-                    .faults
-                    .push(background_fault(period[0], period[1] - period[0], clock));
+                self.scenario.faults.push(background_fault(start_ms, for_ms, clock));
             }
         }
     }
@@ -646,6 +651,7 @@ impl AdaptiveSampler<'_> {
     /// Adds the patterns for the system's commands and named processes, so that each makes up none, a part or most of a run.
     fn add_declared_patterns(&mut self, patterns: &mut Vec<FaultPattern>) {
         let profile = self.profile;
+        // The more often a pattern is listed, the larger is its share of the run.
         let possible_copies = [0, patterns.len().div_ceil(2), 4 * patterns.len()];
 
         let has_commands = profile
@@ -667,7 +673,8 @@ impl AdaptiveSampler<'_> {
         }
     }
 
-    /// Samples some of the scenario's `own` patterns and the general ones, random sequences, or both.
+    /// Samples the patterns of a run. Depending on the configuration, they are a subset of the scenario's `own`
+    /// patterns and the general ones, random sequences, or both.
     fn sample_patterns(&mut self, own: Vec<FaultPattern>) -> Vec<FaultPattern> {
         let nodes = self.node_count();
 
@@ -677,16 +684,19 @@ impl AdaptiveSampler<'_> {
             return own;
         }
 
+        // Keep at least a third of the candidates.
         let mut patterns = self.candidate_patterns(own);
         self.sampler.shuffle(&mut patterns);
         let candidates = patterns.len() as u64;
         let count = self.sampler.uniform_between(candidates.div_ceil(3), candidates) as usize;
         patterns.truncate(count);
 
-        let mut sequences = count.div_ceil(2);
-        if self.configuration.has(Setting::Patterns) {
-            sequences = 0;
-        } else if self.configuration.has(Setting::Sequences) {
+        let mut sequences = if self.configuration.has(Setting::Patterns) {
+            0
+        } else {
+            count.div_ceil(2)
+        };
+        if self.configuration.has(Setting::Sequences) {
             patterns.clear();
         }
         if patterns.is_empty() || nodes == 1 {
@@ -768,6 +778,7 @@ mod tests {
                 .collect();
             assert_eq!(sizes, [1, 3, 4, 5].into());
 
+            // The samples are indexed by seed. Seed 0 may run as written, so it need not be scaled.
             let clusters = || {
                 samples[1..]
                     .iter()
@@ -777,8 +788,9 @@ mod tests {
             assert!(clusters().any(|sample| sample.settings.timing.attempt_timeout_ms > failover_ms));
             assert!(clusters().any(|sample| sample.workload.clients.cold_keys > 0));
 
-            let long_outage = &samples[1].faults[0];
-            assert!(long_outage.duration() > Some(samples[1].settings.majority_limit(None)));
+            // Seed 1 starts with a long outage.
+            let with_outage = &samples[1];
+            assert!(with_outage.faults[0].duration() > Some(with_outage.settings.majority_limit(None)));
 
             let kinds: BTreeSet<&FaultKindId> = samples
                 .iter()
@@ -841,9 +853,11 @@ mod tests {
             max_offset_ms: 0,
             ..FaultAssumptions::default()
         };
+        // The default assumptions already rule out corrupt files.
         let forbidden = [FaultKindId::PowerLoss, FaultKindId::SlowDisk, FaultKindId::CorruptFile];
+        let failover_ms = 1000;
 
-        for (seed, sample) in (0..).zip(samples(assumptions.clone(), 1000)) {
+        for (seed, sample) in (0..).zip(samples(assumptions.clone(), failover_ms)) {
             let nemesis = sample.nemesis.as_ref().unwrap();
             assert_eq!(nemesis.excluded_kinds, assumptions.excluded_faults);
             assert_eq!(sample.settings.topology().node_count, 5);

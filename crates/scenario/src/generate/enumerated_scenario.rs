@@ -70,6 +70,13 @@ fn fit_to_bound(base: &Scenario, bound: &ScheduleBound, profile: &SystemProfile)
     };
     scenario.settings.sites = (1..=bound.nodes).map(site).collect();
 
+    fit_timing_and_workload(&mut scenario, bound, profile);
+    scenario
+}
+
+/// Makes the run last for the phases of `bound`, whose length is counted in failover times, and fills it with
+/// operations.
+fn fit_timing_and_workload(scenario: &mut Scenario, bound: &ScheduleBound, profile: &SystemProfile) {
     let timing = &mut scenario.settings.timing;
     // A follower may wait for its leader's lease to expire, and then for its own election timeout.
     let configured_ms = timing.failover_ms.unwrap_or(2 * timing.election_max_ms);
@@ -91,5 +98,4 @@ fn fit_to_bound(base: &Scenario, bound: &ScheduleBound, profile: &SystemProfile)
     workload.sale = false;
     workload.script.clear();
     workload.clients = ClientBehaviour::default();
-    scenario
 }

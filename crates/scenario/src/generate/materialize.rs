@@ -55,6 +55,7 @@ fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
 fn patterns(nemesis: &Nemesis, settings: &RunSettings, operations: usize) -> PatternSchedule {
     let timing = &settings.timing;
     let failover_ms = timing.failover_ms.unwrap_or(timing.election_max_ms);
+    // Unlike the other waits, that for a restart does not fall back to the election timeout.
     let restart_ms = PATTERN_WAIT_ELECTION_TIMEOUTS * timing.failover_ms.unwrap_or(0);
 
     PatternSchedule {
@@ -68,7 +69,8 @@ fn patterns(nemesis: &Nemesis, settings: &RunSettings, operations: usize) -> Pat
         until_ms: nemesis.until_ms,
         max_wait_ms: PATTERN_WAIT_ELECTION_TIMEOUTS * failover_ms,
         attempt_timeout_ms: timing.attempt_timeout_ms,
-        // Half must be acknowledged. The last recovery and the generated faults may cost the other quarter.
+        // Half of the operations must be acknowledged. Patterns may make a quarter fail, which leaves a quarter for the
+        // last recovery and the generated faults.
         max_failures: operations as u64 / 4,
         max_faults: MAX_FAULTS,
         ..PatternSchedule::default()

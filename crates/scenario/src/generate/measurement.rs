@@ -50,6 +50,7 @@ pub(super) fn profile<E: From<ScenarioError> + Display>(
 
     // An enumeration has its own size.
     if scenario.enumerate.is_none() {
+        // The first size is the usual one, which has just been measured.
         let mut sizes = profiler.profile.assumptions.nodes[1..].to_vec();
         if let Some(seed) = only_seed {
             let only_size = profiler.profile.nodes_of_seed(seed);
@@ -79,12 +80,13 @@ fn declared_profile(
     }
 
     // The usual size is the one that is closest to the scenario's. It comes first, and is always kept.
-    let written = scenario.settings.topology().node_count as u16;
-    sizes.sort_by_key(|nodes| (nodes.abs_diff(written), *nodes));
+    let scenario_size = scenario.settings.topology().node_count as u16;
+    sizes.sort_by_key(|nodes| (nodes.abs_diff(scenario_size), *nodes));
     sizes.dedup();
 
     let usual = sizes[0];
-    sizes.retain(|nodes| *nodes == usual || (swarm.nodes[0]..=swarm.nodes[1]).contains(nodes));
+    let [min_nodes, max_nodes] = swarm.nodes;
+    sizes.retain(|nodes| *nodes == usual || (min_nodes..=max_nodes).contains(nodes));
 
     Ok(SystemProfile {
         assumptions,
@@ -150,14 +152,15 @@ impl<E: From<ScenarioError> + Display> Profiler<'_, E> {
     fn measure_size(&mut self, nodes: u16) {
         // A system that lists its sizes promises to serve at each. Otherwise, it may be written for another size.
         let is_promised = self.system.assumptions.nodes != FaultAssumptions::default().nodes;
-        let is_supported = |measured: &Measurement| match measured.violation {
+        // A size with a violation is kept if the system is to blame: it has promised that size, or has served unsafely.
+        let keeps_size = |measured: &Measurement| match measured.violation {
             Some(_) => is_promised || (measured.has_served && measured.is_unsafe),
             None => measured.has_served,
         };
 
         let run = MeasurementRun::Size(nodes);
         let problem = match self.run(run) {
-            Ok(measurement) if is_supported(&measurement) => {
+            Ok(measurement) if keeps_size(&measurement) => {
                 self.record_violation(run, &measurement);
                 return;
             }

@@ -61,28 +61,38 @@ impl MeasurementRun {
 
     /// Returns the time for which this run isolates the leader, in milliseconds, or `None` if it does not.
     pub fn isolation_ms(self, profile: &SystemProfile) -> Option<u64> {
-        let MeasurementRun::Failover(number) = self else {
+        let MeasurementRun::Failover(earlier_runs) = self else {
             return None;
         };
-
-        let shortest_ms = MIN_ISOLATION_MS.max(5 * profile.min_timeout_ms());
-        let grown_ms = shortest_ms * ISOLATION_GROWTH.pow(number);
-        let declared_ms = 2 * profile.election_ms.unwrap_or(0);
-
-        let mut runs = MeasurementRun::FAILOVERS.len() as u32;
-        if !profile.promises_failover {
-            runs -= 1;
-        }
-        // The first run already lasts for the declared time, so a later one is useful only if it is longer.
-        let is_useful = number == 0 || (number < runs && grown_ms > declared_ms);
-        if !is_useful || profile.usual_nodes() <= 1 || profile.outage_kinds().is_empty() {
+        let can_isolate = profile.usual_nodes() > 1 && !profile.outage_kinds().is_empty();
+        if !can_isolate {
             return None;
         }
 
-        Some(grown_ms.max(declared_ms))
+        // The last and longest isolation is only for a system that promises a failover.
+        let all_runs = MeasurementRun::FAILOVERS.len() as u32;
+        let allowed_runs = if profile.promises_failover {
+            all_runs
+        } else {
+            all_runs - 1
+        };
+        if earlier_runs >= allowed_runs {
+            return None;
+        }
+
+        let shortest_ms = MIN_ISOLATION_MS.max(5 * profile.min_timeout_ms());
+        let grown_ms = shortest_ms * ISOLATION_GROWTH.pow(earlier_runs);
+        let declared_ms = 2 * profile.election_ms.unwrap_or(0);
+        if earlier_runs == 0 {
+            return Some(grown_ms.max(declared_ms));
+        }
+
+        // The first run already lasts for the declared time, so a later one is useful only if it is longer.
+        (grown_ms > declared_ms).then_some(grown_ms)
     }
 
-    /// Returns this run, with the timeouts and the kinds of operation of `base`.
+    /// Returns this run, with the timeouts and the kinds of operation of `base`. It starts with a calm period. In a run
+    /// with faults, the isolation of the leader, if any, and a restart of all nodes follow.
     pub(super) fn generate(self, base: &Scenario, profile: &SystemProfile) -> Result<RunSpec, ScenarioError> {
         let nodes = match self {
             MeasurementRun::Size(nodes) => nodes,
@@ -96,7 +106,8 @@ impl MeasurementRun {
 
         let timing = &mut scenario.settings.timing;
         timing.duration_ms = calm_ms + isolation_ms + RESTART_MS;
-        // The isolation must not outlast the limit of `connected_majority`, which is what this run determines.
+        // The check `connected_majority` derives its limit from the failover time, which is not yet known. Assume one
+        // for which the isolation stays within that limit.
         timing.failover_ms = Some(if self.has_faults() {
             MIN_ISOLATION_MS.max(isolation_ms / 4)
         } else {

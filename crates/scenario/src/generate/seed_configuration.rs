@@ -89,14 +89,16 @@ impl SystemProfile {
     fn dimensions(&self) -> Vec<Vec<Setting>> {
         use Setting::*;
 
-        let sizes = self.assumptions.nodes.iter().copied().chain([self.usual_nodes(); 2]);
+        let mut sizes = self.assumptions.nodes.clone();
+        sizes.extend([self.usual_nodes(); 2]);
+
         let mut fault_sources = vec![Patterns, Sequences, PatternsAndSequences];
         if self.failover_ms.is_some() {
             fault_sources.push(Patterns);
         }
 
         let mut dimensions = vec![
-            sizes.map(Nodes).collect(),
+            sizes.into_iter().map(Nodes).collect(),
             fault_sources,
             vec![SteadyLoad, BurstsOnOneKey, BurstsOnManyKeys],
             vec![RoamingClients, PinnedClients],
@@ -266,6 +268,7 @@ impl<'a> CoveringArray<'a> {
                 continue;
             };
 
+            // Overwriting the cell uncovers the pairs that only its old setting covered.
             missing.extend(self.unique_pairs(row, cell.dimension));
             self.rows[row][cell.dimension] = cell.setting;
             missing.retain(|pair| !covers(self.rows[row], *pair));
@@ -397,13 +400,17 @@ mod tests {
                 coverage.uncovered()
             };
 
-            for first in [0, 20, 40, 1_000_000_000] {
-                assert_eq!(uncovered(first..first + BLOCK_SEEDS), [""; 0]);
+            for block_start in [0, 20, 40, 1_000_000_000] {
+                let missing = uncovered(block_start..block_start + BLOCK_SEEDS);
+                assert!(missing.is_empty(), "{missing:?}");
             }
 
-            let few = uncovered(0..3);
-            assert!(few.iter().any(|name| name.ends_with("_clocks")), "{few:?}");
-            assert!(few.last().unwrap().contains(" + "), "{few:?}");
+            // The list names single settings first, and then pairs in the form `a + b`.
+            let missing = uncovered(0..3);
+            let lacks_clock_setting = missing.iter().any(|name| name.ends_with("_clocks"));
+            assert!(lacks_clock_setting, "{missing:?}");
+            let ends_with_pair = missing.last().unwrap().contains(" + ");
+            assert!(ends_with_pair, "{missing:?}");
         }
     }
 }

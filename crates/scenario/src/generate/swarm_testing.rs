@@ -150,6 +150,7 @@ impl SwarmConfig {
     fn sample_ranges(&self, thresholds: &[u64], window_ms: u64, sampler: &mut FaultParameterSampler) -> NemesisRanges {
         let max_stall_ms = self.max_stall_ms.min(window_ms);
         let max_fault_ms = self.max_fault_ms.min(window_ms);
+        let smallest_threshold_ms = thresholds[0];
 
         NemesisRanges {
             drift_ppm: if self.max_drift_ppm == 0 {
@@ -167,7 +168,7 @@ impl SwarmConfig {
             reorder_ppm: sample_ppm_range(sampler),
             reorder_ms: sample_duration_range(thresholds, max_stall_ms, sampler),
             duplicate_ppm: sample_ppm_range(sampler),
-            jitter_ms: [0, sampler.uniform_between(0, thresholds[0])],
+            jitter_ms: [0, sampler.uniform_between(0, smallest_threshold_ms)],
             trigger_delay_ms: [0, sample_near_threshold(thresholds, max_stall_ms, sampler)],
         }
     }
@@ -259,6 +260,7 @@ fn sample_count([min, max]: [u16; 2], sampler: &mut FaultParameterSampler) -> u1
 
 /// Spreads `nodes` and `clients` evenly over `sites` sites, which reuse the names of the `written` ones.
 fn even_sites(written: &[SiteConfig], sites: u16, nodes: u16, clients: u16) -> Vec<SiteConfig> {
+    // Generated names follow, in case the written ones are too few.
     let mut names: Vec<String> = written.iter().map(|site| site.name.clone()).collect();
     for name in (1..=sites).map(|number| format!("site-{number}")) {
         if !names.contains(&name) {
@@ -350,6 +352,7 @@ mod tests {
             )
             .unwrap();
 
+            // A service may be unaffected by the optional kinds, so each seed needs another kind too.
             let kinds = sampled.nemesis.as_ref().unwrap().kinds.iter();
             let optional_kinds = [
                 FaultKindId::SlowDisk,
@@ -365,6 +368,7 @@ mod tests {
             );
         }
 
+        // Every shape within the default bounds occurs.
         for nodes in 3..=7 {
             for sites in 1..=3 {
                 assert!(shapes.contains(&(nodes, sites)), "{shapes:?}");
@@ -377,6 +381,8 @@ mod tests {
     #[test]
     fn durations_are_sampled_below_near_and_above_every_threshold() {
         let swarm = swarm_scenario();
+
+        // Each function returns the upper end of a sampled range of durations.
         type Magnitude = fn(&Nemesis) -> u64;
         let magnitudes: [(&str, Magnitude); 6] = [
             ("slow disk", |nemesis| nemesis.ranges.slow_disk_ms[1]),
@@ -391,12 +397,13 @@ mod tests {
         for (name, magnitude) in magnitudes {
             let durations_ms: Vec<u64> = sampled.iter().map(magnitude).collect();
             for threshold in swarm.settings.timing_thresholds_ms() {
-                let below = durations_ms.iter().filter(|&ms| ms * 10 < threshold * 9);
+                // "Near" is from 90% to 125% of the threshold.
+                let near_ms = (threshold * 9).div_ceil(10)..=threshold * 5 / 4;
+
+                let below = durations_ms.iter().filter(|&ms| ms < near_ms.start());
                 assert!(below.count() > 3, "{name} is never below {threshold} ms");
 
-                let near = durations_ms
-                    .iter()
-                    .filter(|&ms| ms * 10 >= threshold * 9 && ms * 4 <= threshold * 5);
+                let near = durations_ms.iter().filter(|&ms| near_ms.contains(ms));
                 assert!(near.count() > 3, "{name} is never near {threshold} ms");
 
                 let far_above = durations_ms.iter().filter(|&&ms| ms > threshold * 3 / 2);
@@ -406,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn swarm_limits_are_respected_and_validated() {
+    fn swarm_limits_are_respected() {
         let mut swarm = swarm_scenario();
         let bounds = SwarmConfig {
             max_drift_ppm: 900,
@@ -424,7 +431,10 @@ mod tests {
             assert!(max_ms <= 700);
             assert!(ranges.pause_ms.unwrap()[1] <= 700);
         }
+    }
 
+    #[test]
+    fn swarm_limits_are_validated() {
         let invalid_field = |change: fn(&mut SwarmConfig)| {
             let mut swarm = SwarmConfig::default();
             change(&mut swarm);

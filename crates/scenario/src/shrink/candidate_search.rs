@@ -67,6 +67,8 @@ impl<'a> ShrinkSearch<'a> {
 
         let best = trial.recording.clone().unwrap_or_else(|| recorded.clone());
         let spent_ms = trial.simulated_ms;
+
+        // If the violation cites only scripted operations, candidates must keep it so, unless runs are slow.
         let cites_operations = !trial.cited_operations(check).is_empty();
         let requires_scripted_evidence =
             !oracle.is_slow() && cites_operations && cites_no_probe(&trial, check, &recorded.spec);
@@ -179,6 +181,7 @@ impl<'a> ShrinkSearch<'a> {
                 return None;
             }
 
+            // The batch runs in parallel, but is charged and judged in order, so the result does not depend on `jobs`.
             self.run(&batch);
             for candidate in batch {
                 if self.is_exhausted() {

@@ -45,12 +45,12 @@ fn remove_chunks(
         let count = items(&base);
         let starts = (offset..count).step_by(chunk_size);
         let candidates = starts.map(|start| without(&base, start, (start + chunk_size).min(count)));
-        let Some(accepted) = search.try_candidates(candidates) else {
+        let Some(kept_chunks) = search.try_candidates(candidates) else {
             return has_removed_any;
         };
 
-        // Continue where the removed chunk was, because the later items have shifted down.
-        offset += accepted * chunk_size;
+        // Skip the chunks that precede the removed one. The later items have shifted down into its place.
+        offset += kept_chunks * chunk_size;
         has_removed_any = true;
     }
 }

@@ -28,8 +28,10 @@ pub(super) fn candidates(base: &RunSpec, evidence: &[u32], at_ms: u64) -> Vec<Op
     let nodes = base.settings.topology().node_count as u16;
 
     let violation_ms = at_ms.min(duration_ms);
-    let mut candidates = vec![cut(base, violation_ms..violation_ms, evidence)];
+    let empty_span = violation_ms..violation_ms;
+    let mut candidates = vec![cut(base, empty_span, evidence)];
 
+    // Keep consecutive episodes that end with a likely last one, and try them with each rotation of the nodes.
     for earlier_episodes in 0..MAX_KEPT_EPISODES {
         for &last in &last_episodes {
             let Some(first) = last.checked_sub(earlier_episodes) else {

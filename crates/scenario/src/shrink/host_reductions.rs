@@ -111,6 +111,8 @@ struct HostMapping<'a> {
 }
 
 impl<'a> HostMapping<'a> {
+    /// Maps the hosts in the order of their IDs: the world, the nodes, which are renumbered from 1, and the client
+    /// hosts, which are found by name. A removed host maps to `None`.
     fn new(
         old: &'a Topology,
         new: &'a Topology,

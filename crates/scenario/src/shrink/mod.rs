@@ -282,10 +282,12 @@ fn remove_unnecessary_faults(search: &mut ShrinkSearch<'_>) {
 /// Applies all reductions repeatedly until nothing changes or the budget runs out. Coarse reductions come first,
 /// because fine ones are too expensive while runs are long.
 fn reduce_to_fixed_point(search: &mut ShrinkSearch<'_>) {
+    // The granularity is the largest number of chunks into which a list is split.
+    const COARSEST: usize = 8;
     const GROWTH: usize = 8;
     const FINEST: usize = usize::MAX;
 
-    let mut granularity = GROWTH;
+    let mut granularity = COARSEST;
     loop {
         let before = search.accepted_count();
         reduce_once(search, granularity);
@@ -405,17 +407,22 @@ fn reduce_operations(search: &mut ShrinkSearch<'_>, granularity: usize) {
         |spec| spec.script.len(),
         |base, from, to| Some(list_reductions::without_operations(base, from, to)),
     );
-    if min_chunk > 1 {
-        return;
-    }
 
+    let tries_single_operations = min_chunk <= 1;
+    if tries_single_operations {
+        replace_each_cas_with_put(search);
+    }
+}
+
+/// Replaces each CAS with a put, unless the failure needs the CAS.
+fn replace_each_cas_with_put(search: &mut ShrinkSearch<'_>) {
     // Operations before this index have been tried already or are no longer CAS operations.
     let mut start = 0;
     loop {
         let base = search.best().clone();
         let simpler = (start..base.script.len()).map(|index| list_reductions::replace_cas_with_put(&base, index));
         match search.try_candidates(simpler) {
-            Some(index) => start += index,
+            Some(accepted_offset) => start += accepted_offset,
             None => return,
         }
     }

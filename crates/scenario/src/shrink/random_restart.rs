@@ -25,19 +25,22 @@ pub(super) const RUNS_PER_RESTART: u64 = SAMPLES_PER_SIZE * SCRIPT_SIZES.len() a
 
 /// Returns small runs similar to `base`, smallest first. Each `round` produces different ones.
 pub(super) fn candidates(base: &RunSpec, round: u64) -> impl Iterator<Item = Option<RunSpec>> {
-    let mut variants = vec![with_reliable_network(base)];
-    let has_jitter = variants[0].settings.messages != base.settings.messages;
-    if has_jitter {
-        variants.push(without_message_faults(base));
-    }
+    let reliable = with_reliable_network(base);
+    let has_jitter = reliable.settings.messages != base.settings.messages;
+    let with_jitter = has_jitter.then(|| without_message_faults(base));
 
+    // Each size at least halves the script, and gets `SAMPLES_PER_SIZE` samples of each of the two networks.
     let operations = base.script.len();
     let sizes = SCRIPT_SIZES.into_iter().filter(move |size| size * 2 <= operations);
     let samples = sizes.flat_map(|size| (0..2 * SAMPLES_PER_SIZE).map(move |number| (size, number)));
 
-    samples.map(move |(size, number)| {
-        // The odd numbers belong to the variant with jitter.
-        let base = variants.get(number as usize % 2)?;
+    samples.map(move |(size, number): (usize, u64)| {
+        // The networks alternate. If `base` has no jitter, every second candidate is `None`.
+        let base = if number.is_multiple_of(2) {
+            &reliable
+        } else {
+            with_jitter.as_ref()?
+        };
         let sample = Sample {
             base,
             size,

@@ -13,18 +13,20 @@ use std::collections::BTreeMap;
 /// which can determine when and where the cited ones are served.
 pub(super) fn with_scripted_probes(base: &RunSpec, probes: &[ScriptedOp], cited: &[u32]) -> Vec<RunSpec> {
     let is_cited = |probe: &ScriptedOp| cited.contains(&probe.id);
-    let Some(last) = probes.iter().rposition(is_cited) else {
+    let Some(last_cited) = probes.iter().rposition(is_cited) else {
         return Vec::new();
     };
 
     let only_cited: Vec<ScriptedOp> = probes.iter().copied().filter(is_cited).collect();
-    let mut with_earlier = probes[..=last].to_vec();
-    // The warm-up, whose time is 0, is repeated anyway.
-    with_earlier.retain(|probe| probe.at_us > 0 || is_cited(probe));
+    let mut with_earlier = probes[..=last_cited].to_vec();
+    // Every run repeats the warm-up, so its probes are scripted only if they are cited.
+    let is_warm_up = |probe: &ScriptedOp| probe.at_us == 0;
+    with_earlier.retain(|probe| !is_warm_up(probe) || is_cited(probe));
 
     // A certificate cites the last read of a value, which is again a probe unless the value is overwritten first.
+    // The largest candidate therefore ends with a put, whose value and ID no other operation has.
     let put = Op::Put {
-        key: probes[last].op.key(),
+        key: probes[last_cited].op.key(),
         value: Value::MAX,
     };
     let mut with_overwrite = with_earlier.clone();
@@ -32,7 +34,7 @@ pub(super) fn with_scripted_probes(base: &RunSpec, probes: &[ScriptedOp], cited:
         id: u32::MAX,
         op: put,
         fixed_expectation: false,
-        ..probes[last]
+        ..probes[last_cited]
     });
 
     vec![

@@ -81,18 +81,21 @@ fn has_operation(spec: &RunSpec, id: u32) -> bool {
 
 #[test]
 fn shrinking_keeps_exactly_the_necessary_elements() {
-    let recorded = recorded(3);
-    let first = recorded.spec.faults[1].kind.clone();
-    let second = recorded.spec.faults[4].kind.clone();
+    let seed = 3;
+    let recorded = recorded(seed);
+
+    // The failure needs an arbitrary choice of two kinds of fault, one operation and one delayed message.
+    let first_kind = recorded.spec.faults[1].kind.clone();
+    let second_kind = recorded.spec.faults[4].kind.clone();
     let op = recorded.spec.script[50].id;
-    let delayed = |spec: &RunSpec| {
+    let has_delay = |spec: &RunSpec| {
         spec.message_faults
             .iter()
             .flatten()
             .any(|message_fault| message_fault.key.n == 70)
     };
     let oracle = FakeOracle(|spec: &RunSpec| {
-        has_kind(spec, &first) && has_kind(spec, &second) && has_operation(spec, op) && delayed(spec)
+        has_kind(spec, &first_kind) && has_kind(spec, &second_kind) && has_operation(spec, op) && has_delay(spec)
     });
 
     let shrunk = shrink(&recorded, BROKEN, &oracle, &LIMITS).unwrap();
@@ -101,8 +104,8 @@ fn shrinking_keeps_exactly_the_necessary_elements() {
     assert_eq!(shrunk.before.operations, 200);
 
     let spec = &shrunk.recording.spec;
-    let kinds = if first.name() == second.name() { 1 } else { 2 };
-    assert_eq!(shrunk.after.faults, kinds, "{spec:?}");
+    let needed_faults = if first_kind.name() == second_kind.name() { 1 } else { 2 };
+    assert_eq!(shrunk.after.faults, needed_faults, "{spec:?}");
     assert_eq!(shrunk.after.message_faults, 1);
     assert_eq!(shrunk.after.operations, 1);
     assert_eq!(shrunk.after.clients, 1);
@@ -114,11 +117,11 @@ fn shrinking_keeps_exactly_the_necessary_elements() {
     }
     assert_eq!(
         shrunk.necessity.len(),
-        kinds + 1,
+        needed_faults + 1,
         "expected one row per fault and message fault, and none for jitter"
     );
 
-    assert_eq!(spec.seed, 3, "the seed should be unchanged");
+    assert_eq!(spec.seed, seed, "the seed should be unchanged");
     assert!(spec.settings.expect.is_empty());
     assert!(spec.reactions.is_empty());
 
@@ -130,10 +133,11 @@ fn shrinking_keeps_exactly_the_necessary_elements() {
 #[test]
 fn unnecessary_faults_are_removed_when_budget_runs_out() {
     let recorded = recorded(3);
+    // The failure needs an arbitrary choice of one kind of fault and one operation.
     let kind = recorded.spec.faults[4].kind.clone();
     let op = recorded.spec.script[50].id;
     let oracle = FakeOracle(|spec: &RunSpec| has_kind(spec, &kind) && has_operation(spec, op));
-    // A budget of two full runs is too small for any reduction.
+    // A budget of two full runs is too small for the search, so only the final removal of faults has an effect.
     let limits = ShrinkLimits {
         jobs: 1,
         simulated_ms: 2 * recorded.spec.settings.timing.duration_ms,
@@ -201,6 +205,7 @@ fn fault_that_prevents_service_is_not_moved_into_the_start_up() {
             .unwrap()
             .recording
             .spec;
+        // The start-up lasts for at least one election timeout.
         assert!(
             shrunk.faults[0].at_ms >= shrunk.settings.timing.election_min_ms,
             "{check}"
@@ -210,6 +215,8 @@ fn fault_that_prevents_service_is_not_moved_into_the_start_up() {
 
 #[test]
 fn cancelled_search_returns_its_best_result_without_further_trials() {
+    const TRIALS_UNTIL_CANCELLED: u64 = 6;
+
     /// An oracle for which every run with a fault fails, and which counts its trials.
     #[derive(Default)]
     struct CancellingOracle {
@@ -223,7 +230,7 @@ fn cancelled_search_returns_its_best_result_without_further_trials() {
         }
 
         fn is_cancelled(&self) -> bool {
-            self.trials.load(Ordering::Relaxed) >= 6
+            self.trials.load(Ordering::Relaxed) >= TRIALS_UNTIL_CANCELLED
         }
     }
 
@@ -231,7 +238,7 @@ fn cancelled_search_returns_its_best_result_without_further_trials() {
     let shrunk = shrink(&recorded(3), BROKEN, &oracle, &LIMITS).unwrap();
 
     assert!(!shrunk.finished);
-    assert_eq!(oracle.trials.into_inner(), 6);
+    assert_eq!(oracle.trials.into_inner(), TRIALS_UNTIL_CANCELLED);
     assert!(shrunk.after.faults > 0);
     assert!(shrunk.after.duration_ms < shrunk.before.duration_ms);
 }
@@ -308,10 +315,12 @@ fn result_is_independent_of_job_count() {
 
 #[test]
 fn result_still_fails_when_budget_runs_out() {
-    let cost = AtomicU64::new(0);
-    let fails = random_condition(4);
+    let seed = 4;
+    let recorded = recorded(seed);
+    let fails = random_condition(seed);
+    let spent_ms = AtomicU64::new(0);
     let oracle = FakeOracle(|spec: &RunSpec| {
-        cost.fetch_add(spec.settings.timing.duration_ms, Ordering::Relaxed);
+        spent_ms.fetch_add(spec.settings.timing.duration_ms, Ordering::Relaxed);
         fails(spec)
     });
     let limits = ShrinkLimits {
@@ -319,19 +328,19 @@ fn result_still_fails_when_budget_runs_out() {
         simulated_ms: 100_000,
     };
 
-    let shrunk = shrink(&recorded(4), BROKEN, &oracle, &limits).unwrap();
+    let shrunk = shrink(&recorded, BROKEN, &oracle, &limits).unwrap();
 
     assert!(!shrunk.finished);
     assert!(fails(&shrunk.recording.spec));
 
-    // The necessity table is always built, at one trial per remaining element.
-    let table = shrunk.after.duration_ms * shrunk.necessity.len() as u64;
-    // The shrinker removes unnecessary elements even when the budget has run out. This takes at most two passes over
-    // the faults, the message faults and the jitter.
-    let leftovers = shrunk.after.duration_ms * 2 * (shrunk.before.faults as u64 + 2);
-    // The last trial within the budget may be as long as the original run.
-    let budgeted = limits.simulated_ms + 60_000;
-    assert!(cost.into_inner() <= budgeted + table + leftovers);
+    // The search may exceed its budget by one trial, which is at most as long as the original run.
+    let search_ms = limits.simulated_ms + recorded.spec.settings.timing.duration_ms;
+    // Up to two passes then try to remove each fault, all message faults, and the jitter.
+    let trials_per_pass = shrunk.before.faults as u64 + 2;
+    let removal_ms = 2 * trials_per_pass * shrunk.after.duration_ms;
+    // Finally, the necessity table takes one trial per row.
+    let table_ms = shrunk.necessity.len() as u64 * shrunk.after.duration_ms;
+    assert!(spent_ms.into_inner() <= search_ms + removal_ms + table_ms);
 }
 
 #[test]
@@ -348,6 +357,7 @@ fn run_without_the_given_failure_is_rejected() {
 
 #[test]
 fn panic_is_shrunk_without_a_recording() {
+    /// An oracle for which any run with operation 5 aborts, and so leaves no recording.
     struct Panics;
     impl ShrinkOracle for Panics {
         fn run(&self, candidate: &RunSpec) -> TrialResult {
@@ -365,6 +375,7 @@ fn panic_is_shrunk_without_a_recording() {
     }
 
     let mut recorded = recorded(1);
+    // Without a list, the message faults are derived from hashes, at the rates in `settings.messages`.
     recorded.spec.message_faults = None;
 
     let shrunk = shrink(&recorded, Failure::Aborted, &Panics, &LIMITS).unwrap();
@@ -405,9 +416,10 @@ fn ddmin_finds_jointly_necessary_operations() {
     let oracle = FakeOracle(|spec: &RunSpec| needed.iter().all(|id| has_operation(spec, *id)));
     let mut search = ShrinkSearch::new(&recorded, BROKEN, &oracle, &LIMITS).unwrap();
 
+    let min_chunk = 1;
     ddmin(
         &mut search,
-        1,
+        min_chunk,
         |spec| spec.script.len(),
         |base, from, to| Some(list_reductions::without_operations(base, from, to)),
     );
@@ -439,6 +451,7 @@ fn two_sites() -> RunSpec {
     spec
 }
 
+/// Returns four faults that name hosts in different ways. One starts each second, and lasts for 500 ms.
 fn faults_of_two_sites() -> Vec<Fault> {
     let group = |names: &[&str]| -> Vec<Target> { names.iter().map(|name| Target((*name).into())).collect() };
 
@@ -462,6 +475,7 @@ fn faults_of_two_sites() -> Vec<Fault> {
     ]
 }
 
+/// Returns one operation for each of the three clients. The IDs and the keys have gaps.
 fn script_of_two_sites() -> Vec<ScriptedOp> {
     let op = |id, client, at_us, op| ScriptedOp {
         id,
@@ -512,9 +526,10 @@ fn message_faults(spec: &RunSpec) -> Vec<(u16, u16)> {
 }
 
 #[test]
-fn remaining_hosts_are_renumbered_everywhere() {
-    let base = two_sites();
-    let fewer = host_reductions::without_nodes(&base, 1, 2).unwrap();
+fn removing_a_node_renumbers_the_later_hosts() {
+    // This removes n2, and with it its crash and its message fault.
+    let fewer = host_reductions::without_nodes(&two_sites(), 1, 2).unwrap();
+
     assert_eq!(
         fault_descriptions(&fewer),
         [
@@ -524,8 +539,13 @@ fn remaining_hosts_are_renumbered_everywhere() {
         ]
     );
     assert_eq!(message_faults(&fewer), [(2, 4), (5, 1), (6, 3)]);
+}
 
-    let west_alone = host_reductions::without_site(&base, 0).unwrap();
+#[test]
+fn removing_a_site_renumbers_the_other_hosts_and_clients() {
+    // West's nodes n4 and n5 become n1 and n2, and its client host becomes host 3.
+    let east = 0;
+    let west_alone = host_reductions::without_site(&two_sites(), east).unwrap();
     assert_eq!(fault_descriptions(&west_alone), ["partition n1 | n2"]);
     assert_eq!(message_faults(&west_alone), [(3, 1)]);
     assert_eq!(west_alone.script.len(), 1);
@@ -535,9 +555,12 @@ fn remaining_hosts_are_renumbered_everywhere() {
     assert_eq!(remaining.client, 0);
     assert_eq!(remaining.at_us, 5_000_000);
     assert!(matches!(remaining.op, Op::Cas { .. }));
+}
 
-    // Without clients, east has no client host, so west's client host is renumbered.
-    let quiet_east = host_reductions::without_clients(&base, 0, 2).unwrap();
+#[test]
+fn removing_the_clients_of_a_site_renumbers_the_later_client_hosts() {
+    // Without its two clients, east has no client host, so that of west changes from 7 to 6.
+    let quiet_east = host_reductions::without_clients(&two_sites(), 0, 2).unwrap();
     assert_eq!(message_faults(&quiet_east), [(2, 3), (3, 5), (6, 4)]);
     assert_eq!(
         fault_descriptions(&quiet_east).len(),
@@ -579,14 +602,14 @@ fn latency_is_kept_while_both_sites_remain() {
         between("north", "east"),
     ];
 
-    let fewer = host_reductions::without_site(&base, 2).unwrap();
+    let north = base.settings.sites.len() - 1;
+    let fewer = host_reductions::without_site(&base, north).unwrap();
     assert_eq!(fewer.settings.latency.between, [between("east", "west")]);
 }
 
 #[test]
 fn scheduled_message_faults_and_jitter_can_be_removed() {
     let base = two_sites();
-    let count = fault_descriptions(&base).len();
     let disturbed = edited(&base, |spec| {
         let chaos = MessageChaos {
             loss_ppm: 1000,
@@ -602,18 +625,25 @@ fn scheduled_message_faults_and_jitter_can_be_removed() {
         spec.message_faults = None;
     });
 
-    assert_eq!(fault_descriptions(&disturbed).len(), count + 1);
+    assert_eq!(
+        fault_descriptions(&disturbed).len(),
+        fault_descriptions(&base).len() + 1
+    );
     assert_eq!(
         fault_descriptions(&list_reductions::without_scheduled_message_faults(&disturbed)),
         fault_descriptions(&base)
     );
 
-    let chaos = disturbed.settings.messages;
-    assert!(chaos.jitter_ms > 0);
-    assert!(chaos.loss_ppm > 0);
+    // The scenario also has jitter and loss throughout the run. Removing the jitter keeps the loss.
+    let baseline = disturbed.settings.messages;
+    assert!(baseline.jitter_ms > 0);
+    assert!(baseline.loss_ppm > 0);
     assert_eq!(
         list_reductions::without_jitter(&disturbed).settings.messages,
-        MessageChaos { jitter_ms: 0, ..chaos }
+        MessageChaos {
+            jitter_ms: 0,
+            ..baseline
+        }
     );
 }
 

@@ -40,7 +40,7 @@ pub(super) fn candidate_end_times(duration_ms: u64, at_ms: Option<u64>) -> Vec<u
 }
 
 /// Removes the interval `from_ms..to_ms`. Events inside the interval move to its start, and later events shift earlier
-/// by its length.
+/// by its length. Returns `None` if the interval, rounded down to ticks, is empty or is the whole run.
 pub(super) fn remove_interval(base: &RunSpec, from_ms: u64, to_ms: u64) -> Option<RunSpec> {
     let from_ms = floor_to_tick(base, from_ms);
     let to_ms = floor_to_tick(base, to_ms.min(base.settings.timing.duration_ms));

@@ -94,6 +94,7 @@ pub(super) fn describe_operations(run: &CompletedRun, target: &RunTarget) -> Ope
     for attempt in &run.attempts {
         let operation = operations_by_id[&attempt.operation];
         let op = operation.op;
+        // A target with its own checker describes operations in the terms of its model. Others use the key-value form.
         let model_text = match target.checker {
             Some(_) => target.cluster.describe_operation(operation.id, op, operation.outcome()),
             None => None,
@@ -142,13 +143,13 @@ fn format_attempts(operation: &Operation, attempts: &[AttemptText]) -> Option<St
 /// says that this write was applied twice.
 pub(super) fn format_retries(
     history: &History,
-    attempts: &OperationLogs,
+    logs: &OperationLogs,
     implicated: &[u32],
     duplicate: Option<u32>,
 ) -> Vec<String> {
     let describe = |id: u32| {
         let operation = history.operations.iter().find(|operation| operation.id == id)?;
-        let log = attempts.get(&id)?;
+        let log = logs.get(&id)?;
         let line = format_attempts(operation, &log.attempts)?;
         if duplicate != Some(id) {
             return Some(line);
@@ -199,18 +200,18 @@ const MAX_CELL_WIDTH: usize = 36;
 /// most recent other operations on the same key that had started by `until`.
 pub(super) fn format_table(
     history: &History,
-    attempts: &OperationLogs,
+    logs: &OperationLogs,
     implicated: &[u32],
     until: ScenarioTime,
 ) -> Vec<String> {
-    let Some(key) = implicated_key(attempts, implicated) else {
+    let Some(key) = implicated_key(logs, implicated) else {
         return Vec::new();
     };
     let is_implicated = |operation: &Operation| implicated.contains(&operation.id);
 
     let mut rows = Vec::new();
     for operation in &history.operations {
-        let Some(log) = attempts.get(&operation.id) else {
+        let Some(log) = logs.get(&operation.id) else {
             continue;
         };
         let is_relevant = log.key == key || is_implicated(operation);
@@ -226,7 +227,7 @@ pub(super) fn format_table(
 
     let cells = rows.iter().map(|operation| {
         let marker = if is_implicated(operation) { '>' } else { ' ' };
-        format_cells(marker, operation, &attempts[&operation.id])
+        format_cells(marker, operation, &logs[&operation.id])
     });
     format_rows(&[Column::Left], cells, TerminalStyle::PLAIN)
 }

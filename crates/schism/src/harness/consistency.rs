@@ -140,6 +140,7 @@ impl<Op, Ret> Update<'_, Op, Ret> {
 
 /// A grow-only set.
 impl ConvergentModel for Set {
+    /// A read must contain each element whose addition has a response, and may contain the other added elements.
     fn explain_read(
         &self,
         updates: &[Update<'_, SetOp, SetResponse>],
@@ -171,6 +172,7 @@ impl ConvergentModel for Set {
 
 /// A grow-only counter. The totals that adds return are ignored.
 impl ConvergentModel for Counter {
+    /// The total must include each addition that has a response, and may include the others.
     fn explain_read(
         &self,
         updates: &[Update<'_, CounterOp, Option<u64>>],
@@ -196,6 +198,7 @@ impl ConvergentModel for Counter {
 
 /// Last-writer-wins registers. Any write may win, unless it [precedes](Update::precedes) another.
 impl ConvergentModel for KeyValue {
+    /// The value must come from the initial state or from a write, and must not have been overwritten for certain.
     fn explain_read(
         &self,
         updates: &[Update<'_, Op, Response>],
@@ -211,8 +214,10 @@ impl ConvergentModel for KeyValue {
                 .filter(|update| !update.response.is_some_and(is_failed_cas))
         };
 
-        // The initial state explains a missing value, unless a write has been acknowledged.
+        // Each rejected explanation replaces this error with a more specific one.
         let mut error = ReadError::UnknownValue;
+
+        // The initial state explains a missing value, unless a write has been acknowledged.
         if value.is_none() {
             match writes().rfind(|write| write.response.is_some()) {
                 Some(acknowledged) => error = ReadError::MissingWrite(*acknowledged.op),
@@ -342,6 +347,7 @@ mod tests {
 
     #[test]
     fn register_holds_the_last_write_of_some_node() {
+        let [n1, n2, n3] = [1, 2, 3];
         let key = Key(0);
         let cas = Op::Cas {
             key,
@@ -349,25 +355,25 @@ mod tests {
             new: 5,
         };
         let calls = [
-            acknowledged_by(1, Op::Put { key, value: 1 }, Response::Done),
-            acknowledged_by(2, Op::Put { key, value: 2 }, Response::Done),
-            acknowledged_by(1, Op::Put { key, value: 3 }, Response::Done),
+            acknowledged_by(n1, Op::Put { key, value: 1 }, Response::Done),
+            acknowledged_by(n2, Op::Put { key, value: 2 }, Response::Done),
+            acknowledged_by(n1, Op::Put { key, value: 3 }, Response::Done),
             unacknowledged(Op::Put { key, value: 4 }),
-            acknowledged_by(1, cas, Response::Unmatched),
-            acknowledged_by(3, Op::Delete { key }, Response::Done),
+            acknowledged_by(n1, cas, Response::Unmatched),
+            acknowledged_by(n3, Op::Delete { key }, Response::Done),
         ];
         let allows = |calls: &[Call<Op, Response>], value| {
             KeyValue.explain_read(&updates(calls), &Response::Value(value)).is_ok()
         };
 
         assert!(!allows(&calls, Some(1)), "the same node has overwritten it");
-        assert!(allows(&calls, Some(2)));
-        assert!(allows(&calls, Some(3)));
-        assert!(allows(&calls, Some(4)));
+        assert!(allows(&calls, Some(2)), "it is the last write of n2");
+        assert!(allows(&calls, Some(3)), "it is the last write of n1");
+        assert!(allows(&calls, Some(4)), "it may have taken effect");
         assert!(!allows(&calls, Some(5)), "the CAS failed");
         assert!(!allows(&calls, Some(6)), "it was never written");
 
-        let before_delete = &calls[..5];
+        let before_delete = &calls[..calls.len() - 1];
         assert!(allows(&[], None));
         assert!(!allows(before_delete, None));
         assert!(allows(&calls, None));

@@ -72,7 +72,8 @@ impl<M: WorkloadModel> ModelChecker for ConvergenceChecker<M> {
 }
 
 impl<M: WorkloadModel> ConvergenceChecker<M> {
-    /// Checks the reads of one key and returns the first violation.
+    /// Checks the reads of one key and returns the first violation. Every read must be explained by some of the
+    /// updates. A final read must also reflect all acknowledged updates, and agree with the other final reads.
     fn check_key(&self, calls: &[Call<'_, M>], final_reads: &BTreeMap<u32, HostId>) -> Option<Violation> {
         let (reads, updates): (Vec<Call<'_, M>>, Vec<_>) =
             calls.iter().partition(|(_, record)| self.model.is_read(&record.op));
@@ -100,9 +101,10 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
                 }
             };
 
-            // Every final read must agree with the first.
+            // The state behind the first final read must allow the response of each later one.
             let (first_read, first_node, first_state) = &*first_final.get_or_insert((read, node, state));
-            if self.model.step(first_state, op, Some(response)).is_none() {
+            let agrees = self.model.step(first_state, op, Some(response)).is_some();
+            if !agrees {
                 let explanation =
                     format!("the replicas did not converge: the final reads of {first_node} and {node} differ");
                 return Some(violation(CheckName::Convergence, explanation, &[first_read, read]));
@@ -126,7 +128,9 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
                 continue;
             }
 
+            // `explain_read` requires the read to reflect exactly those updates that are passed with a response.
             let is_required = required == RequiredUpdates::Acknowledged && update.end < read.start;
+            // A retried update may have been applied by several nodes.
             let only_node = match update.acknowledger() {
                 Some(by) if update.attempts == 1 => Some(by.node),
                 _ => None,

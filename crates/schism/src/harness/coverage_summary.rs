@@ -91,9 +91,11 @@ impl CoverageSummary {
         }
     }
 
-    /// Prints the summary and `caveats`, such as tolerated seeds and untested checks. Without any, nothing is printed
-    /// for a single seed. A scripted test covers what its author chose, so its summary lists only the sites that it
-    /// reached.
+    /// Prints the summary and `caveats`, such as tolerated seeds and untested checks. Prints nothing for a single seed
+    /// without caveats.
+    ///
+    /// A scripted test covers what its author chose. Its summary omits what was not reached, and is printed only if
+    /// there is a note.
     pub(crate) fn print_summary(&self, test: &TestSettings, caveats: &[String]) {
         if self.seeds <= 1 && caveats.is_empty() {
             return;
@@ -122,6 +124,8 @@ impl CoverageSummary {
         let _ = writeln!(std::io::stderr(), "{}", lines.join("\n"));
     }
 
+    /// Returns at most `MAX_LINES` lines that say which points the test `name` has covered, and how to cover the
+    /// others.
     fn format_lines(&self, name: &str, scenario: &str) -> Vec<String> {
         let mut covered = Vec::new();
         let mut uncovered = Vec::new();
@@ -182,6 +186,7 @@ mod tests {
 
     #[test]
     fn summary_counts_hits_and_suggests_how_to_cover_the_rest() {
+        // Each call of `add` supplies the hit counts of one seed.
         let mut summary = CoverageSummary::default();
         summary.add(&BTreeMap::from([
             (CoveragePoint::LeaderReplaced, 2),

@@ -19,7 +19,8 @@ pub(super) fn find_duplicate_write(
         return Ok(None);
     }
 
-    // The last write of the shortest sufficient prefix is necessary.
+    // Find the shortest prefix of the candidates that explains the history, by binary search on its length. The last
+    // write of that prefix is necessary.
     let mut too_short = 0;
     let mut sufficient = candidates.len();
     while too_short + 1 < sufficient {

@@ -58,7 +58,7 @@ impl TestDriver {
         let stem = format!("{}-{}", self.settings().location.function, spec.seed);
         let file = self.output_file(&format!("{stem}-shrunk"), &self.input.to_toml());
 
-        // Without the partial file, an interrupted search only starts over.
+        // Ignore write errors: without the partial file, an interrupted search only starts over.
         let save_progress = |best: &Recording| _ = write_atomic(&partial_path(&file), best.to_toml());
         let runner = CandidateRunner { driver: self };
         let mut shrinker = Shrinker::from_trial(&runner, &self.settings().qualified_name(), spec, trial);

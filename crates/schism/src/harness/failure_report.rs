@@ -58,10 +58,34 @@ fn format_failure(test: &TestSettings, failure: &TestFailure) -> Vec<String> {
 
 fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> {
     let mut lines = vec![format_headline(test, failing)];
+    lines.extend(format_evidence_and_reduction(failing));
 
-    // Prefer the evidence from the minimized run, which is free of irrelevant operations.
+    let details = &failing.details;
+    lines.extend_from_slice(&details.table);
+    for attempts in details.attempts.iter().take(MAX_RETRIES) {
+        lines.extend(wrap_lines(attempts, MAX_EVIDENCE_LINES, 2));
+    }
+    if let Some(fired) = details.sites.format_fired() {
+        lines.extend(wrap_lines(&fired, 1, 2));
+    }
+
+    // The needed faults get the lines that the rest of the report leaves free.
+    if let Some(minimized) = &failing.minimized {
+        let html_lines = if details.html_report.is_some() { 1 } else { 0 };
+        let free_lines = MAX_LINES.saturating_sub(lines.len() + CLOSING_LINES + html_lines);
+        lines.extend(format_needed_faults(&minimized.shrunk, free_lines.max(1)));
+    }
+
+    lines.extend(format_next_steps(test, failing));
+    lines
+}
+
+/// Prefers the evidence of the minimized run, which is free of irrelevant operations, to that of the original run.
+fn format_evidence_and_reduction(failing: &FailingRun) -> Vec<String> {
     let minimized = failing.minimized.as_ref();
     let minimized_evidence = minimized.and_then(|minimized| minimized.shrunk.explanation.as_deref());
+
+    let mut lines = Vec::new();
     if minimized_evidence.is_none_or(str::is_empty)
         && let Some(failed) = failing.failed.first()
     {
@@ -73,23 +97,6 @@ fn format_failing_run(test: &TestSettings, failing: &FailingRun) -> Vec<String> 
     if let Some(evidence) = minimized_evidence {
         lines.extend(format_evidence(evidence));
     }
-
-    let details = &failing.details;
-    lines.extend_from_slice(&details.table);
-    for attempts in details.attempts.iter().take(MAX_RETRIES) {
-        lines.extend(wrap_lines(attempts, MAX_EVIDENCE_LINES, 2));
-    }
-    if let Some(fired) = details.sites.format_fired() {
-        lines.extend(wrap_lines(&fired, 1, 2));
-    }
-
-    if let Some(minimized) = minimized {
-        let html_lines = if details.html_report.is_some() { 1 } else { 0 };
-        let free_lines = MAX_LINES.saturating_sub(lines.len() + CLOSING_LINES + html_lines);
-        lines.extend(format_needed_faults(&minimized.shrunk, free_lines.max(1)));
-    }
-
-    lines.extend(format_next_steps(test, failing));
     lines
 }
 

@@ -127,10 +127,9 @@ impl IsolatedRunner {
         capture: Capture,
         visibility: Visibility,
     ) -> Result<TestRun, RunError> {
-        let data_dirs = self
-            .needs_mounts
-            .load(Ordering::Relaxed)
-            .then(|| self.output_dir.join("folders"));
+        // A request that says where to mount the data directories is run in a mount namespace.
+        let uses_mounts = self.needs_mounts.load(Ordering::Relaxed);
+        let data_dirs = uses_mounts.then(|| self.output_dir.join("folders"));
         let request = IsolatedRequest {
             run,
             capture,
@@ -143,7 +142,7 @@ impl IsolatedRunner {
 
         match self.run_in_child(&request) {
             // A node has requested a data directory. Repeat this run, and start all later ones, in a mount namespace.
-            Err(error) if error.class == ErrorClass::NoMountNamespace && request.data_dirs.is_none() => {
+            Err(error) if error.class == ErrorClass::NoMountNamespace && !uses_mounts => {
                 check_can_mount().map_err(|reason| RunError::new(ErrorClass::MissingRequirement, reason))?;
                 self.needs_mounts.store(true, Ordering::Relaxed);
                 self.run(request.run, capture, visibility)
@@ -256,10 +255,11 @@ impl IsolatedRunner {
         })
     }
 
+    /// Returns the coverage of a run and, unless `visibility` hides them, the details of its first violation.
     fn describe(&self, run: &CompletedRun, target: &RunTarget, visibility: Visibility) -> Result<RunDetails, RunError> {
         let sites = SiteCoverage::take(&run.outcome);
         let certificate = match run.outcome.violations.first() {
-            Some(violation) if visibility > Visibility::Hidden => &violation.certificate,
+            Some(violation) if visibility != Visibility::Hidden => &violation.certificate,
             _ => {
                 return Ok(RunDetails {
                     sites,
@@ -357,6 +357,7 @@ impl IsolatedRunner {
         interpose::disable_aslr_for_children();
         let mut worker = WorkerProcess::spawn_with_streams(&mut command, on_stderr).map_err(internal_error)?;
 
+        // Once the reply exists, the child is no longer needed. The reply is itself a `Result`.
         let reply = path.with_extension(REPLY_EXTENSION);
         let stdout = worker.wait(|| reply.exists());
         let status = worker.kill().map_err(internal_error)?;

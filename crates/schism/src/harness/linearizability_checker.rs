@@ -35,6 +35,8 @@ impl<O: WorkloadModel> ModelChecker for LinearizabilityChecker<O> {
 
     fn check(&self, history: &History, budget: SearchBudget) -> Result<ModelCheckResult, CertificateError> {
         let call_log = lock(&self.calls);
+
+        // The lists are parallel, so that a witness among the model's `calls` can cite the history's `operations`.
         let mut operations = Vec::new();
         let mut calls = Vec::new();
         for operation in &history.operations {

@@ -78,6 +78,7 @@ impl PlaceholderDefinitions {
             placeholders
         };
 
+        // A list expands its item once for each selected member, with the placeholders of that member.
         let mut placeholders = without_lists(node);
         for (name, list) in &self.lists {
             let mut items = Vec::new();

@@ -228,11 +228,11 @@ impl Program {
             record: host.run_local(),
         };
         let Some(command) = self.prepare(host) else { return };
-        let mut state = self.name.as_ref().map(|name| host.watch_named_process(name));
+        let mut fault_state = self.name.as_ref().map(|name| host.watch_named_process(name));
         host.sleep(Duration::from_millis(self.after_ms)).await;
 
         // Faults can target a program apart from its node only if it has a name.
-        let Some(state) = &mut state else {
+        let Some(state) = &mut fault_state else {
             let child = self.spawn(&command, host);
             return self.supervise(&child, host, &guard).await;
         };
@@ -257,6 +257,7 @@ impl Program {
     /// Returns a description with the last output of the program, unless that exits with 0 in time.
     pub async fn run_once(&self, host: &Host, timeout: Duration) -> Result<(), ProgramError> {
         let Some(command) = self.prepare(host) else {
+            // `prepare` has ended the run, so there is no result to return.
             return std::future::pending().await;
         };
 
@@ -343,7 +344,9 @@ impl Program {
     /// a verdict instead.
     async fn supervise(&self, child: &Child, host: &Host, guard: &StopGuard) {
         let expected_exits: Vec<i32> = self.expected_exits.iter().copied().map(i32::from).collect();
-        let check_start = async {
+
+        // This completes only for a misconfiguration. It is polled first, so that such an exit is not also a failure.
+        let abort_if_misconfigured = async {
             let status = child.wait().await;
             let is_expected = status.code().is_some_and(|code| expected_exits.contains(&code));
             let quit_at_start = schism_process::is_orderly_exit(status) && !is_expected && is_starting(host, guard);
@@ -360,7 +363,7 @@ impl Program {
 
         tokio::select! {
             biased;
-            () = check_start => {}
+            () = abort_if_misconfigured => {}
             () = async { child.supervise(&expected_exits, self.stop_signal.name()).await } => {}
             () = child.report_first_panic() => {}
         }
@@ -436,7 +439,8 @@ impl Program {
             *program = resolve(program).display().to_string();
         }
 
-        // An installed interpreter may get options first. The options of another program may name data files.
+        // A program from `PATH` may be an interpreter, whose script follows its options. For any other program, only
+        // the first argument can be a script, because the value of an option may name a data file.
         let candidate = if is_installed {
             args.iter_mut().find(|arg| !arg.starts_with('-'))
         } else {

@@ -89,6 +89,7 @@ where
     S: Service,
     F: Future<Output: TestReturn> + 'static,
 {
+    // The test function supplies the operations and the faults, so the run starts without a script.
     let mut spec = RunSpec {
         script: Vec::new(),
         requirements: Requirements::for_scripted_test(),
@@ -108,6 +109,7 @@ where
         sim_output.panics.push(failure);
     }
 
+    // The checks need a plan, so fill it in with what the test function has done.
     plan.spec.schedule = std::mem::take(&mut sim_output.schedule);
     reconstruct_run(&mut spec.settings, target, &mut plan, &history, sim_output.ended);
 
@@ -212,7 +214,7 @@ fn reconstruct_run(
     settings.timing.duration_ms = end.as_millis().max(1);
     plan.spec.duration = settings.timing.duration();
 
-    // Omit unused clients.
+    // If there is only one site, omit its clients after the highest one that was used.
     if let [site] = &mut settings.sites[..] {
         let used_clients = history
             .operations

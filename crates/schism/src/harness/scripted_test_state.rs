@@ -271,6 +271,7 @@ impl<S: Service> ScriptState<S> {
         let start = host.scenario_time().max(earliest_start);
         let client = self.reserve_client(host.id());
         let id = self.history.borrow().operations.len() as u32;
+        // Each operation has a session of its own.
         let request_id = RequestId {
             session: u64::from(id) + 1,
             sequence: 1,
@@ -389,7 +390,8 @@ impl<S: Service> ScriptState<S> {
                 };
             }
 
-            // A cycle of hints means that an election is in progress.
+            // Follow a hint at once, unless its node has been tried. Such a cycle of hints means that an election is in
+            // progress, so wait and then try the next node, as when there is no hint.
             tried.insert(node);
             match leader_hint {
                 Some(hint) if !tried.contains(hint) => node = hint,

@@ -181,9 +181,11 @@ impl<S: Service> ServiceCluster<S> {
         attempt: &OperationAttempt<'_>,
         result: CallResult<<S::Model as Model>::Ret>,
     ) -> AttemptResult {
+        const UNKNOWN_TERM: u64 = 0;
+
         let find_host = |name: String| attempt.client.sim_state().host_by_name(&name);
         match result {
-            CallResult::Ok(ret) => self.record_response(attempt, ret, attempt.node, 0),
+            CallResult::Ok(ret) => self.record_response(attempt, ret, attempt.node, UNKNOWN_TERM),
             CallResult::OkFrom { ret, node, term } => {
                 self.record_response(attempt, ret, find_host(node).unwrap_or(attempt.node), term)
             }
@@ -193,6 +195,7 @@ impl<S: Service> ServiceCluster<S> {
             }
             CallResult::Unknown => ClientReply::Unknown.into(),
             CallResult::Invalid(message) => {
+                // Only the first invalid response is reported.
                 self.invalid_response.get_or_init(|| NodePanic {
                     host: HostId::WORLD,
                     time: attempt.client.scenario_time(),
@@ -204,6 +207,8 @@ impl<S: Service> ServiceCluster<S> {
         }
     }
 
+    /// Stores the model's response `ret` for the checker, and converts it to a key-value reply. For any other model,
+    /// that conversion loses information, so the result also has a hash of `ret`.
     fn record_response(
         &self,
         attempt: &OperationAttempt<'_>,

@@ -68,6 +68,7 @@ impl SiteCoverage {
         let label = "commands not tested, because they never succeeded";
         lists.push(format_list(label, self.untested_commands()));
 
+        // An empty group has no line.
         lists.into_iter().flatten().collect()
     }
 

@@ -57,6 +57,7 @@ impl SeedResults {
         let gives_up = result.as_ref().is_err_and(|error| tally.should_give_up(error));
         let report = match &result {
             Ok(run) => tally.add_outcome(&run.summary.outcome),
+            // Some errors, such as a panic, are failures of the system. The others leave the seed without a verdict.
             Err(error) => match error.clone().into_failure() {
                 Ok(failure) => tally.add_failure(seed, failure),
                 Err(error) => tally.add_error(seed, &error),
@@ -240,18 +241,21 @@ impl TestDriver {
             problems: BTreeMap::new(),
         };
 
-        // At first, only the seeds of the measurements are pending. Any that become pending later are replacements.
+        // Besides the requested seeds, the tally waits for its `pending` ones. At first, those are the seeds of
+        // measurements. Any that it adds later replace a requested seed.
         let measurements = results.tally.pending.clone();
         let all_seeds = seeds.iter().chain(measurements.clone());
 
-        sweep(all_seeds, jobs, run_seed, &|| SweepControl::Continue, |seed, result| {
+        let never_interrupt = || SweepControl::Continue;
+        sweep(all_seeds, jobs, run_seed, &never_interrupt, |seed, result| {
+            // A replacement takes the position of the requested seed that it replaces.
             let is_replacement = results.tally.pending.contains(&seed) && !measurements.contains(&seed);
-            let requested = if is_replacement {
+            let requested_seed = if is_replacement {
                 seed.wrapping_sub(REPLACEMENT_OFFSET)
             } else {
                 seed
             };
-            let offset = requested.wrapping_sub(seeds.iter().start);
+            let offset = requested_seed.wrapping_sub(seeds.iter().start);
 
             let result = result.unwrap_or_else(|panic| Err(RunError::new(ErrorClass::Internal, panic)));
             let control = results.add(seed, RunPosition { offset, is_replacement }, result);
@@ -282,14 +286,16 @@ impl TestDriver {
         // A program may meet a source of nondeterminism only under some seeds.
         let spec = generator.generate(report.seed)?;
         let has_processes = result.as_ref().is_ok_and(|run| run.summary.inputs.has_processes());
-        if has_processes && report.seed != seeds.iter().start {
+        let is_already_checked = report.seed == seeds.iter().start;
+        if has_processes && !is_already_checked {
             self.check_determinism(&spec)??;
         }
 
-        let count = position.offset.saturating_add(1).min(seeds.count());
+        // This is the `n` of "n of m seeds" in the report.
+        let ordinal = position.offset.saturating_add(1).min(seeds.count());
         let origin = RunOrigin::Seed {
             seed: report.seed,
-            count,
+            count: ordinal,
             seeds: seeds.count(),
         };
         let failing = self.process_failure(origin, &spec, result.clone(), jobs)?;
@@ -351,6 +357,8 @@ impl TestDriver {
     }
 
     /// Checks that a run and the replay of its recording are identical, and returns the result of the first.
+    ///
+    /// The outer error reports nondeterminism. The inner one is that of the first run, which is then not replayed.
     fn check_determinism(&self, spec: &RunSpec) -> Result<Result<TestRun, RunError>, TestFailure> {
         // A scripted test cannot replay a recording.
         let recording = if self.settings().is_scripted {
@@ -396,7 +404,8 @@ impl TestDriver {
         }
     }
 
-    /// Replays a file. Any failure fails the test, regardless of the recorded verdict.
+    /// Replays a file. Any failure fails the test, regardless of the recorded verdict. So does a replay that is too
+    /// inconclusive to show that the failure is gone.
     fn replay(&self, file: &Path, origin: fn(PathBuf) -> RunOrigin) -> Result<(), TestFailure> {
         if self.settings().is_scripted {
             return Err(TestFailure::Harness(format!(
@@ -407,7 +416,7 @@ impl TestDriver {
         let recording = scenario::load_recording(file)?;
         let replayed = self.run_without_failure(&recording.spec, origin(file.to_owned()))?;
 
-        let mut reasons = replayed.outcome.inconclusive_reasons();
+        let mut doubts = replayed.outcome.inconclusive_reasons();
         let changes = recording.inputs.compare(&(&replayed.inputs).into());
         let has_changed = changes.has_system_changed || self.has_test_changed(&recording, &changes.descriptions);
 
@@ -421,23 +430,24 @@ impl TestDriver {
             );
 
             if let Some(seed) = investigation.schedules.failing_seed {
-                // Repeat that run to report its failure.
+                // Repeat that run, so that `?` returns its failure. If it passes now, it is not deterministic.
                 self.run_without_failure(&recording.spec.with_seed(seed), origin(file.to_owned()))?;
                 return Err(TestFailure::Harness(format!(
                     "seed {seed} is not deterministic: it failed only once"
                 )));
             }
             if let Some(doubt) = investigation.doubt {
-                reasons.push(doubt);
+                doubts.push(doubt);
             }
         }
 
-        let Some(reason) = reasons
+        let decisive_doubt = doubts
             .iter()
-            .find(|reason| self.is_required_of_replay(reason.requirement))
-        else {
+            .find(|doubt| self.is_required_of_replay(doubt.requirement));
+        let Some(reason) = decisive_doubt else {
             return Ok(());
         };
+
         let differences: String = changes
             .descriptions
             .iter()

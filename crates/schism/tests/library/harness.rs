@@ -112,6 +112,7 @@ impl Service for SingleServer {
         KeyValue
     }
 
+    /// Serves a store from n1 alone, with the injected bug. The other nodes respond with `None`.
     async fn run_node(self: Arc<Self>, host: Host) {
         match self.bug {
             InjectedBug::SpawnsOnRuntime => spawn_drop_recorders(&host),
@@ -119,6 +120,7 @@ impl Service for SingleServer {
                 eprintln!("no configuration");
                 std::process::exit(3);
             }
+            // The process ID differs between runs, and any event carries it into the trace.
             InjectedBug::LeaksPid => host.record(EventKind::Sync {
                 writes: std::process::id(),
             }),
@@ -139,7 +141,8 @@ impl Service for SingleServer {
             }
             Some(store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS))
         };
-        serve(&host, 7, respond).await;
+        let port = 7;
+        serve(&host, port, respond).await;
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, Op>) -> CallResult<Response> {
@@ -476,13 +479,16 @@ fn configuration_errors_suggest_a_fix() {
     assert!(no_scenario.join(" ").contains("no-such-file.toml"), "{no_scenario:#?}");
 
     let typo = failure_output("with_a_typo", &[]);
+    let [_headline, message, source_line, marker, help, ..] = &typo[..] else {
+        panic!("{typo:#?}")
+    };
     assert!(
-        typo[1].contains("typo.toml:6:12: unknown field `duraton_ms`"),
+        message.contains("typo.toml:6:12: unknown field `duraton_ms`"),
         "{typo:#?}"
     );
-    assert!(typo[2].starts_with("6 | timing"), "{typo:#?}");
-    assert!(typo[3].ends_with("           ^^^^^^^^^^"), "{typo:#?}");
-    assert!(typo[4].starts_with("help: did you mean `duration_ms`?"), "{typo:#?}");
+    assert!(source_line.starts_with("6 | timing"), "{typo:#?}");
+    assert!(marker.ends_with("           ^^^^^^^^^^"), "{typo:#?}");
+    assert!(help.starts_with("help: did you mean `duration_ms`?"), "{typo:#?}");
 
     let budget = failure_output("loses_data", &[("SCHISM_SHRINK", "lots")]);
     let expected = "invalid SCHISM_SHRINK value `lots`: expected a budget in simulated seconds";

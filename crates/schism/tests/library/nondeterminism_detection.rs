@@ -126,13 +126,14 @@ impl LeakyCluster {
     }
 
     async fn handle(&self, host: &Host, command: Command) -> ClientReply {
-        if host.id() != self.nodes[0] {
-            return ClientReply::Refused {
-                hint: Some(self.nodes[0]),
-            };
+        let leader = self.nodes[0];
+        if host.id() != leader {
+            return ClientReply::Refused { hint: Some(leader) };
         }
 
         let applied = self.store.lock().unwrap().apply(&command, DEFAULT_MAX_SESSIONS);
+
+        // These messages carry the possibly nondeterministic value into the trace. Their replies do not matter.
         for peer in self.peers() {
             let leaked = self.leaked_value().await;
             let payload = postcard::to_stdvec(&(command, leaked)).unwrap();

@@ -38,11 +38,13 @@ impl Service for SyncLoop {
         KeyValue
     }
 
+    /// Writes and syncs until the disk fails, and then reacts as configured.
     async fn run_node(self: Arc<Self>, host: Host) {
         let disk = host.disk();
-        match (self.reaction, disk.is_empty()) {
-            (Reaction::ExitOnRestart, Ok(false)) => host.exit("bad header"),
-            (Reaction::PanicOnRestart, Ok(false)) => panic!("bad header"),
+        let is_restart = matches!(disk.is_empty(), Ok(false));
+        match self.reaction {
+            Reaction::ExitOnRestart if is_restart => host.exit("bad header"),
+            Reaction::PanicOnRestart if is_restart => panic!("bad header"),
             _ => {}
         }
 
@@ -58,6 +60,8 @@ impl Service for SyncLoop {
             Reaction::PanicLater => host.sleep(Duration::from_millis(500)).await,
             _ => {}
         }
+
+        // Cause three arbitrary events. If the error was a power loss, none of them may appear in the trace.
         host.record_role(Role::Leader, KeyScope::All, 1);
         host.bind_datagram_socket(None).unwrap().send(b"x", (host.id(), 1));
         panic!("fsync failed");

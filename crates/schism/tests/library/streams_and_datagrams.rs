@@ -183,6 +183,7 @@ fn loss_and_reordering_only_delay_a_stream() {
 
 #[test]
 fn connect_is_refused_without_listener_and_blocks_during_partition() {
+    /// Runs on n2. The only other node is n1, which listens on port 80.
     fn client(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let refused = host.connect("n1", 81).await.unwrap_err();
@@ -191,6 +192,7 @@ fn connect_is_refused_without_listener_and_blocks_during_partition() {
             let unknown = host.connect("n7", 80).await.unwrap_err();
             record(&host, &log, format!("{:?}", unknown.kind()));
 
+            // Wait until the partition has started.
             host.sleep(Duration::from_millis(1000)).await;
             let timed = tokio::time::timeout(Duration::from_millis(300), host.connect("n1", 80)).await;
             record(&host, &log, if timed.is_err() { "hangs" } else { "answers" });
@@ -207,7 +209,7 @@ fn connect_is_refused_without_listener_and_blocks_during_partition() {
         "{log:?}"
     );
 
-    // Attempts are made at 1.32 s, 2.32 s and 4.32 s.
+    // The last `connect` starts at 1.32 s, and retries at 2.32 s and, after the partition, at 4.32 s.
     assert!(
         between_millis(4_320, 4_360).contains(&time_of(&log, "connected")),
         "{log:?}"
@@ -219,8 +221,9 @@ fn crash_closes_streams_and_restart_accepts_connections() {
     fn client(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let mut stream = host.connect("n1", 80).await.unwrap();
-            let ended = stream.read(&mut [0; 8]).await.unwrap();
-            record(&host, &log, format!("read {ended}"));
+            // n1 sends nothing, so this read returns only when n1 crashes.
+            let length = stream.read(&mut [0; 8]).await.unwrap();
+            record(&host, &log, format!("read {length}"));
 
             stream.write_all(b"causes a reset").await.unwrap();
             host.sleep(Duration::from_millis(100)).await;
@@ -230,6 +233,7 @@ fn crash_closes_streams_and_restart_accepts_connections() {
             let refused = host.connect("n1", 80).await.unwrap_err();
             record(&host, &log, format!("{:?}", refused.kind()));
 
+            // After its restart, the listener on n1 logs what it receives.
             host.sleep(Duration::from_millis(2000)).await;
             host.connect("n1", 80).await.unwrap().write_all(b"again").await.unwrap();
         })
@@ -259,6 +263,7 @@ fn writer_learns_after_partition_that_its_peer_has_crashed() {
         })
     }
 
+    // The listener's node n1 crashes and restarts while it is partitioned from the client's node n2, until 2.5 s.
     let faults = r#"faults = [
         { fault = "partition", at_ms = 500, for_ms = 2000, groups = [["n1"], ["n2"]] },
         { fault = "crash", at_ms = 1000, for_ms = 100, target = "n1" },
@@ -272,7 +277,7 @@ fn writer_learns_after_partition_that_its_peer_has_crashed() {
 
 #[test]
 fn slow_reader_applies_backpressure() {
-    fn idle(host: Host, log: Log) -> ProcessFuture {
+    fn slow_reader(host: Host, log: Log) -> ProcessFuture {
         Box::pin(async move {
             let listener = host.listen(80).unwrap();
             let mut stream = listener.accept().await;
@@ -291,7 +296,10 @@ fn slow_reader_applies_backpressure() {
         })
     }
 
-    let log = observe("", idle, client);
+    let no_faults = "";
+    let log = observe(no_faults, slow_reader, client);
+
+    // The data exceeds the buffers, so the write cannot complete before the reader starts.
     assert!(time_of(&log, "written") > TrueTime::from_millis(3_000), "{log:?}");
     assert_eq!(count(&log, "300000 bytes"), 1, "{log:?}");
 }

@@ -203,6 +203,7 @@ fn failures_of_a_program_are_reported() {
 
 #[test]
 fn limits_are_not_verdicts() {
+    // Runs another test of this file, in which `case` selects the problem.
     let assert_not_run = |test: &str, case: &str, reason: &str| {
         let (passed, report) = run(test, &[(CASE_VAR, case)]);
         let report = report.replace('\n', " ");

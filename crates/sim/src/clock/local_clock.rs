@@ -165,24 +165,20 @@ mod tests {
 
     #[test]
     fn accumulated_drift_is_kept_when_rate_changes() {
-        let fast = Drift::default().with_rate(TrueTime::from_micros(1), 500_000);
-        assert_eq!(fast.local_time(TrueTime::from_micros(1)), LocalTime::from_micros(1));
-        assert_eq!(
-            fast.local_time(TrueTime::from_micros(3)),
-            LocalTime::from_micros(4),
-            "1.5 times as fast"
-        );
+        let true_us = TrueTime::from_micros;
+        let local_us = LocalTime::from_micros;
+        let fifty_percent_ppm = 500_000;
 
-        let slow = fast.with_rate(TrueTime::from_micros(3), -500_000);
-        assert_eq!(
-            slow.local_time(TrueTime::from_micros(5)),
-            LocalTime::from_micros(5),
-            "half as fast"
-        );
-        assert_eq!(
-            slow.with_rate(TrueTime::from_micros(5), 0)
-                .local_time(TrueTime::from_micros(6)),
-            LocalTime::from_micros(6)
-        );
+        // From 1 to 3 microseconds, the clock gains one.
+        let fast = Drift::default().with_rate(true_us(1), fifty_percent_ppm);
+        assert_eq!(fast.local_time(true_us(1)), local_us(1));
+        assert_eq!(fast.local_time(true_us(3)), local_us(4), "1.5 times as fast");
+
+        // From 3 to 5 microseconds, it loses that gain.
+        let slow = fast.with_rate(true_us(3), -fifty_percent_ppm);
+        assert_eq!(slow.local_time(true_us(5)), local_us(5), "half as fast");
+
+        let exact = slow.with_rate(true_us(5), 0);
+        assert_eq!(exact.local_time(true_us(6)), local_us(6));
     }
 }

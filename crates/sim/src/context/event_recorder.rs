@@ -195,6 +195,7 @@ impl EventRecorder {
 
     /// Returns the true time. Between steps, returns the start time of the next step.
     pub fn now(&self) -> TrueTime {
+        // A run in real time uses the machine's clock.
         if let Some(start) = &self.real_start {
             let elapsed = start.get().map_or(Duration::ZERO, std::time::Instant::elapsed);
             return TrueTime::ZERO + elapsed;
@@ -203,11 +204,13 @@ impl EventRecorder {
             return self.step_start();
         }
 
+        // Time stands still while a task is polled, so the first call of each poll caches it.
         let poll_time_ns = self.poll_time_ns.load(Ordering::Relaxed);
         if poll_time_ns != UNKNOWN_TIME {
             return TrueTime::from_nanos(poll_time_ns);
         }
 
+        // In `polled` and `running`, `WORLD` means that there is no such host.
         let polled = HostId(self.polled.load(Ordering::Relaxed));
         if polled == HostId::WORLD {
             // The task was not started with `Host::spawn`, so the end of its poll is unknown and the time cannot be
@@ -477,6 +480,8 @@ mod tests {
                 .build()
                 .unwrap()
         };
+
+        // Create the recorder in a runtime whose clock is an hour ahead of the runtime that then uses it.
         let recorder = paused().block_on(async {
             tokio::time::advance(Duration::from_secs(3600)).await;
             EventRecorder::new(vec!["world".into(), "n1".into()], 1)
@@ -497,11 +502,14 @@ mod tests {
 
     #[test]
     fn leader_is_the_node_to_which_the_last_writer_forwards() {
+        const N1: HostId = HostId(1);
+        const N2: HostId = HostId(2);
+        const N3: HostId = HostId(3);
+
         let recorder = EventRecorder::new(["world", "n1", "n2", "n3"].map(String::from).into(), 3);
-        let send = |from, to| {
-            let host = HostId(from);
+        let send = |host: HostId, to: HostId| {
             let event = EventKind::Send {
-                to: HostId(to),
+                to,
                 message: MessageId { host, number: 1 },
                 class: schism_trace::MessageKind::Request,
                 cause: None,
@@ -510,16 +518,17 @@ mod tests {
             recorder.record(host, event);
         };
 
-        recorder.record_write_ack(HostId(1));
-        send(1, 2);
-        send(2, 1);
-        assert_eq!(recorder.leader(), Some(HostId(1)), "n2 does not reach all nodes");
+        // The writer counts as forwarding if it sends to only one node, and that node sends to all others.
+        recorder.record_write_ack(N1);
+        send(N1, N2);
+        send(N2, N1);
+        assert_eq!(recorder.leader(), Some(N1), "n2 does not reach all nodes");
 
-        send(2, 3);
-        assert_eq!(recorder.leader(), Some(HostId(2)), "n1 forwards to n2");
+        send(N2, N3);
+        assert_eq!(recorder.leader(), Some(N2), "n1 forwards to n2");
 
-        send(1, 3);
-        assert_eq!(recorder.leader(), Some(HostId(1)), "n1 has two peers");
+        send(N1, N3);
+        assert_eq!(recorder.leader(), Some(N1), "n1 has two peers");
     }
 
     #[test]

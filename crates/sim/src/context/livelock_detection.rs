@@ -117,32 +117,33 @@ mod tests {
 
     #[test]
     fn self_messages_exhaust_budget_but_remote_messages_do_not() {
-        let mut livelock = LivelockDetector::new(3, 0);
-        let many = 20 * BASE_EVENT_BUDGET;
+        let hosts = 3;
+        let operations = 0;
+        let mut livelock = LivelockDetector::new(hosts, operations);
 
+        // Each call of `is_within_budget` counts that many events of `NODE` at a new instant.
+        assert!(is_within_budget(&mut livelock, BASE_EVENT_BUDGET, EventKind::Start));
         assert!(
             is_within_budget(&mut livelock, BASE_EVENT_BUDGET, EventKind::Start),
             "the budget is reset in each step"
         );
-        assert!(is_within_budget(&mut livelock, BASE_EVENT_BUDGET, EventKind::Start));
 
         assert!(!is_within_budget(
             &mut livelock,
             BASE_EVENT_BUDGET + 1,
             EventKind::Start
         ));
-        assert!(
-            livelock
-                .count_event(NODE, TrueTime::from_nanos(2), &EventKind::Panic)
-                .is_none(),
-            "the resulting panic is not another livelock"
-        );
+        let same_instant = TrueTime::from_nanos(2);
+        let excess = livelock.count_event(NODE, same_instant, &EventKind::Panic);
+        assert!(excess.is_none(), "the resulting panic is not another livelock");
 
+        let many = 20 * BASE_EVENT_BUDGET;
+        let other_node = HostId(2);
         assert!(
             !is_within_budget(&mut livelock, many, delivery_from(NODE)),
             "messages to self add no budget"
         );
-        assert!(is_within_budget(&mut livelock, many, delivery_from(HostId(2))));
+        assert!(is_within_budget(&mut livelock, many, delivery_from(other_node)));
     }
 
     #[test]

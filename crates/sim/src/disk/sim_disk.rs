@@ -180,7 +180,8 @@ impl Disk {
         self.data_dir.detach();
     }
 
-    /// Simulates a power loss.
+    /// Halts the host, and discards the unsynced changes of its block device and of its data directory. If `torn` is
+    /// set, a random part of them survives.
     pub(crate) fn power_off(&self, torn: bool) {
         self.processes.set_halted(self.host, true);
 
@@ -193,7 +194,7 @@ impl Disk {
         state.power_losses += 1;
 
         let horizon = DurableHorizon::synced_at(DiskTime::of_operation(state.synced));
-        let lost = if torn {
+        let device_loss = if torn {
             let operation = state.counter.operation_count();
             let now = DiskTime::of_operation(operation);
             let seed = rng::hash(
@@ -208,13 +209,13 @@ impl Disk {
         };
         drop(state);
 
-        if lost.changes > 0 {
+        if device_loss.changes > 0 {
             self.context
-                .report_lost_data(self.host, format!("the disk lost {lost}"));
+                .report_lost_data(self.host, format!("the disk lost {device_loss}"));
         }
 
         let lost_in_data_dir = self.data_dir.power_off(torn);
-        let lost = lost.changes as u32 + lost_in_data_dir;
+        let lost = device_loss.changes as u32 + lost_in_data_dir;
         self.context.recorder().record(self.host, EventKind::PowerOff { lost });
         (self.on_power_loss)();
     }
@@ -338,6 +339,8 @@ impl DiskFile {
         change: impl FnOnce(&mut Content, DiskTime),
     ) -> io::Result<()> {
         let faults = self.check_usable()?;
+
+        // A full disk rejects only a change that extends its contents or writes into a hole.
         let needs_space = |content: &Content| {
             let first_hole = written.as_ref().and_then(|range| content.next_hole(range.start));
             end > content.length() || first_hole.is_some_and(|hole| hole < end)

@@ -137,6 +137,9 @@ mod tests {
             }
             .to_string()
         };
+
+        // A tag applies to the text after it, and appears in both streams. The text before `start` and after `end` is
+        // untagged.
         let start = tag(0, ScenarioTime::from_nanos(0), "");
         let node = tag(1, ScenarioTime::from_nanos(5), "n1");
         let clients = tag(2, ScenarioTime::from_nanos(7), "east.clients");

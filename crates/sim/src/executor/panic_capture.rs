@@ -182,27 +182,21 @@ mod tests {
 
     #[test]
     fn first_panic_is_reported() {
-        let swallow = || drop(catch_unwind(|| panic!("cause")));
-        let twice = || {
-            swallow();
+        let swallow_panic = || drop(catch_unwind(|| panic!("cause")));
+        let panic_twice = || {
+            swallow_panic();
             panic!("consequence")
         };
 
-        assert!(catch_panic(twice).unwrap_err().message.ends_with(": cause"));
-        assert!(
-            catch_panic_including_nested(twice)
-                .unwrap_err()
-                .message
-                .ends_with(": cause")
-        );
+        let caught = catch_panic(panic_twice).unwrap_err();
+        assert!(caught.message.ends_with(": cause"));
+        let caught = catch_panic_including_nested(panic_twice).unwrap_err();
+        assert!(caught.message.ends_with(": cause"));
 
-        assert_eq!(catch_panic(swallow), Ok(()));
-        assert!(
-            catch_panic(|| panic!("unrelated"))
-                .unwrap_err()
-                .message
-                .ends_with(": unrelated")
-        );
+        // A swallowed panic alone is no error, and the next call does not report it.
+        assert_eq!(catch_panic(swallow_panic), Ok(()));
+        let caught = catch_panic(|| panic!("unrelated")).unwrap_err();
+        assert!(caught.message.ends_with(": unrelated"));
     }
 
     #[test]

@@ -188,19 +188,27 @@ impl ScheduleBound {
 
     /// Returns the possible ends, restarts and connectivities of the phase with this index.
     fn alternatives(&self, index: usize) -> PhaseAlternatives {
+        let is_first = index == 0;
+        let is_last = index + 1 >= self.phases;
+
+        // A phase ends after a fixed time (`None`) or, unless it is the last, at an event.
         let mut ends = vec![None];
-        if index + 1 < self.phases {
+        if !is_last {
             ends.extend(self.until.iter().copied().map(Some));
         }
 
+        // It starts with the restart of no node (`None`) or of one.
         let mut restarts = vec![None];
         if self.restarts {
             restarts.extend((0..self.nodes).map(Some));
         }
 
+        // Followers are interchangeable only in the first phase. Of the connectivities that differ only by a renaming
+        // of the followers, keep one.
         let mut connectivities = self.connectivities();
-        if self.symmetric && index == 0 {
-            connectivities.retain(|connectivity| connectivity.is_smallest_renaming(&[0], self.nodes));
+        if self.symmetric && is_first {
+            let leader_position = 0;
+            connectivities.retain(|connectivity| connectivity.is_smallest_renaming(&[leader_position], self.nodes));
         }
 
         PhaseAlternatives {
@@ -374,11 +382,17 @@ mod tests {
 
     #[test]
     fn consecutive_seeds_select_every_schedule_once() {
+        let first_seed = 7;
+
+        // The count is the product of the alternatives of each phase. By default, there are two phases and three nodes,
+        // whose six directed links give 64 connectivities.
         for (text, count) in [
             ("phases=2", 64 * 64),
             ("nodes=4,phases=1,links=undirected", 64),
             // Bell numbers count the partitions of a set.
             ("nodes=5,phases=1,links=partitions", 52),
+            // There are 5 partitions and 4 choices of restart. The first phase has 2 ends, as the repeated event counts
+            // once.
             (
                 "links=partitions,restarts,until=candidacy,until=candidacy",
                 (5 * 4 * 2) * (5 * 4),
@@ -388,7 +402,9 @@ mod tests {
             ("nodes=4,links=undirected,symmetric", 20 * 64),
         ] {
             let bound: ScheduleBound = text.parse().unwrap();
-            let schedules: BTreeSet<_> = (7..7 + count).map(|seed| bound.schedule(seed)).collect();
+            let schedules: BTreeSet<_> = (first_seed..first_seed + count)
+                .map(|seed| bound.schedule(seed))
+                .collect();
 
             assert_eq!(bound.count(), count, "{text}");
             assert_eq!(schedules.len() as u64, count, "{text}");

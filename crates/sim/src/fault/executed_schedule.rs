@@ -179,11 +179,12 @@ mod tests {
             at_ms: 1500,
             node: HostId(2),
         };
-        let converted = to_timed_fault(&triggered, firing, &two_sites(), 2000);
-        let timed = Fault::new(1500, Some(500), Crash { target: "n2".into() });
+        let load_end_ms = 2000;
+        let converted = to_timed_fault(&triggered, firing, &two_sites(), load_end_ms);
+        let timed = Fault::new(1500, Some(load_end_ms - 1500), Crash { target: "n2".into() });
         assert_eq!(converted, timed, "the fault ends with the load");
 
-        // The trigger of the first fault never fired.
+        // A fault that still has its trigger never fired, and is dropped. The others are sorted by their start.
         let early = Fault {
             at_ms: 100,
             ..timed.clone()

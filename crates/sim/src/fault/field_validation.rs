@@ -216,6 +216,8 @@ impl TargetValidator<'_> {
         }
     }
 
+    /// Returns the hosts that `targets` name. An allowed role adds none, because its holder is known only during the
+    /// run.
     fn resolve(
         &self,
         field: &'static str,
@@ -225,6 +227,7 @@ impl TargetValidator<'_> {
         // A host has at most three names, such as `n1`, `east` and `east.nodes`.
         let hosts = self.topology.host_names.len();
         if targets.len() > 3 * hosts {
+            // The count in the message omits `world`.
             return field_error(
                 field,
                 format!("{} names for {} hosts", targets.len(), hosts - 1),

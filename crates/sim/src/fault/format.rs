@@ -95,8 +95,10 @@ mod tests {
         let describe = |key, action, us| format_message_fault(&MessageFault { key, action, us }, &topology);
         assert_eq!(describe(key, MessageFaultKind::Lose, 0), "vote 2 from n1 to n3 lost");
 
+        // The number of a client's request encodes its operation and its attempt.
+        let east_clients = HostId(6);
         let key = MessageKey {
-            from: HostId(6),
+            from: east_clients,
             to: HostId(1),
             kind: MessageKind::Request,
             n: AttemptId {

@@ -309,6 +309,8 @@ impl Nemesis {
             }
 
             fault.when = Some(Trigger { event, delay_ms });
+            // For a triggered fault, `at_ms` is the earliest start. Move it earlier, so that the event has more time to
+            // occur.
             fault.at_ms = sampler.uniform_between(self.start_ms, fault.at_ms);
 
             if fault.kind.target().is_some() && sampler.one_in(2) {
@@ -418,6 +420,7 @@ impl Nemesis {
         let length_range = kind
             .duration_range_ms(&self.ranges)
             .unwrap_or([shortest_ms, self.max_ms]);
+        // Each attempt overwrites the start and the duration.
         let mut fault = Fault::new(0, None, kind).with_origin(Origin::Generated);
 
         for _ in 0..MAX_PLACEMENT_ATTEMPTS {
@@ -453,7 +456,8 @@ impl Nemesis {
             required.extend(REQUIRED_KINDS.into_iter().filter(|kind| kinds.contains(kind)));
 
             // The schedule opens with an isolation or a crash equally often.
-            if required.starts_with(&REQUIRED_KINDS[..2]) && sampler.one_in(2) {
+            let has_both_openings = required.starts_with(&REQUIRED_KINDS[..2]);
+            if has_both_openings && sampler.one_in(2) {
                 required.swap(0, 1);
             }
         }
@@ -568,19 +572,19 @@ mod tests {
             ..chaos()
         };
 
-        let mut max = 0;
+        let mut most_down = 0;
         for seed in 0..100 {
             let faults = dense.generate(&two_sites(), seed);
-            for instant in (0..50_000).step_by(50) {
+            for instant in (0..dense.until_ms).step_by(50) {
                 let down = faults.iter().filter(|fault| {
                     matches!(fault.kind, FaultKind::Crash { .. } | FaultKind::Pause { .. })
                         && (fault.at_ms..fault.end_ms().unwrap()).contains(&instant)
                 });
-                max = max.max(down.count());
+                most_down = most_down.max(down.count());
             }
         }
 
-        assert_eq!(max, 2, "two of five nodes may be down, and sometimes are");
+        assert_eq!(most_down, 2, "two of five nodes may be down, and sometimes are");
     }
 
     #[test]
@@ -593,13 +597,17 @@ mod tests {
             "a kind that is listed twice is chosen twice"
         );
 
+        // A power loss that waits for a seek is extended beyond `max_ms` where that leaves a majority up.
         let mut waiting = 0;
         let mut extended = 0;
         for seed in 0..100 {
             let faults = nemesis.generate(&two_sites(), seed);
             for fault in &faults {
                 let others = faults.iter().filter(|other| *other != fault);
-                assert!(max_concurrent(others, fault) <= 2);
+                assert!(
+                    max_concurrent(others, fault) <= 2,
+                    "at most two of five nodes may be down"
+                );
 
                 if let FaultKind::PowerLoss(loss) = &fault.kind
                     && loss.from_seek
@@ -619,11 +627,12 @@ mod tests {
 
     #[test]
     fn eight_faults_include_required_kinds_for_every_seed() {
+        let nemesis = Nemesis { faults: 8, ..chaos() };
         let leader = FaultParameterSampler::leader_target();
         let mut seen: BTreeMap<FaultKindId, usize> = BTreeMap::new();
 
         for seed in 0..1000 {
-            let faults = Nemesis { faults: 8, ..chaos() }.generate(&two_sites(), seed);
+            let faults = nemesis.generate(&two_sites(), seed);
 
             let count = |wanted: &dyn Fn(&FaultKind) -> bool| faults.iter().filter(|fault| wanted(&fault.kind)).count();
             assert!(count(&FaultKind::is_partition) >= 3);
@@ -631,10 +640,10 @@ mod tests {
             assert!(count(&|kind| matches!(kind, FaultKind::Crash { .. })) >= 1);
             assert!(count(&|kind| matches!(kind, FaultKind::Isolate(isolate) if isolate.target == leader)) >= 1);
 
-            // The first fault targets the leader and overlaps no other fault.
+            // The first fault targets the leader, is long, starts early and overlaps no other fault.
             assert!(faults[0].kind.role_targets().contains(&&leader));
-            assert!(faults[0].for_ms >= Some(3500));
-            assert!(faults[0].at_ms <= 5000);
+            assert!(faults[0].for_ms >= Some(u64::midpoint(nemesis.min_ms, nemesis.max_ms)));
+            assert!(faults[0].at_ms <= nemesis.start_ms + 1000);
             assert!(faults[1].at_ms >= faults[0].end_ms().unwrap());
 
             for fault in &faults {
@@ -717,7 +726,7 @@ mod tests {
 
         for seed in 0..50 {
             let faults = mild.generate(&two_sites(), seed);
-            validate_schedule(&faults, &two_sites(), 50_000).unwrap();
+            validate_schedule(&faults, &two_sites(), mild.until_ms).unwrap();
 
             for fault in faults {
                 let length = fault.for_ms.unwrap();
@@ -752,8 +761,8 @@ mod tests {
             ..original.clone()
         };
 
-        let mut short = 0;
-        let mut long = 0;
+        let mut shortened = 0;
+        let mut unchanged = 0;
         for seed in 0..50 {
             let original_faults = original.generate(&two_sites(), seed);
             let faults = nemesis.generate(&two_sites(), seed);
@@ -765,19 +774,28 @@ mod tests {
                 };
                 assert_eq!(with_original_duration, before);
 
+                // The opening fault and power losses that wait for a disk operation are never shortened.
+                let is_opening = index == 0;
                 let waits_for_disk = matches!(&after.kind, FaultKind::PowerLoss(loss) if loss.at_operation.is_some());
-                if index == 0 || waits_for_disk {
+                if is_opening || waits_for_disk {
                     assert_eq!(after.for_ms, before.for_ms, "{after}");
                 } else if after.for_ms == before.for_ms {
-                    long += 1;
+                    unchanged += 1;
                 } else {
                     assert!((20..=600).contains(&after.for_ms.unwrap()), "{after}");
-                    short += 1;
+                    shortened += 1;
                 }
             }
         }
 
-        assert!(short * 3 > long, "{short} short, {long} long");
-        assert!(long * 3 > short, "{short} short, {long} long");
+        // The two counts are within a factor of three.
+        assert!(
+            shortened * 3 > unchanged,
+            "{shortened} shortened, {unchanged} unchanged"
+        );
+        assert!(
+            unchanged * 3 > shortened,
+            "{shortened} shortened, {unchanged} unchanged"
+        );
     }
 }

@@ -82,13 +82,15 @@ impl NemesisRanges {
     pub fn validate(&self, window_ms: u64) -> Result<(), FieldValidationError> {
         const HOUR_MS: u64 = 3_600_000;
         const MAX_PPM: u64 = 1_000_000;
+        // An optional range that is not set is checked as the shortest possible one.
+        const SHORTEST_MS: [u64; 2] = [1, 1];
 
         self.validate_clock_limits()?;
 
         validate_range("latency_ms", self.latency_ms, 1..=HOUR_MS)?;
         validate_range("flap_ms", self.flap_ms, 1..=HOUR_MS)?;
-        validate_range("pause_ms", self.pause_ms.unwrap_or([1, 1]), 1..=window_ms)?;
-        validate_range("restart_ms", self.restart_ms.unwrap_or([1, 1]), 1..=window_ms)?;
+        validate_range("pause_ms", self.pause_ms.unwrap_or(SHORTEST_MS), 1..=window_ms)?;
+        validate_range("restart_ms", self.restart_ms.unwrap_or(SHORTEST_MS), 1..=window_ms)?;
         validate_range("slow_disk_ms", self.slow_disk_ms, 1..=HOUR_MS)?;
         validate_range("loss_ppm", self.loss_ppm, 0..=MAX_PPM)?;
         validate_range("reorder_ppm", self.reorder_ppm, 0..=MAX_PPM)?;
@@ -145,18 +147,22 @@ mod tests {
 
     #[test]
     fn invalid_ranges_are_rejected() {
-        assert_eq!(NemesisRanges::default().validate(5000), Ok(()));
+        const WINDOW_MS: u64 = 5000;
+        assert_eq!(NemesisRanges::default().validate(WINDOW_MS), Ok(()));
 
         let invalid_field = |change: fn(&mut NemesisRanges)| {
             let mut ranges = NemesisRanges::default();
             change(&mut ranges);
-            ranges.validate(5000).unwrap_err().field
+            ranges.validate(WINDOW_MS).unwrap_err().field
         };
 
         assert_eq!(invalid_field(|ranges| ranges.drift_ppm = 900_001), "drift_ppm");
         assert_eq!(invalid_field(|ranges| ranges.latency_ms = [0, 5]), "latency_ms");
         assert_eq!(invalid_field(|ranges| ranges.flap_ms = [5, 4]), "flap_ms");
-        assert_eq!(invalid_field(|ranges| ranges.pause_ms = Some([100, 5001])), "pause_ms");
+        assert_eq!(
+            invalid_field(|ranges| ranges.pause_ms = Some([100, WINDOW_MS + 1])),
+            "pause_ms"
+        );
         assert_eq!(
             invalid_field(|ranges| ranges.duplicate_ppm = [0, 1_000_001]),
             "duplicate_ppm"
@@ -168,6 +174,7 @@ mod tests {
         };
         assert_eq!(invalid_field(no_skew), "offset_ms");
 
+        // All rates of a message fault could be sampled as zero. The error names the first of them.
         let no_effect = |ranges: &mut NemesisRanges| {
             ranges.loss_ppm = [0, 1];
             ranges.reorder_ppm = [0, 1];

@@ -50,7 +50,8 @@ impl FaultTimeline {
         FaultTimeline { transitions }
     }
 
-    /// Returns the transitions of the fault with index `fault`, in unspecified order.
+    /// Returns the transitions of the fault with index `fault`, in unspecified order. A flapping fault starts with its
+    /// links down, and flaps until its end, or until `until` if it has none.
     pub(crate) fn fault_transitions(fault: u32, spec: &Fault, until: ScenarioTime) -> Vec<FaultTransition> {
         let mut transitions = Vec::new();
         let mut add = |time, kind| transitions.push(FaultTransition { time, kind, fault });
@@ -129,8 +130,12 @@ mod tests {
             .collect()
     }
 
-    fn fault(at_ms: u64, for_ms: Option<u64>, kind: FaultKind) -> Fault {
-        Fault::new(at_ms, for_ms, kind)
+    fn fault_during(span_ms: std::ops::Range<u64>, kind: FaultKind) -> Fault {
+        Fault::new(span_ms.start, Some(span_ms.end - span_ms.start), kind)
+    }
+
+    fn endless_fault_from(at_ms: u64, kind: FaultKind) -> Fault {
+        Fault::new(at_ms, None, kind)
     }
 
     fn crash() -> FaultKind {
@@ -143,14 +148,15 @@ mod tests {
     #[test]
     fn transitions_are_sorted_with_ends_before_starts() {
         let faults = vec![
-            fault(100, Some(50), crash()),
-            fault(150, Some(10), crash()),
-            fault(20, None, crash()),
+            fault_during(100..150, crash()),
+            fault_during(150..160, crash()),
+            endless_fault_from(20, crash()),
         ];
         let schedule = FaultSchedule { faults };
         assert!(!schedule.all_faults_end());
 
         use TransitionKind::{End, Start};
+        // Each row has the time in milliseconds, the transition, and the index in `faults`.
         assert_eq!(
             transitions(schedule),
             [
@@ -176,8 +182,9 @@ mod tests {
         use TransitionKind::{End, FlapDown, FlapUp, Start};
 
         let bounded = transitions(FaultSchedule {
-            faults: vec![fault(100, Some(90), flapping())],
+            faults: vec![fault_during(100..190, flapping())],
         });
+        // Each row has the time in milliseconds, the transition, and the index of the fault.
         assert_eq!(
             bounded,
             [
@@ -189,11 +196,12 @@ mod tests {
             ]
         );
 
-        let open = transitions(FaultSchedule {
-            faults: vec![fault(900, None, flapping())],
+        // Without an end, the fault flaps until the timeline ends at 1000 ms.
+        let endless = transitions(FaultSchedule {
+            faults: vec![endless_fault_from(900, flapping())],
         });
         assert_eq!(
-            open,
+            endless,
             [(900, Start, 0), (930, FlapUp, 0), (950, FlapDown, 0), (980, FlapUp, 0)]
         );
     }
@@ -207,7 +215,7 @@ mod tests {
         }
         .into();
         let actual = transitions(FaultSchedule {
-            faults: vec![fault(0, Some(50), flapping)],
+            faults: vec![fault_during(0..50, flapping)],
         });
         assert_eq!(actual, [(0, TransitionKind::Start, 0), (50, TransitionKind::End, 0)]);
     }

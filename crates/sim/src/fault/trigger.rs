@@ -112,6 +112,7 @@ impl TriggerEvent {
         }
     }
 
+    /// Returns whether `event` is of the kind that this trigger waits for.
     fn matches(self, event: &Event) -> bool {
         match (self, event.kind) {
             (TriggerEvent::LeaderElected, EventKind::Role { role, .. }) => role == Role::Leader,
@@ -136,6 +137,7 @@ impl TriggerEvent {
             }
             (TriggerEvent::MembersJoint, EventKind::Members { joint, .. }) => !joint.is_empty(),
             (TriggerEvent::ReplySent, EventKind::Send { class, .. }) => {
+                // `reply()` maps a reply to itself. It does the same for a segment, which need not be a reply.
                 let is_reply = class == class.reply() && class != MessageKind::Segment;
                 let is_for_client = matches!(class, MessageKind::RequestReply | MessageKind::MembersReply);
                 is_reply && !is_for_client

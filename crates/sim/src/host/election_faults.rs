@@ -67,6 +67,8 @@ impl SimState {
         }
     }
 
+    /// Asks the leader to hand over to `successor`: by the operator's command if the system has one, and otherwise
+    /// through the leader's channel for election faults.
     fn try_transfer_leadership(&self, fault: FaultSubject, successor: HostId) -> Result<(), ElectionFaultError> {
         let channels = lock(&self.processes().election_faults);
         let has_command = !self.nodes_with_command(TRANSFER_LEADERSHIP).is_empty();
@@ -80,6 +82,7 @@ impl SimState {
         }
 
         if has_command {
+            // The command runs without anyone waiting for its result.
             drop(self.start_command(fault, leader, TRANSFER_LEADERSHIP, successor));
             return Ok(());
         }

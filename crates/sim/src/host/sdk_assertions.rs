@@ -84,6 +84,7 @@ impl SdkAssertions {
         let message = assertion["message"].as_str().ok_or_else(invalid)?;
         let evaluation = Evaluation::from_json(assertion).ok_or_else(invalid)?;
 
+        // An assertion that must be hit gets an entry even before it is covered, so that a count of 0 shows.
         if is_truthy(&assertion["must_hit"]) {
             let count = self.coverage.entry(message.to_owned()).or_default();
             if !matches!(evaluation, Evaluation::NotCovered) {
@@ -173,24 +174,28 @@ mod tests {
 
     #[test]
     fn only_a_false_always_or_a_reached_unreachable_fails() {
-        for (assertions, coverage) in [
+        // `read` takes the type, the flags and the JSON condition of an assertion with the message `m`. Only a required
+        // assertion has a coverage count. As in Python, `[]`, `0` and `null` are false.
+        let failing = [
             (read("always", REQUIRED_AND_HIT, "false"), Some(1)),
             (read("always", HIT, "[]"), None),
             (read("reachability", HIT, "false"), None),
-        ] {
+        ];
+        for (assertions, coverage) in failing {
             let assertions = assertions.unwrap();
             assert!(assertions.failure.is_some(), "{assertions:?}");
             assert_eq!(assertions.coverage.get("m").copied(), coverage);
         }
 
-        for (assertions, coverage) in [
+        let passing = [
             (read("always", REQUIRED_AND_HIT, "\"text\""), Some(1)),
             (read("always", REQUIRED_AND_ANNOUNCED, "false"), Some(0)),
             (read("reachability", ANNOUNCED, "false"), None),
             (read("reachability", REQUIRED_AND_HIT, "true"), Some(1)),
             (read("sometimes", REQUIRED_AND_HIT, "0"), Some(0)),
             (read("sometimes", REQUIRED_AND_HIT, "2"), Some(1)),
-        ] {
+        ];
+        for (assertions, coverage) in passing {
             let assertions = assertions.unwrap();
             assert_eq!(assertions.failure, None);
             assert_eq!(assertions.coverage.get("m").copied(), coverage);

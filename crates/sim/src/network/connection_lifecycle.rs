@@ -46,14 +46,14 @@ impl Network {
         }
 
         let serving_process = || lock(&self.connections).serving.get(&server).copied();
-        let process = serving_process();
+        let contacted_process = serving_process();
         tokio::time::sleep(inbound).await;
         if self.is_partitioned(server, caller) {
             return time_out(outbound + inbound).await;
         }
 
-        // The process that received the handshake must still be serving.
-        if process.is_none() || serving_process() != process {
+        let is_still_serving = contacted_process.is_some() && serving_process() == contacted_process;
+        if !is_still_serving {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
 

@@ -315,8 +315,10 @@ impl<M: Clone> DirectedLink<M> {
         effects
     }
 
-    /// Performs steps 3 to 6 for one copy.
+    /// Lets one copy depart at time `at`. Depending on its connection and the state of the link, it waits, is dropped,
+    /// or starts to travel. These are steps 3 to 6 in the module's documentation.
     fn depart_copy(&mut self, at: TrueTime, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
+        // Only frames have a connection.
         let connection_id = copy.policy.frame_connection();
         let connection = connection_id.and_then(|id| self.connections.get(&id).copied());
         if connection.is_some_and(|connection| connection.stage == ConnectionStage::Opening) {
@@ -331,7 +333,10 @@ impl<M: Clone> DirectedLink<M> {
             return;
         }
 
-        let has_lost_connection = connection_id.is_some() && connection.is_none_or(|connection| connection.broken);
+        let has_lost_connection = match connection {
+            Some(connection) => connection.broken,
+            None => connection_id.is_some(),
+        };
         if has_lost_connection {
             self.drop_copy(copy, DropReason::Connection, effects);
             return;
@@ -442,6 +447,7 @@ impl<M: Clone> DirectedLink<M> {
 
     /// Applies a new fault state. Copies that depart at `now` are subject to the new state.
     pub fn set_state(&mut self, now: TrueTime, state: LinkState) -> Vec<LinkEffect<M>> {
+        // Copies that were due before `now` still depart under the previous state.
         let mut effects = if now > TrueTime::ZERO {
             self.depart(now - Duration::from_nanos(1))
         } else {

@@ -377,15 +377,17 @@ impl Links {
         let effects = change(link, now);
         state.due.update(from.index(), to.index(), link);
 
-        let receiver = state.receivers[to.index()].take_waker_if_earlier(link.next_arrival(LinkEnd::Receiver));
-        let sender = state.receivers[from.index()].take_waker_if_earlier(link.next_arrival(LinkEnd::Sender));
+        // An awaited datagram arrives at the sender's end of the link, so either host may have a new next arrival.
+        let task_at_receiver = state.receivers[to.index()].take_waker_if_earlier(link.next_arrival(LinkEnd::Receiver));
+        let task_at_sender = state.receivers[from.index()].take_waker_if_earlier(link.next_arrival(LinkEnd::Sender));
+        // This task passes the sender's frames to the external network.
         let handoff_task = match link.next_handoff() {
             Some(_) => state.senders[from.index()].take(),
             None => None,
         };
         drop(guard);
 
-        for waker in [receiver, sender, handoff_task].into_iter().flatten() {
+        for waker in [task_at_receiver, task_at_sender, handoff_task].into_iter().flatten() {
             waker.wake();
         }
         for effect in &effects {

@@ -328,33 +328,36 @@ enum Connection {
 }
 
 impl Peer {
-    /// Sends a request, opening a connection if there is none.
-    fn send_request(self: &Arc<Peer>, sent: SentMessage, request: impl FnOnce(ConnectionId) -> Request) {
+    /// Sends a request, opening a connection if there is none. During the backoff between connection attempts, the call
+    /// fails with `NotSent`.
+    fn send_request(self: &Arc<Peer>, sent: SentMessage, build_request: impl FnOnce(ConnectionId) -> Request) {
         let mut state = lock(&self.state);
         let connection = match &state.connection {
             Connection::Open(connection_id) | Connection::Opening(connection_id, _) => *connection_id,
             Connection::None => lock(&self.network.connections).next_id(),
         };
-        let request = request(connection);
+        let request = build_request(connection);
 
         // Do not open a connection for a frame that is randomly lost. The sender sees only a timeout for such a frame.
-        let refused = if sent.decision.lost {
+        let refused_caller = if sent.decision.lost {
             None
         } else {
             self.admit_call(&mut state, connection, request.call)
         };
         drop(state);
 
+        // The link gets even a lost or refused frame, and records why it is dropped.
         let body = ProtocolMessage::Rpc(RpcFrame::Request(Arc::new(request)));
         self.network.transmit(sent, self.network.frame_policy(connection), body);
 
-        if let Some(caller) = refused {
+        if let Some(caller) = refused_caller {
             let _ = caller.send(Err(RpcError::NotSent));
         }
     }
 
-    /// Makes `call` wait for its connection unless that is open, and starts to connect if necessary. During a backoff,
-    /// removes the call instead, and returns its caller.
+    /// Admits `call`: unless the connection is open, queues the call for it, and starts to connect if necessary.
+    ///
+    /// Returns `None` if the call is admitted. During a backoff it is refused, and the channel to its caller is returned.
     fn admit_call(
         self: &Arc<Peer>,
         state: &mut PeerState,

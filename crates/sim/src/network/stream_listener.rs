@@ -144,23 +144,23 @@ impl Network {
         options: TcpOptions,
     ) -> io::Result<StreamListener> {
         let mut ports = lock(&self.streams.ports);
-        let free_port = match port {
+        let free_address = match port {
             0 => self.find_unused_port(&ports, host),
             _ if self.can_bind(&ports, (host, port), ip, options) => Some((host, port)),
             _ => None,
         };
-        let Some(port) = free_port else {
+        let Some(address) = free_address else {
             let name = self.context.host_name(host);
             let message = format!("{name} is already listening on port {port}");
             return Err(io::Error::new(io::ErrorKind::AddrInUse, message));
         };
 
         let socket = Arc::new(Mutex::new(BoundSocket::new(ip, options)));
-        ports.bound.entry(port).or_default().push(socket.clone());
+        ports.bound.entry(address).or_default().push(socket.clone());
 
         Ok(StreamListener {
             network: self.clone(),
-            port,
+            port: address,
             socket,
         })
     }
@@ -271,12 +271,12 @@ impl Network {
     /// Completes a connection attempt that has reached its host.
     async fn complete_handshake(self: &Arc<Self>, from: HostId, attempt: &ConnectionAttempt) -> io::Result<Stream> {
         let (to, _) = attempt.to;
-        let earlier = self.find_listeners(attempt);
+        let listeners_at_arrival = self.find_listeners(attempt);
         tokio::time::sleep(self.one_way_latency(to, from)).await;
 
         // If a listener has closed in the meantime, nothing would ever accept or close the connection.
         let mut listeners = self.find_listeners(attempt);
-        listeners.retain(|listener| earlier.iter().any(|known| Arc::ptr_eq(known, listener)));
+        listeners.retain(|listener| listeners_at_arrival.iter().any(|known| Arc::ptr_eq(known, listener)));
         if listeners.is_empty() {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
@@ -289,6 +289,7 @@ impl Network {
         }
 
         let connection = self.add_connection(id, from, attempt, listener.options);
+        // The server can accept the connection once the client's acknowledgement has reached it.
         let ready_at = self.context.recorder().now() + self.one_way_latency(from, to);
         listener.enqueue(PendingConnection {
             ready_at,

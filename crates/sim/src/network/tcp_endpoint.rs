@@ -103,6 +103,15 @@ pub(crate) struct ReceivedSegment {
 }
 
 impl ReceivedSegment {
+    /// Returns the range of the unread bytes that are available at `now`. Just after a segment arrives, only its
+    /// packets up to `split_at` are there. Later, the split is removed.
+    fn available_range(&mut self, now: TrueTime) -> std::ops::Range<usize> {
+        if now > self.arrived_at + SEGMENT_SPREAD {
+            self.split_at = None;
+        }
+        self.read..self.split_at.unwrap_or(self.bytes.len())
+    }
+
     /// Returns `false` for the end of the stream, which stays so that later reads find it too.
     fn is_consumed(&self) -> bool {
         !self.bytes.is_empty() && self.read == self.bytes.len()
@@ -257,9 +266,10 @@ impl Endpoint {
         on_delivery: impl Fn(MessageMeta),
     ) {
         let mut total = 0;
-        let mut is_split = false;
+        let mut stopped_at_split = false;
 
         for segment in self.readable() {
+            // An empty segment is the end of the stream, which takes a read of its own.
             let is_end_after_data = total > 0 && segment.bytes.is_empty();
             if total == max_bytes || is_end_after_data {
                 break;
@@ -268,22 +278,19 @@ impl Endpoint {
                 on_delivery(meta);
             }
 
-            // Just after a segment arrives, only its packets up to `split_at` are there.
-            if now > segment.arrived_at + SEGMENT_SPREAD {
-                segment.split_at = None;
-            }
-            let available_end = segment.split_at.unwrap_or(segment.bytes.len());
-            let end = available_end.min(segment.read.saturating_add(max_bytes - total));
-
-            consume(&segment.bytes[segment.read..end]);
-            total += end - segment.read;
+            let unread = segment.available_range(now);
+            let length = unread.len().min(max_bytes - total);
+            let end = unread.start + length;
+            consume(&segment.bytes[unread.start..end]);
+            total += length;
             if mode == ReadMode::Consume {
                 segment.read = end;
             }
 
+            // A split cuts only one read short.
             if segment.split_at == Some(end) {
                 segment.split_at = None;
-                is_split = true;
+                stopped_at_split = true;
                 break;
             }
         }
@@ -298,7 +305,7 @@ impl Endpoint {
         }
 
         // An edge-triggered reader takes a short read to mean that nothing is left.
-        if is_split {
+        if stopped_at_split {
             self.wake_reader();
         }
     }

@@ -113,6 +113,7 @@ impl Tcp<'_> {
         (end.host, peer.host)
     }
 
+    /// Returns the current state of the route to the peer and back.
     fn path(&mut self) -> Path {
         let (from, to) = self.hosts();
         let network = self.network;
@@ -181,8 +182,9 @@ impl Tcp<'_> {
                 if let Some(meta) = meta {
                     self.network.context.recorder().record(meta.to, meta.deliver_event());
                 }
-                let reset_after = &mut self.end().reset_after;
-                *reset_after = Some(reset_after.map_or(after, |known| known.min(after)));
+                let end = self.end();
+                let earliest = end.reset_after.unwrap_or(after).min(after);
+                end.reset_after = Some(earliest);
             }
         }
 
@@ -291,21 +293,24 @@ impl Tcp<'_> {
         if end.state == EndpointState::Closed {
             return;
         }
+        // Closing with unread data resets the connection.
         if end.has_data() || end.options.resets_on_close {
             return self.abort(None, Tracing::Traced);
         }
 
         let port = (end.host, end.port);
-        let has_incoming_data = end.window_used > 0;
+        let has_data_in_flight_from_peer = end.window_used > 0;
         let closes_first = !end.has_received_end;
 
         end.state = EndpointState::Orphaned(now);
         end.is_write_shut_down = true;
         self.advance();
 
-        if has_incoming_data && self.path().is_open {
+        if has_data_in_flight_from_peer && self.path().is_open {
+            // That data will find the socket closed, which also causes a reset.
             self.abort(None, Tracing::Untraced);
         } else if closes_first && self.side == Side::Server {
+            // The end that closes first enters TIME_WAIT. This is tracked only for a server's port.
             lock(&self.network.streams.ports)
                 .time_waits
                 .insert(port, now + TIME_WAIT);
@@ -350,7 +355,8 @@ impl Tcp<'_> {
         stall.bytes += bytes;
     }
 
-    /// Ends a stall, or gives up. Returns the time at which to try again.
+    /// Handles a stall, in which sent data is unacknowledged because the path was not open: ends it if the data now
+    /// gets through, and fails the connection after its timeout. Returns when to check again, if the stall continues.
     fn retransmit(&mut self, path: Path) -> Option<TrueTime> {
         let now = self.now;
         let end = self.end();
@@ -364,7 +370,9 @@ impl Tcp<'_> {
 
         // Timers run before the faults of the same instant change, so a retransmission can be tried twice.
         let retries_now = stall.last_retry == Some(now);
-        if path.is_open && (retries_now || !stall.has_losses) {
+        // Packets that were only held arrive as soon as the path opens. Lost ones need a retransmission.
+        let gets_through = path.is_open && (retries_now || !stall.has_losses);
+        if gets_through {
             let content = PacketContent::from_length(stall.bytes);
             end.stall = None;
             end.waiting_since = now;
@@ -428,7 +436,8 @@ impl Tcp<'_> {
         }
         let mut length = end.unsent.len().min(MAX_SEGMENT_BYTES);
 
-        // A link that is not open keeps the segments until their retransmission.
+        // During a stall, the congestion window limits the length. A link that is not open needs no limit, because it
+        // keeps the segments until their retransmission.
         if path.is_link_open
             && let Some(stall) = &end.stall
         {
@@ -439,7 +448,7 @@ impl Tcp<'_> {
             length = length.min(room);
         }
 
-        // A peer that will never read responds to anything with a reset.
+        // The receive window limits it too, unless the peer will never read and so responds to anything with a reset.
         if peer.state == EndpointState::Open && length > 0 {
             let capacity = peer.options.receive_buffer_bytes.max(1);
             let window = capacity.saturating_sub(peer.window_used);
@@ -453,7 +462,8 @@ impl Tcp<'_> {
             length = length.min(window);
         }
 
-        if end.unsent.len() >= PACKET_BYTES || end.is_write_shut_down {
+        let sends_at_once = end.unsent.len() >= PACKET_BYTES || end.is_write_shut_down;
+        if sends_at_once {
             return SendAction::Send(length);
         }
         small_segment_action(end, length, now)
@@ -475,9 +485,11 @@ impl Tcp<'_> {
         let (end, peer) = self.connection.ends(self.side);
         peer.window_used += length;
 
+        // Acknowledgements are not sent as messages, so compute when this segment's would return.
         let arrives_at = now + delay + path.one_way;
         let mut acknowledged_at = now + delay + path.round_trip;
-        if peer.delays_acknowledgements && (1..=PACKET_BYTES).contains(&length) {
+        let is_single_packet = (1..=PACKET_BYTES).contains(&length);
+        if peer.delays_acknowledgements && is_single_packet {
             acknowledged_at += ACKNOWLEDGEMENT_DELAY;
         }
         end.last_segment = LastSegment {

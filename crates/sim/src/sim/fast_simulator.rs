@@ -198,13 +198,13 @@ async fn event_loop<W: SimWorkload>(
 
     let start = Instant::now();
     controller.borrow().sim_state.recorder().set_shared_runtime_start(start);
-    let mut next = TrueTime::ZERO;
+    let mut next_wakeup = TrueTime::ZERO;
     let mut timer = pin!(sleep_until(start));
 
     poll_fn(|context| {
         let now = TrueTime::ZERO + start.elapsed();
         let mut controller = controller.borrow_mut();
-        if now >= next {
+        if now >= next_wakeup {
             let has_ended = controller.begin_instant(&mut executor, now);
             if has_ended {
                 return Poll::Ready(());
@@ -226,9 +226,10 @@ async fn event_loop<W: SimWorkload>(
             }
         }
 
-        next = controller.next_wakeup(now);
+        // Sleep until the controller's next wakeup, or until a host becomes ready and calls `executor_waker`.
+        next_wakeup = controller.next_wakeup(now);
         *lock(&executor_waker) = Some(context.waker().clone());
-        let deadline = start + next.since_start();
+        let deadline = start + next_wakeup.since_start();
         if timer.deadline() != deadline {
             timer.as_mut().reset(deadline);
         }

@@ -236,15 +236,15 @@ impl FaultInjector {
         }
 
         self.transitions.extend(from_pattern);
-        for (fault, fired) in fired {
+        for (index, fault) in fired {
             self.transitions
-                .extend(FaultTimeline::fault_transitions(fault, &fired, self.workload_end));
+                .extend(FaultTimeline::fault_transitions(index, &fault, self.workload_end));
             self.sim_state
-                .with_active_faults(|active| active.replace_triggered(fault, fired));
+                .with_active_faults(|active| active.replace_triggered(index, fault));
         }
 
-        // If transitions have the same time and kind, order them by when their faults started, as the recorded schedule
-        // does.
+        // The queue has its earliest transition last. If transitions have the same time and kind, order them by when
+        // their faults started, as the recorded schedule does.
         let order = self.sim_state.with_active_faults(ActiveFaults::order_by_start);
         let rank = |fault: u32| order.iter().position(|index| *index == fault as usize);
         self.transitions

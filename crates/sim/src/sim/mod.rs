@@ -90,6 +90,7 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         return Err(SimulationError::NotDeterministic);
     }
 
+    // `None` selects the executor that gives each host its own runtime.
     let simulator = (!workload.needs_runtime_per_host()).then_some(spec.simulator);
     let sim_state = Arc::new(create_state(spec, &**workload, simulator)?);
     let _run_locals = RunLocals;
@@ -116,6 +117,7 @@ pub fn simulate_while<W: SimWorkload + 'static>(
         None => per_host_runtime::run(spec, &hosts, workload, controller, &check_continue),
     });
 
+    // The reason for an abort takes precedence over the executor's result.
     let output = check_not_aborted(&sim_state)
         .and(result)
         .map(|controller| finish(controller, workload, simulator));

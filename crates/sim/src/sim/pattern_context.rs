@@ -106,7 +106,8 @@ impl PatternContext {
             };
         }
 
-        let origin = if self.schedule.phases.is_empty() {
+        let is_from_pattern = self.schedule.phases.is_empty();
+        let origin = if is_from_pattern {
             Origin::Generated
         } else {
             Origin::Enumerated
@@ -189,6 +190,7 @@ impl PatternContext {
         fault_count >= self.schedule.max_faults
     }
 
+    /// Adds the events since the last call to the cached summary of the run, and returns it.
     fn activity(&self) -> Activity {
         let mut activity = self.activity.get();
         self.sim_state.recorder().with_events_since(activity.events, |events| {

@@ -76,7 +76,8 @@ impl PatternRunner {
     }
 }
 
-/// Runs the patterns in repeated shuffles, so that all occur about equally often, or else the phases.
+/// Runs the patterns in repeated shuffles, so that all occur about equally often. A schedule without patterns runs its
+/// phases instead.
 async fn run_patterns(context: Rc<PatternContext>) {
     let ranges = &context.schedule.ranges;
     let seed = context.sim_state.seed();
@@ -91,6 +92,7 @@ async fn run_patterns(context: Rc<PatternContext>) {
     loop {
         sampler.shuffle(&mut patterns);
         for pattern in &patterns {
+            // Let the cluster recover until any node acknowledges a write.
             context.wait_for_write_ack(None).await;
             let gap_ms = sampler.uniform_in(GAP_MS) * context.schedule.time_scale;
             context.sleep(Duration::from_millis(gap_ms)).await;

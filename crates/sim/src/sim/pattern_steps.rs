@@ -105,31 +105,34 @@ impl Steps<'_, '_> {
     /// Exposes a term or a vote that is not durable. The old leader is down during the election, so its next campaign
     /// is for the term that the winner already holds.
     async fn voter_restart(&mut self) -> Option<()> {
-        let crash = self.crash(self.leader);
+        let old_leader_crash = self.crash(self.leader);
         let winner = if self.context.has_roles() {
             self.context.wait_for_new_leader(self.leader).await?
         } else {
+            // Without reported roles, assume that the first candidate to get a response wins.
             let (candidate, voter) = self.wait_for_vote_request().await?;
             self.context.wait_for_peer_message(Some(voter)).await?;
             candidate
         };
 
-        // Unlike a partition, a hold lets a vote that is in flight arrive.
-        let hold = self.hold(winner);
+        // Cut off the winner, and restart its voters. Unlike a partition, a hold lets a vote that is in flight arrive.
+        let winner_hold = self.hold(winner);
         let mut voters = self.context.peers(winner);
         voters.retain(|node| *node != self.leader);
-        let restarts = self.power_off_all(voters, None);
+        let voter_outages = self.power_off_all(voters, None);
         self.sleep(RESTART_MS).await;
 
         // If the old leader connected to a voter without power, TCP would retry only after its first campaign.
-        drop(restarts);
-        drop(crash);
+        drop(voter_outages);
+        drop(old_leader_crash);
+
+        // Voters that have forgotten their votes now elect a node other than the winner.
         let successor = self.context.wait_for_write_ack(Some(winner)).await?;
         self.sleep_scaled(OBSERVATION_MS).await;
 
         // If the winner still counts as leader, let clients see its state.
         let _isolation = self.isolate(successor);
-        drop(hold);
+        drop(winner_hold);
         self.sleep_scaled(OBSERVATION_MS).await;
         Some(())
     }
@@ -148,6 +151,15 @@ impl Steps<'_, '_> {
     /// Exposes mistakes in comparing, repairing and committing logs that diverge, and reads by a leader that has not
     /// yet committed an entry.
     async fn leader_churn(&mut self) -> Option<()> {
+        /// How long a new leader works before it is isolated.
+        #[derive(Clone, Copy)]
+        enum Tenure {
+            Zero,
+            UntilFirstWrite,
+            RoundTrips,
+            SeveralWrites,
+        }
+
         let mut leader = self.leader;
         let mut _isolation = self.isolate(leader);
 
@@ -163,18 +175,23 @@ impl Steps<'_, '_> {
             let old = leader;
             leader = self.context.wait_for_new_leader(old).await?;
 
-            // Let the new leader work for no time, until its first write, or for a few round trips.
-            match self.sampler.uniform_between(1, 4) {
+            let tenure = match self.sampler.uniform_between(1, 4) {
                 // The longer log must replace several acknowledged writes, because the first are retries of its own.
-                _ if has_longer_log && round == 0 => {
+                _ if has_longer_log && round == 0 => Tenure::SeveralWrites,
+                1 => Tenure::Zero,
+                2 | 3 if self.context.has_roles() => Tenure::UntilFirstWrite,
+                _ => Tenure::RoundTrips,
+            };
+            match tenure {
+                Tenure::Zero => {}
+                Tenure::UntilFirstWrite => {
+                    self.context.wait_for_write_ack(Some(old)).await;
+                }
+                Tenure::RoundTrips => self.sleep_scaled(ROUND_TRIPS_MS).await,
+                Tenure::SeveralWrites => {
                     self.context.wait_for_write_ack(Some(old)).await;
                     self.sleep_scaled([MAX_ROUND_TRIPS_MS, MAX_OBSERVATION_MS / 2]).await;
                 }
-                1 => {}
-                2 | 3 if self.context.has_roles() => {
-                    self.context.wait_for_write_ack(Some(old)).await;
-                }
-                _ => self.sleep_scaled(ROUND_TRIPS_MS).await,
             }
 
             // The assignment also ends the isolation of the previous leader.
@@ -243,6 +260,7 @@ impl Steps<'_, '_> {
             reorder_ms,
             ..MessageChaos::NONE
         };
+        // Empty lists select all hosts and all kinds of messages.
         let _delays = self.context.inject(Messages {
             from: Vec::new(),
             to: Vec::new(),
@@ -251,13 +269,13 @@ impl Steps<'_, '_> {
         });
 
         // Clients' requests are not duplicated, because a service that is not idempotent need not tolerate that.
-        let from = [self.peer_targets(self.leader), vec![self.target(self.leader)]].concat();
+        let all_nodes = [self.peer_targets(self.leader), vec![self.target(self.leader)]].concat();
         let chaos = MessageChaos {
             duplicate_ppm: 200_000,
             ..chaos
         };
         let _duplicates = self.context.inject(Messages {
-            from,
+            from: all_nodes,
             to: Vec::new(),
             kinds: Vec::new(),
             chaos,
@@ -282,6 +300,7 @@ impl Steps<'_, '_> {
         self.context.wait_for_request(contact).await;
         self.context.wait_for_peer_message(Some(self.leader)).await?;
 
+        // The delay exceeds a failover, so that a successor is elected before the messages arrive.
         let delay_ms = self.sampler.uniform_between(failover_ms * 5 / 4, failover_ms * 2);
         let _delays = self.delay_leader_links(delay_ms, follower);
 
@@ -308,6 +327,7 @@ impl Steps<'_, '_> {
         let context = self.context;
         let failover_ms = context.schedule.failover_ms;
 
+        // A follower falls far behind, and then catches up.
         let follower = self.sampler.choose(&context.peers(self.leader));
         let absence = self.isolate(follower);
         self.sleep([failover_ms, 4 * failover_ms]).await;
@@ -330,6 +350,7 @@ impl Steps<'_, '_> {
         self.sleep_scaled(OBSERVATION_MS).await;
         context.wait_for_write_ack(None).await;
 
+        // Force an election, which the follower can now win.
         let _isolation = self.isolate(leader);
         drop(lags);
         context.wait_for_new_leader(leader).await?;
@@ -415,7 +436,8 @@ impl Steps<'_, '_> {
             nodes.push(self.leader);
         }
 
-        // The first operation is a write. Its sync is usually the second, but a record may take several writes.
+        // Choose the disk operation at which the power fails. The first is a write. Its sync is usually the second, but
+        // a record may take several writes.
         let operation = if self.sampler.one_in(3) {
             self.sampler.uniform_between(3, 4)
         } else {

@@ -105,8 +105,9 @@ impl PerHostExecutor<'_> {
 
             // Between hosts, no runtime is current to provide the time.
             recorder.set_running_host(HostId::WORLD);
-            let offset_ns = host.wall_time_at(now).as_nanos().wrapping_sub(now.as_nanos()) as i64;
-            interpose::set_simulated_time(now.since_start(), offset_ns);
+            // The host's clock may be behind the true time, which makes the offset negative.
+            let clock_offset_ns = host.wall_time_at(now).as_nanos().wrapping_sub(now.as_nanos()) as i64;
+            interpose::set_simulated_time(now.since_start(), clock_offset_ns);
             host.begin_step(now);
             recorder.set_running_host(host.id());
 
@@ -119,6 +120,7 @@ impl PerHostExecutor<'_> {
             isolated.step(self.tick);
         }
 
+        // The simulator itself runs without a clock offset.
         interpose::set_simulated_time(now.since_start(), 0);
         recorder.set_running_host(HostId::WORLD);
         self.now += self.tick;

@@ -16,12 +16,11 @@ pub(super) async fn run(context: &PatternContext) {
     let max_duration = (schedule.until() - schedule.start()) / schedule.phases.len() as u32;
 
     // Phases identify nodes by position, and position 0 is the leader.
-    let leader = context.sim_state.recorder().leader().unwrap_or(HostId(1));
+    let first_node = HostId(1);
+    let leader = context.sim_state.recorder().leader().unwrap_or(first_node);
     let nodes = [vec![leader], context.peers(leader)].concat();
-    let sites: Vec<Target> = nodes
-        .iter()
-        .map(|node| Target(context.topology.sites[node.index() - 1].name.clone()))
-        .collect();
+    let site_of = |node: &HostId| Target(context.topology.sites[node.index() - first_node.index()].name.clone());
+    let sites: Vec<Target> = nodes.iter().map(site_of).collect();
 
     for phase in &schedule.phases {
         let deadline = context.now.get() + max_duration;
@@ -50,6 +49,7 @@ pub(super) async fn run(context: &PatternContext) {
 fn link_faults(connectivity: Connectivity, sites: &[Target]) -> Vec<FaultKind> {
     let sites_at = |positions: Vec<usize>| positions.into_iter().map(|position| sites[position].clone()).collect();
 
+    // If the sites fall into separate groups, one partition is enough.
     if let Some(groups) = connectivity.groups(sites.len())
         && groups.len() > 1
     {
@@ -57,6 +57,7 @@ fn link_faults(connectivity: Connectivity, sites: &[Target]) -> Vec<FaultKind> {
         return vec![Partition { groups }.into()];
     }
 
+    // Otherwise, each site gets a one-way fault towards the sites that it cannot reach.
     let mut faults = Vec::new();
     for (from, site) in sites.iter().enumerate() {
         let unreachable: Vec<usize> = (0..sites.len()).filter(|to| connectivity.drops(from, *to)).collect();

@@ -61,6 +61,8 @@ impl<W: SimWorkload> RunController<W> {
         self.update(processes, now, InstantPhase::AfterHosts)
     }
 
+    /// Advances the run to `now`: ends the warm-up once the workload is ready, and applies the faults that are due.
+    /// Returns whether the run has ended.
     fn update(&mut self, processes: &mut impl ProcessControl, now: TrueTime, phase: InstantPhase) -> bool {
         self.sim_state.advance_to(now);
 
@@ -73,6 +75,7 @@ impl<W: SimWorkload> RunController<W> {
             recorder.end_warm_up();
         }
 
+        // There is no scenario time during the warm-up.
         let scenario_time = recorder.scenario_start().map(|start| now.to_scenario(start));
         if let Some(scenario_time) = scenario_time {
             self.workload_deadline = self.workload.begin_instant(scenario_time, &self.sim_state);

@@ -72,20 +72,21 @@ impl PendingTrigger {
 impl TriggerWatcher {
     /// Creates a watcher for the triggered faults of a schedule.
     pub(crate) fn new(schedule: &FaultSchedule, topology: &Topology, workload_end: ScenarioTime) -> TriggerWatcher {
-        let triggered = (0u32..).zip(&schedule.faults);
-        let triggered = triggered.filter_map(|(fault, spec)| {
-            Some(PendingTrigger {
+        let mut pending = Vec::new();
+        for (fault, spec) in (0u32..).zip(&schedule.faults) {
+            let Some(trigger) = spec.when else { continue };
+            pending.push(PendingTrigger {
                 fault,
                 spec: spec.clone(),
-                trigger: spec.when?,
+                trigger,
                 due: None,
-            })
-        });
+            });
+        }
 
         TriggerWatcher {
             topology: topology.clone(),
             workload_end,
-            pending: triggered.collect(),
+            pending,
             examined_events: 0,
             last_heard: BTreeMap::new(),
             stream_closes: BTreeSet::new(),
@@ -109,7 +110,7 @@ impl TriggerWatcher {
         self.pending.iter().filter_map(PendingTrigger::next_check).min()
     }
 
-    /// Returns the faults that fire now, between two steps.
+    /// Removes the faults that fire now, between two steps, and returns each with its index in the schedule.
     pub(crate) fn take_fired(&mut self, sim_state: &SimState, hosts: &[Host], now: ScenarioTime) -> Vec<(u32, Fault)> {
         if !self.is_active(now) {
             return Vec::new();
@@ -135,8 +136,8 @@ impl TriggerWatcher {
             }
         }
 
-        self.pending
-            .retain(|pending| fired.iter().all(|(fault, _)| *fault != pending.fault));
+        let has_fired = |index: u32| fired.iter().any(|(fired_index, _)| *fired_index == index);
+        self.pending.retain(|pending| !has_fired(pending.fault));
         fired
     }
 

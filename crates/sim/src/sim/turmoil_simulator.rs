@@ -92,6 +92,7 @@ impl<'a> TurmoilCluster<'a> {
         TrueTime::ZERO + self.sim.elapsed()
     }
 
+    /// Creates a turmoil simulation with a host for each process, and a link for each pair of them.
     fn new<W: SimWorkload>(spec: &SimulationSpec, hosts: &'a [Host], workload: &'a W) -> TurmoilCluster<'a> {
         let tick = tick_duration(spec);
         let mut sim = turmoil::Builder::new()
@@ -109,6 +110,7 @@ impl<'a> TurmoilCluster<'a> {
         });
 
         let mut partitions = BTreeMap::new();
+        // The host at index 0 is `HostId::WORLD`, which has no process.
         for (index, host) in hosts.iter().enumerate().skip(1) {
             let network = network.clone();
             // turmoil calls this again at each restart, in the host's new runtime.
@@ -117,7 +119,8 @@ impl<'a> TurmoilCluster<'a> {
                 network.clone().serve(host.clone())
             });
 
-            for peer in &hosts[1..index] {
+            let earlier_hosts = &hosts[1..index];
+            for peer in earlier_hosts {
                 let latency = host.network().one_way_latency(peer.id(), host.id());
                 sim.set_link_latency(peer.name(), host.name(), latency);
                 partitions.insert((peer.id(), host.id()), DroppedDirections::default());
@@ -135,7 +138,8 @@ impl<'a> TurmoilCluster<'a> {
     /// Updates turmoil's links to match the active faults. Faults may overlap, so the end of one fault does not
     /// necessarily repair a link.
     fn update_partitions(&mut self) {
-        self.hosts[0].sim_state().with_active_faults(|active| {
+        let sim_state = self.hosts[0].sim_state();
+        sim_state.with_active_faults(|active| {
             for (&(a, b), current) in &mut self.partitions {
                 let wanted = DroppedDirections {
                     a_to_b: active.link_state(a, b).partitioned,

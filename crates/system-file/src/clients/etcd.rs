@@ -220,6 +220,7 @@ impl EtcdClient {
         let (header, range) = response.map_err(|error| invocation.fail(StoreError::Indeterminate, error))?;
         self.idle_connections.borrow_mut().insert((client, node), connection);
 
+        // `range` is what the operation has read. A compare-and-set reads only if its comparison fails.
         let outcome = match (invocation.op, range) {
             (Op::Cas { .. }, Some(kvs)) => Response::Mismatch {
                 found: parse_range(invocation, &kvs)?,
@@ -235,7 +236,8 @@ impl EtcdClient {
         })
     }
 
-    /// Sends an operation. Returns the header of the response, and what it has read unless it has written.
+    /// Sends an operation. Returns the header of the response and, for a get or a failed compare-and-set, the entries
+    /// that it has read.
     async fn send(&self, connection: &Connection, op: Op) -> io::Result<(ResponseHeader, Option<Vec<KeyValue>>)> {
         let key = op.key().to_string();
         match op {
@@ -260,7 +262,12 @@ impl EtcdClient {
             Op::Cas { expected, new, .. } => {
                 let request = TxnRequest::compare_and_set(key, expected, new);
                 let txn: TxnResponse = call(connection, TXN, request).await?;
-                Ok((txn.header, (!txn.succeeded).then_some(txn.response.range.kvs)))
+                let found = if txn.succeeded {
+                    None
+                } else {
+                    Some(txn.response.range.kvs)
+                };
+                Ok((txn.header, found))
             }
         }
     }
@@ -360,6 +367,7 @@ impl LockSession for EtcdSession {
 
             let txn: TxnResponse = call(&self.connection, TXN, txn_request).await?;
             Ok(LockResponse {
+                // Even if the comparison of a release fails, this session does not hold the lock afterwards.
                 is_granted: txn.succeeded || request == LockRequest::Release,
                 valid_until: None,
             })
@@ -421,6 +429,7 @@ mod tests {
             let waiter = &mut open_session(&address).await;
             assert!(send(expired, LockRequest::Acquire).await);
 
+            // Revoking the first session's lease frees the lock, as its expiry would.
             call::<()>(
                 &expired.connection,
                 "etcdserverpb.Lease/LeaseRevoke",

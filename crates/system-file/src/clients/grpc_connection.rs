@@ -51,8 +51,10 @@ fn frame(message: &[u8]) -> Bytes {
 async fn exchange(connection: Connection, path: &str, message: &[u8]) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>> {
     let request = Request::post(format!("http://store/{path}")).header("content-type", "application/grpc");
     let request = request.header("te", "trailers").body(())?;
-    let (response, mut request_body) = connection.ready().await?.send_request(request, false)?;
-    request_body.send_data(frame(message), true)?;
+    let ends_with_headers = false;
+    let (response, mut request_body) = connection.ready().await?.send_request(request, ends_with_headers)?;
+    let is_last_frame = true;
+    request_body.send_data(frame(message), is_last_frame)?;
 
     let (head, mut response_body) = response.await?.into_parts();
     let mut body = Vec::new();

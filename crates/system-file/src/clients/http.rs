@@ -167,9 +167,9 @@ impl HttpClient {
         }
     }
 
-    /// Returns the value in the response to a get.
+    /// Returns the value in the response to a get, or `None` if the key is absent. `pointer` locates it in a JSON body.
     fn read_value(&self, exchange: &Exchange, pointer: Option<&str>) -> Result<Option<Value>, StoreError> {
-        let misfit = |remedy: &str| Err(self.fail(format!("{}, {remedy}", exchange.describe())));
+        let configuration_error = |remedy: &str| Err(self.fail(format!("{}, {remedy}", exchange.describe())));
 
         match parse_value(exchange.response.body(), pointer) {
             Ok(None) => Ok(None),
@@ -178,12 +178,14 @@ impl HttpClient {
                 Ok(Some(value))
             }
             Err(ValueError::MissingField) if self.spec.get.optional => Ok(None),
-            Err(ValueError::MissingField) => misfit(&format!(
+            Err(ValueError::MissingField) => configuration_error(&format!(
                 "which has no field `{}`; correct `value` of `get`, or add `optional = true` if the store omits the \
                  field for an absent key",
                 pointer.unwrap_or_default()
             )),
-            Err(ValueError::NeedsPointer) => misfit(r#"so `get` needs a JSON pointer, such as value = "/value""#),
+            Err(ValueError::NeedsPointer) => {
+                configuration_error(r#"so `get` needs a JSON pointer, such as value = "/value""#)
+            }
             Err(ValueError::Invalid) => Err(StoreError::Invalid(format!(
                 "{}, which no client wrote",
                 exchange.describe()
@@ -260,7 +262,8 @@ impl HttpClient {
             }
         };
 
-        // This is recorded in advance, because a timeout drops this future.
+        // Record the attempt as unanswered before it is sent, because a timeout drops this future. A write counts as
+        // possibly applied until a response refuses it.
         invocation.is_sent.set(true);
         self.record_write(op, |write| write.unrefused += 1);
         self.record_progress(op, Stage::Sent, || {
@@ -271,6 +274,7 @@ impl HttpClient {
             Err(error) => error,
         };
 
+        // A response that is not valid HTTP is reported. Any other error leaves the outcome unknown.
         let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<hyper::Error>());
         if let Some(cause) = cause
             && cause.is_parse()
@@ -345,16 +349,24 @@ fn parse_value(body: &str, pointer: Option<&str>) -> Result<Option<Value>, Value
         return Err(ValueError::NeedsPointer);
     }
 
-    match json.pointer(pointer.unwrap_or_default()) {
-        None if json.is_null() => Ok(None),
-        None if json.is_object() || json.is_array() => Err(ValueError::MissingField),
+    // The empty pointer selects the whole document.
+    let Some(field) = json.pointer(pointer.unwrap_or_default()) else {
+        return match json {
+            Json::Null => Ok(None),
+            Json::Object(_) | Json::Array(_) => Err(ValueError::MissingField),
+            _ => Err(ValueError::Invalid),
+        };
+    };
+
+    let parsed = match field {
+        Json::Null => return Ok(None),
+        Json::String(text) if text.is_empty() => return Ok(None),
+        Json::String(text) => parse_written_value(text.as_bytes()),
+        other => other.as_u64(),
+    };
+    match parsed {
+        Some(value) => Ok(Some(value)),
         None => Err(ValueError::Invalid),
-        Some(Json::Null) => Ok(None),
-        Some(Json::String(text)) if text.is_empty() => Ok(None),
-        Some(Json::String(text)) => parse_written_value(text.as_bytes())
-            .map(Some)
-            .ok_or(ValueError::Invalid),
-        Some(value) => value.as_u64().map(Some).ok_or(ValueError::Invalid),
     }
 }
 

@@ -178,12 +178,16 @@ impl LockWorkload {
 
         // If the lock is acquired after the caller has timed out, the contender still holds it, and its next acquire
         // succeeds.
-        let outcome = match result_rx.await {
-            Ok(true) if request == LockRequest::Release => Response::Value(None),
-            Ok(true) => Response::Swapped,
+        let is_granted = result_rx.await.map_err(|_| StoreError::Refused)?;
+
+        // The history encodes an acquire as a compare-and-set, and a release as a read that finds nothing.
+        let outcome = if !is_granted {
             // Another contender holds the lock, which is a valid result.
-            Ok(false) => Response::Unmatched,
-            Err(_) => return Err(StoreError::Refused),
+            Response::Unmatched
+        } else if request == LockRequest::Release {
+            Response::Value(None)
+        } else {
+            Response::Swapped
         };
         Ok(StoreResponse {
             outcome,
@@ -210,8 +214,10 @@ impl SessionContext {
             let received = tokio::time::timeout_at(session.renew_at, requests.recv()).await;
             let (request, result_tx) = match received {
                 Ok(Some((request, result_tx))) => (request, Some(result_tx)),
+                // The session's handle has been dropped.
                 Ok(None) => break,
-                Err(_) => (LockRequest::Renew, None),
+                // A renewal is due, for which no caller waits.
+                Err(_elapsed) => (LockRequest::Renew, None),
             };
 
             let Some(is_granted) = self.serve(host, &mut session, request).await else {
@@ -224,8 +230,13 @@ impl SessionContext {
         }
 
         if self.holds_lock.get() {
-            self.record_hold(host, Duration::ZERO);
+            self.record_end_of_hold(host);
         }
+    }
+
+    /// Records that the contender no longer relies on the lock.
+    fn record_end_of_hold(&self, host: HostId) {
+        self.record_hold(host, Duration::ZERO);
     }
 
     /// Performs a request and returns whether it was granted, or `None` if the session is lost.
@@ -237,7 +248,7 @@ impl SessionContext {
             // Another contender can get the lock as soon as the request has been sent.
             LockRequest::Release => {
                 self.holds_lock.set(false);
-                self.record_hold(host, Duration::ZERO);
+                self.record_end_of_hold(host);
             }
             LockRequest::Acquire | LockRequest::Renew => {}
         }
@@ -255,7 +266,8 @@ impl SessionContext {
             self.holds_lock.set(true);
         }
         if self.holds_lock.get() {
-            self.record_hold(host, session.expires_at.saturating_duration_since(Instant::now()));
+            let remaining = session.expires_at.saturating_duration_since(Instant::now());
+            self.record_hold(host, remaining);
         }
         Some(response.is_granted)
     }

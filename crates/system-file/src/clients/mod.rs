@@ -299,6 +299,7 @@ pub fn describe_operation(protocol: &ClientProtocol, op: Op, outcome: Option<Res
     Some(OperationText {
         key: 0,
         request,
+        // The text chosen above applies only if the operation has an outcome.
         response: outcome.is_some().then_some(response),
     })
 }

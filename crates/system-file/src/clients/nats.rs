@@ -97,17 +97,23 @@ impl NatsClient {
         Ok(serde_json::from_str(response.body())?)
     }
 
+    /// Derives the role and readiness of `node` from its report, and creates the stream if that is missing.
     async fn query_status(&self, node: HostId) -> io::Result<NodeStatus> {
         let report = self.fetch_report(node).await?;
         let name = node.to_string();
-        let stream = report.pointer("/account_details/0/stream_detail/0");
-        match stream {
-            Some(_) => self.replicas.borrow_mut().insert(node),
-            None => self.replicas.borrow_mut().remove(&node),
-        };
+        let replica = report.pointer("/account_details/0/stream_detail/0");
+        let has_replica = replica.is_some();
+        if has_replica {
+            self.replicas.borrow_mut().insert(node);
+        } else {
+            self.replicas.borrow_mut().remove(&node);
+        }
 
-        // A node without a replica forwards requests once it knows the leader of the cluster's metadata.
-        let group = stream.map_or(&report["meta_cluster"], |stream| &stream["cluster"]);
+        let group = match replica {
+            Some(replica) => &replica["cluster"],
+            // A node without a replica forwards requests once it knows the leader of the cluster's metadata.
+            None => &report["meta_cluster"],
+        };
         let leader = if self.nodes == 1 {
             Some(name.as_str())
         } else {
@@ -116,15 +122,16 @@ impl NatsClient {
 
         // A power loss can delete the stream, even while a node still lists its replica.
         let has_all_replicas = self.replicas.borrow().len() >= self.nodes.min(MAX_REPLICAS);
-        let mut has_stream = stream.is_some() || has_all_replicas;
-        if !has_stream && leader.is_some() {
-            has_stream = self.find_or_create_stream(node).await?;
+        let mut stream_exists = has_replica || has_all_replicas;
+        if !stream_exists && leader.is_some() {
+            stream_exists = self.find_or_create_stream(node).await?;
         }
 
-        let is_leader = stream.is_some() && leader == Some(&name);
+        let is_leader = has_replica && leader == Some(&name);
         // Only the leader knows whether the replicas are current.
         let has_stale_replica = is_leader && !are_replicas_current(group);
-        let is_ready = has_stream && report["disabled"] != true && leader.is_some() && !has_stale_replica;
+        let is_enabled = report["disabled"] != true;
+        let is_ready = stream_exists && is_enabled && leader.is_some() && !has_stale_replica;
         Ok(NodeStatus {
             role: Some(leader_or_follower(is_leader)),
             is_ready,
@@ -369,34 +376,54 @@ mod tests {
         connection.perform(&invocation).await
     }
 
+    // The numbers of the requests of a compare-and-set.
+    const READ: u64 = 1;
+    const WRITE: u64 = 2;
+    const SECOND_READ: u64 = 3;
+    const SECOND_WRITE: u64 = 4;
+
+    /// The reply to a read that finds the expected value.
+    const FOUND: &str = r#"{"message":{"seq":5,"data":"MQ=="}}"#;
+    /// The reply to a successful write.
+    const STORED: &str = r#"{"seq":6}"#;
+
+    fn error_reply(code: u32) -> String {
+        json!({ "error": { "err_code": code }, "seq": 0 }).to_string()
+    }
+
     #[tokio::test]
     async fn only_a_wrong_last_sequence_is_definite() {
-        // The replies to a read that finds 1, and to a successful write.
-        let one = r#"{"message":{"seq":5,"data":"MQ=="}}"#;
-        let stored = r#"{"seq":6}"#;
-        let error = |code: u32| json!({ "error": { "err_code": code }, "seq": 0 }).to_string();
-
-        // The first write gets this reply. The client reads and writes again only after a mismatch.
-        for (reply, expected) in [
-            (error(10071), Ok(Response::Swapped)),
-            (error(10164), Ok(Response::Swapped)),
-            (error(10077), Err(StoreError::Indeterminate)),
+        for (write_reply, expected) in [
+            // Both codes mean a wrong last sequence, so the client reads and writes again.
+            (error_reply(10071), Ok(Response::Swapped)),
+            (error_reply(10164), Ok(Response::Swapped)),
+            // After any other error, the write may have been stored.
+            (error_reply(10077), Err(StoreError::Indeterminate)),
             ("NATS/1.0 503\r\n\r\n".to_owned(), Err(StoreError::Indeterminate)),
         ] {
-            assert_eq!(
-                compare_and_set(&[(1, one), (2, &reply), (3, one), (4, stored)]).await,
-                expected,
-                "{reply}"
-            );
+            let replies = [
+                (READ, FOUND),
+                (WRITE, write_reply.as_str()),
+                (SECOND_READ, FOUND),
+                (SECOND_WRITE, STORED),
+            ];
+            assert_eq!(compare_and_set(&replies).await, expected, "{write_reply}");
         }
+    }
 
-        assert_eq!(compare_and_set(&[(1, &error(10008))]).await, Err(StoreError::Refused));
-        assert_eq!(compare_and_set(&[(1, one)]).await, Err(StoreError::Indeterminate));
-
-        // The second reply to the first request is not one to the second.
+    #[tokio::test]
+    async fn failed_read_is_a_refusal_but_unanswered_write_is_indeterminate() {
         assert_eq!(
-            compare_and_set(&[(1, one), (1, &error(10008)), (2, stored)]).await,
-            Ok(Response::Swapped)
+            compare_and_set(&[(READ, &error_reply(10008))]).await,
+            Err(StoreError::Refused)
         );
+        assert_eq!(compare_and_set(&[(READ, FOUND)]).await, Err(StoreError::Indeterminate));
+    }
+
+    #[tokio::test]
+    async fn second_reply_to_the_read_is_not_taken_for_a_reply_to_the_write() {
+        let error = error_reply(10008);
+        let replies = [(READ, FOUND), (READ, error.as_str()), (WRITE, STORED)];
+        assert_eq!(compare_and_set(&replies).await, Ok(Response::Swapped));
     }
 }

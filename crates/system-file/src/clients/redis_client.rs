@@ -162,6 +162,7 @@ impl RedisClient {
                 return Err(classify_error(invocation, destination.node, error));
             };
             destination = next;
+            // A redirected command has not been executed.
             invocation.is_sent.set(false);
         }
         Err(invocation.fail(StoreError::Refused, "too many redirections"))
@@ -184,6 +185,7 @@ impl RedisClient {
                 .map_err(unsent)?,
         };
 
+        // After an `ASK` redirection, Redis Cluster accepts the command only if `ASKING` precedes it.
         if is_asked {
             cmd("ASKING").exec_async(&mut connection).await.map_err(unsent)?;
         }

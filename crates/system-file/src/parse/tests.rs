@@ -83,7 +83,7 @@ fn every_system_file_of_the_repository_is_embedded_and_valid() {
 
 #[test]
 fn placeholders_are_expanded_for_each_node() {
-    let mut spec = parse(SYSTEM_FILE).unwrap();
+    let spec = parse(SYSTEM_FILE).unwrap();
     let all = "n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3,n4=10.0.0.4,n5=10.0.0.5";
 
     let first = expand(&spec, 1);
@@ -92,19 +92,26 @@ fn placeholders_are_expanded_for_each_node() {
         ["/project/store", "--me", "n1", "--of", all, "--dir", "/data/n1"]
     );
     assert_eq!(first.files["store.conf"], r#"{"quorum": 3, "literal": "{node}"}"#);
+}
 
+#[test]
+fn follower_gets_parameters_and_the_address_of_the_initial_leader() {
+    let mut spec = parse(SYSTEM_FILE).unwrap();
     spec.set_parameter("mine.toml", "flag", "--fast").unwrap();
+
     let fourth = expand(&spec, 4);
+    let command = fourth.command.join(" ");
     assert!(
-        fourth
-            .command
-            .join(" ")
-            .ends_with("--dir /data/n4 --fast --follow 10.0.0.1"),
+        command.ends_with("--dir /data/n4 --fast --follow 10.0.0.1"),
         "{fourth:?}"
     );
     assert_eq!(fourth.env["NUMBER"], "4");
+}
 
+#[test]
+fn initial_leader_can_be_in_the_largest_site() {
     let largest = parse(&SYSTEM_FILE.replace("smallest", "largest")).unwrap();
+    // n1 now follows n3, the first node of that site.
     assert_eq!(expand(&largest, 1).command.last().unwrap(), "10.0.0.3");
 }
 
@@ -123,6 +130,7 @@ fn node_that_joins_sees_only_the_members_and_is_not_the_first() {
 fn condition_on_the_body_takes_precedence_over_a_status() {
     use crate::http_spec::ResponseMeaning::{Refused, Success, Unknown};
 
+    // These replace the value of `refused = [503]`, and add a list of `unknown` conditions.
     let conditions = "[503, { field = '/error', contains = 'leader' }]\n\
                       unknown = [{ field = '/error' }, { field = '/{key}' }, { status = 503, equals = 'late' }]";
     let ClientProtocol::Http(http) = parse(&SYSTEM_FILE.replace("[503]", conditions)).unwrap().protocol else {
@@ -147,7 +155,10 @@ fn condition_on_the_body_takes_precedence_over_a_status() {
             "{status} {body}"
         );
     }
+}
 
+#[test]
+fn placeholders_in_conditions_are_checked() {
     replacing("[503]", "[{ field = '/{kye}' }]").fails_at(14, "unknown placeholder {kye}");
 }
 
@@ -158,6 +169,7 @@ fn only_the_program_and_its_script_are_relative_to_the_file() {
         std::fs::write(dir.path().join(name), "").unwrap();
     }
 
+    // All of these files exist beside the system file, whose directory is shown as `DIR`.
     for (command, expected) in [
         (
             r#""python3", "-u", "server.py", "data.db""#,
@@ -171,6 +183,7 @@ fn only_the_program_and_its_script_are_relative_to_the_file() {
         (r#""store", "--name", "{node}""#, "store --name n1"),
         (r#""store", "store.conf""#, "store store.conf"),
     ] {
+        // The `#` turns the rest of the original command into a comment.
         let text = SYSTEM_FILE.replace("command = [", &format!("command = [{command}] # "));
         let spec = SystemSpec::parse("mine.toml", &text, Some(dir.path().join("mine.toml"))).unwrap();
         let command = expand(&spec, 1).command.join(" ");

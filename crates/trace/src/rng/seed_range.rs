@@ -205,7 +205,8 @@ impl FromStr for SeedRange {
     }
 }
 
-/// Parses a range of seeds, which may be empty. Returns `None` if it is malformed or its end overflows.
+/// Parses `START+COUNT`, `START..END`, `START..=LAST` or `COUNT`. The range may be empty. Returns `None` if it is
+/// malformed or its end overflows.
 fn parse_range(text: &str) -> Option<Range<u64>> {
     let seed = |part: &str| parse_seed(part).ok();
 
@@ -303,17 +304,9 @@ mod tests {
             );
         }
 
-        for text in [
-            "..",
-            "1..",
-            "..5",
-            "1..x",
-            "a",
-            "1+",
-            "+1",
-            "0xffffffffffffffff+1",
-            "00000000000000ff0123456789abcdef01234567",
-        ] {
+        let overflowing = "0xffffffffffffffff+1";
+        let bare_sha = "00000000000000ff0123456789abcdef01234567";
+        for text in ["..", "1..", "..5", "1..x", "a", "1+", "+1", overflowing, bare_sha] {
             assert_eq!(
                 text.parse::<SeedRange>(),
                 Err(SeedError::Range(text.to_string())),
@@ -336,10 +329,10 @@ mod tests {
 
     #[test]
     fn shards_partition_the_range() {
-        for (all_seeds, of) in [("0..10", 3), ("5..12", 7), ("0..18446744073709551615", 8), ("3..5", 4)] {
+        for (all_seeds, shard_count) in [("0..10", 3), ("5..12", 7), ("0..18446744073709551615", 8), ("3..5", 4)] {
             let all_seeds: SeedRange = all_seeds.parse().unwrap();
-            let parts: Vec<SeedRange> = (1..=of)
-                .filter_map(|index| SeedShard { index, of }.select_seeds(all_seeds))
+            let parts: Vec<SeedRange> = (1..=shard_count)
+                .filter_map(|index| SeedShard { index, of: shard_count }.select_seeds(all_seeds))
                 .collect();
 
             assert_eq!(parts[0].start, all_seeds.start);
@@ -352,7 +345,10 @@ mod tests {
                 "{sizes:?}"
             );
         }
+    }
 
+    #[test]
+    fn shard_is_parsed_as_index_and_count() {
         assert_eq!("3/8".parse(), Ok(SeedShard { index: 3, of: 8 }));
         for text in ["0/8", "9/8", "3", "/8", "3/", "a/b", "-1/2"] {
             assert_eq!(text.parse::<SeedShard>(), Err(ShardError(text.to_string())), "{text}");

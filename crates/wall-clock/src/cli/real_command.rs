@@ -104,6 +104,7 @@ fn input_files(scenario: &ScenarioArgs, systems: &[NamedStore]) -> Vec<PathBuf> 
 }
 
 impl RealRunArgs {
+    /// Runs the scenario on one system and reports the result. The helpers take lists because `compare` shares them.
     pub(super) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let name = self.parameters.apply_to_names(&[&self.system_arg])?.remove(0);
         let scenario = self.scenario.load()?;
@@ -125,9 +126,12 @@ impl RealRunArgs {
 
         let mut write_errors = DeferredWriteErrors::default();
         if let Some(path) = &self.html {
-            let scenario = recording_files::portable_scenario_arg(&self.scenario.scenario);
-            let spec = recording_files::portable_scenario_arg(&name);
-            let command = format!("{} real {scenario} --system {spec} --seed {seed}", command_name());
+            let scenario_arg = recording_files::portable_scenario_arg(&self.scenario.scenario);
+            let system_arg = recording_files::portable_scenario_arg(&name);
+            let command = format!(
+                "{} real {scenario_arg} --system {system_arg} --seed {seed}",
+                command_name()
+            );
             let page = render_html_report(std::slice::from_ref(run), None, &command);
             write_errors.write_html(&page, path, terminal)?;
         }
@@ -136,6 +140,7 @@ impl RealRunArgs {
 }
 
 impl RealCompareArgs {
+    /// Runs the scenario on each system in turn, with the same seed, and reports the comparison.
     pub(super) fn run(&self, terminal: &mut Terminal) -> Result<CommandStatus, CliError> {
         let scenario = self.scenario.load()?;
         let names: Vec<&str> = self.systems.iter().map(String::as_str).collect();

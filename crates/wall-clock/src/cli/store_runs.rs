@@ -22,6 +22,7 @@ pub(super) fn resolve_system(name: &str) -> Result<NamedStore, CliError> {
 
 /// Returns the run of `seed` for each of `stores`. It is the one that the simulator would execute.
 pub(super) fn generate(mut input: RunInput, stores: &[NamedStore], seed: u64) -> Result<Vec<RunSpec>, CliError> {
+    // A kind of fault that one store excludes is excluded for all of them.
     let mut excluded = Vec::new();
     for store in stores {
         store.spec.add_expectation(input.settings_mut());

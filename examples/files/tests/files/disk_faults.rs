@@ -34,6 +34,7 @@ async fn disk_faults_cause_errors_and_delays(cluster: Cluster<Logs>) -> Result<(
     });
     cluster.call("n1", (KEY, LogOp::Append(4))).await?;
 
+    // The time of the append's slow sync delays the next request.
     let before = cluster.now();
     cluster.call("n1", (KEY, LogOp::Read { from: 0 })).await?;
     assert!(

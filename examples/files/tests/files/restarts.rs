@@ -46,6 +46,7 @@ impl Service for Node {
         let path = host.data_dir().join("file");
         let socket = UdpSocket::bind("0.0.0.0:80").await.unwrap();
 
+        // n2 only observes: it notes each datagram that the other node manages to send.
         if host.name() == "n2" {
             loop {
                 let (length, _sender) = socket.recv_from(&mut [0; 8]).await.unwrap();
@@ -58,6 +59,7 @@ impl Service for Node {
                 let previous_contents = fs::read(&path).unwrap_or_default();
                 self.note_length(previous_contents.len());
 
+                // The empty file is durable, but its contents are never synced.
                 let mut file = File::create(&path).unwrap();
                 file.sync_all().unwrap();
                 file.write_all(&[1; 10_000]).unwrap();

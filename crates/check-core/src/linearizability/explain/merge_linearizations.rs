@@ -27,13 +27,13 @@ pub fn merged_linearization(
     columns: &ColumnarHistory,
     report: &LinearizabilityReport,
 ) -> Option<Vec<LinearizationPoint>> {
-    let mut rows: Vec<(u32, usize)> = columns.ids.iter().copied().zip(0..).collect();
-    rows.sort();
+    let mut rows_by_id: Vec<(u32, usize)> = columns.ids.iter().copied().zip(0..).collect();
+    rows_by_id.sort();
     let start_of = |id: u32| {
-        let at = rows
+        let position = rows_by_id
             .binary_search_by_key(&id, |(id, _)| *id)
             .expect("a linearization should refer only to operations of its history");
-        let (_, row) = rows[at];
+        let (_, row) = rows_by_id[position];
         columns.starts[row]
     };
 
@@ -43,6 +43,7 @@ pub fn merged_linearization(
             return None;
         };
 
+        // An operation takes effect as soon as it and all its predecessors have been invoked.
         let mut at = ScenarioTime::ZERO;
         for id in order {
             at = start_of(*id).max(at);

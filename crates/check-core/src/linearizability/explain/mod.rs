@@ -167,6 +167,14 @@ impl Explainer<'_> {
         }
     }
 
+    /// Returns the value that a cas replaced, or else the value that an operation wrote or observed.
+    fn value_found_by(&self, row: &OperationRow) -> Option<u64> {
+        match row.call {
+            RegisterCall::Cas { expected, .. } => expected,
+            _ => self.cluster_value(row),
+        }
+    }
+
     fn bounds(&self, lifetime: &ChainLifetime) -> Bounds {
         Bounds {
             first: lifetime.first_completed.map(|id| self.row(id)),
@@ -223,6 +231,7 @@ impl Explainer<'_> {
         }
     }
 
+    /// Describes a failed search among `operations`, from the read `since` (if any) to `until`.
     fn describe_no_linearization(
         &self,
         operations: &[u32],
@@ -231,11 +240,11 @@ impl Explainer<'_> {
         until: ScenarioTime,
     ) -> String {
         let rows: Vec<OperationRow> = operations.iter().map(|id| self.row(*id)).collect();
-        let number = match rows.len() {
+        let searched = match rows.len() {
             1 => "this one operation".to_owned(),
             many => format!("these {many} operations"),
         };
-        let from = match since {
+        let start_clause = match since {
             Some(read) => format!(", starting when {},", self.describe_with_times(&self.row(read))),
             None => String::new(),
         };
@@ -244,15 +253,15 @@ impl Explainer<'_> {
 
         if let Some(id) = breaking_operation {
             let action = self.describe_with_times(&self.row(id));
-            return format!("{action}, but no order of {number} on {key}{from} explains that{note}.");
+            return format!("{action}, but no order of {searched} on {key}{start_clause} explains that{note}.");
         }
 
-        let until = if until == ScenarioTime::NEVER {
+        let end_clause = if until == ScenarioTime::NEVER {
             String::new()
         } else {
             format!(" up to {}", format_time(until))
         };
-        format!("No order of {number} on {key}{until}{from} explains what they returned{note}.")
+        format!("No order of {searched} on {key}{end_clause}{start_clause} explains what they returned{note}.")
     }
 
     /// Returns a note on why an exhaustive search was needed, if `rows` show the cause.
@@ -264,10 +273,10 @@ impl Explainer<'_> {
                 _ => None,
             })
             .collect();
-        let writes = written.len();
+        let write_count = written.len();
         written.sort();
         written.dedup();
-        if written.len() < writes {
+        if written.len() < write_count {
             return " (every order was tried because some values were written more than once)";
         }
 
@@ -296,12 +305,10 @@ impl Explainer<'_> {
         })
     }
 
+    /// Describes that `operation` observed a value that no successful write produced.
     fn describe_never_written(&self, operation: u32) -> String {
         let row = self.row(operation);
-        let value = match row.call {
-            RegisterCall::Cas { expected, .. } => expected,
-            _ => self.cluster_value(&row),
-        };
+        let value = self.value_found_by(&row);
         let failed = self.failed_write(row.key, value);
         let is_own_value = matches!(row.call, RegisterCall::CasMismatch { new, .. } if Some(new) == value);
 
@@ -324,33 +331,38 @@ impl Explainer<'_> {
     fn describe_out_of_order(&self, later: &OperationRow, earlier: &OperationRow) -> String {
         let earlier_action = self.describe_action(earlier);
         let later_action = self.describe_action(later);
-        let invoked = format_time(earlier.start);
-        let completed = format_time(later.end);
+        let earlier_start = format_time(earlier.start);
+        let later_end = format_time(later.end);
         let old = self.format_state(self.cluster_value(earlier));
         let new = self.format_state(self.cluster_value(later));
         let is_same_value = self.cluster_value(later) == self.cluster_value(earlier);
 
+        // `later` read the value that `earlier` had yet to write.
         let reads_future = is_same_value && matches!(later.call, RegisterCall::Get(_));
         if reads_future {
             return format!(
-                "{later_action} and completed at {completed}, but the write of {new} was not invoked until {invoked}."
+                "{later_action} and completed at {later_end}, but the \
+                 write of {new} was not invoked until {earlier_start}."
             );
         }
 
+        // `earlier` read a value that had been replaced by the time `later` completed.
         let reads_past =
             !is_same_value && matches!(earlier.call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
         if reads_past {
-            let stale_read = format!("{earlier_action} at {invoked}, but {new} had replaced {old}");
+            let stale_read = format!("{earlier_action} at {earlier_start}, but {new} had replaced {old}");
             let client = self.columns.format_client(later.client);
             return match later.call {
-                RegisterCall::Cas { .. } => format!("{stale_read} at {completed} in a cas acknowledged to {client}."),
-                _ => format!("{stale_read}: {client} had seen {new} by {completed}."),
+                RegisterCall::Cas { .. } => {
+                    format!("{stale_read} at {later_end} in a cas acknowledged to {client}.")
+                }
+                _ => format!("{stale_read}: {client} had seen {new} by {later_end}."),
             };
         }
 
         format!(
-            "{later_action} and completed at {completed}, but the chain of cas operations requires this to happen \
-             after {earlier_action}, which was not invoked until {invoked}."
+            "{later_action} and completed at {later_end}, but the chain of cas operations requires this to happen \
+             after {earlier_action}, which was not invoked until {earlier_start}."
         )
     }
 
@@ -394,29 +406,44 @@ impl Explainer<'_> {
     /// overlap, the new value was acknowledged or observed before the stale read was invoked.
     fn describe_stale_read(&self, old: &ChainLifetime, new: &ChainLifetime) -> Option<String> {
         let read = self.bounds(old).last?;
+        // The first operation to complete with the new value proves that it was in place.
         let proof = self.bounds(new).first?;
-        let old_value = match read.call {
-            RegisterCall::Cas { expected, .. } => expected,
-            _ => self.cluster_value(&read),
-        };
+        let old_value = self.value_found_by(&read);
         let new_value = self.cluster_value(&proof);
 
         let old_write = self.write_of(old, old_value);
         let new_write = self.write_of(new, new_value)?;
         let replaced = match old_write {
             Some(old_write) => old_write.end < new_write.start,
+            // Only the initial absence has no write, and it precedes every write.
             None => old_value.is_none(),
         };
         if !replaced {
             return None;
         }
 
-        let old_text = self.format_state(old_value);
         let new_text = self.format_state(new_value);
+        let replacement = self.describe_replacement(old_value, old_write, new_write, proof);
+        let action = self.describe_action(&read);
+        let read_time = format_time(read.start);
+        Some(format!("{action} at {read_time}, but {new_text} {replacement}."))
+    }
+
+    /// Describes how `proof` shows that `new_write` had replaced `old_value`. The initial absence has no `old_write`.
+    fn describe_replacement(
+        &self,
+        old_value: Option<u64>,
+        old_write: Option<OperationRow>,
+        new_write: OperationRow,
+        proof: OperationRow,
+    ) -> String {
+        let old_text = self.format_state(old_value);
+        let new_text = self.format_state(self.cluster_value(&proof));
         let proof_time = format_time(proof.end);
         let proof_is_write = matches!(proof.call, RegisterCall::Put(_) | RegisterCall::Cas { .. });
         let is_acknowledged = |row: OperationRow| row.completion == CompletionType::Ok && row.client != INITIAL_CLIENT;
-        let replacement = if !proof_is_write {
+
+        if !proof_is_write {
             let client = self.columns.format_client(proof.client);
             format!("had replaced {old_text}: {client} had seen {new_text} by {proof_time}")
         } else if old_write.is_none() {
@@ -425,11 +452,7 @@ impl Explainer<'_> {
             format!("had replaced it at {proof_time}, and both writes were acknowledged")
         } else {
             format!("had replaced {old_text} by {proof_time}")
-        };
-
-        let action = self.describe_action(&read);
-        let read_time = format_time(read.start);
-        Some(format!("{action} at {read_time}, but {new_text} {replacement}."))
+        }
     }
 
     fn describe_within_lifetime(&self, lifetime: &ChainLifetime, row: &OperationRow) -> String {
@@ -452,6 +475,7 @@ impl Explainer<'_> {
         )
     }
 
+    /// Describes reads of absence that need more than the available `deletes`. A single read is described in detail.
     fn describe_too_few_deletes(&self, needs: &[RequiredDelete], deletes: usize) -> String {
         let [need] = needs else {
             let reads: Vec<String> = needs

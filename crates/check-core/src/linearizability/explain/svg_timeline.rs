@@ -12,6 +12,8 @@ const LABEL_WIDTH: usize = 250;
 const STEP_WIDTH: usize = 48;
 const ROW_HEIGHT: usize = 30;
 const MARGIN: usize = 16;
+const BAR_PADDING: usize = 6;
+const MIN_BAR_WIDTH: usize = 4;
 
 /// Renders a witness as a complete SVG document, titled with its explanation. No information is conveyed by colour
 /// alone.
@@ -30,6 +32,7 @@ pub fn linearization_svg(columns: &ColumnarHistory, order: &[LinearizationPoint]
 fn render_svg(timeline: &Timeline, title: &str) -> String {
     let Timeline { lines, steps } = timeline;
     let width = LABEL_WIDTH + STEP_WIDTH * (*steps).max(1) + 2 * MARGIN;
+    // The extra row holds the note about the time axis.
     let height = ROW_HEIGHT * (lines.len() + 1) + 2 * MARGIN;
     let mut text = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" \
@@ -88,9 +91,9 @@ fn render_bar(bar: &Bar, row: usize, image_width: usize) -> String {
         baseline = baseline_of(row),
         client = escape(&bar.client),
         description = escape(&bar.description),
-        top = top_of(row) + 6,
-        width = (to - from).max(4),
-        height = ROW_HEIGHT - 12,
+        top = top_of(row) + BAR_PADDING,
+        width = (to - from).max(MIN_BAR_WIDTH),
+        height = ROW_HEIGHT - 2 * BAR_PADDING,
     )
 }
 

@@ -203,8 +203,8 @@ pub fn timeline_operation_ids(columns: &ColumnarHistory, witness: &Witness, deta
 
 /// Returns the IDs of the witness's operations, the most important first. An ID may appear more than once.
 fn ids_by_priority(columns: &ColumnarHistory, witness: &Witness) -> Vec<u32> {
-    let row = |id: &u32| columns.index_of(*id).map(|at| columns.row(at));
-    let mut rows: Vec<OperationRow> = witness.operations.iter().filter_map(row).collect();
+    let row_of = |id: &u32| columns.index_of(*id).map(|index| columns.row(index));
+    let mut rows: Vec<OperationRow> = witness.operations.iter().filter_map(row_of).collect();
 
     let mut ids = Vec::new();
     if let WitnessReason::NoLinearization {
@@ -217,29 +217,33 @@ fn ids_by_priority(columns: &ColumnarHistory, witness: &Witness) -> Vec<u32> {
     }
     ids.extend(witness.reason.essential_operations());
 
-    let breaking = ids.first().and_then(row);
+    // The first ID is that of the operation that breaks linearizability. Rank the others by their distance from it.
+    let breaking = ids.first().and_then(row_of);
     let focus = breaking.map_or(witness.at, |row| row.start);
     let distance = |time: ScenarioTime| time.max(focus) - time.min(focus);
     rows.sort_by_key(|row| (distance(row.start), row.id));
 
-    let observed = breaking.and_then(|row| match row.call {
+    if let Some(observed) = breaking.and_then(observed_value) {
+        let writes = rows.iter().filter(|row| writes_value(row, observed));
+        ids.extend(writes.take(TimelineDetail::MAX_PRIORITY_WRITES).map(|row| row.id));
+    }
+
+    ids.extend(rows.iter().map(|row| row.id));
+    ids
+}
+
+/// Returns the value that `row` found, unless it found none or reported none.
+fn observed_value(row: OperationRow) -> Option<u64> {
+    match row.call {
         RegisterCall::Get(value)
         | RegisterCall::Cas { expected: value, .. }
         | RegisterCall::CasMismatch { found: Some(value), .. } => value,
         _ => None,
-    });
-    let writes_of_observed = rows.iter().filter(|row| match row.call {
-        RegisterCall::Put(value) | RegisterCall::Cas { new: value, .. } => Some(value) == observed,
-        _ => false,
-    });
-    ids.extend(
-        writes_of_observed
-            .take(TimelineDetail::MAX_PRIORITY_WRITES)
-            .map(|row| row.id),
-    );
+    }
+}
 
-    ids.extend(rows.iter().map(|row| row.id));
-    ids
+fn writes_value(row: &OperationRow, value: u64) -> bool {
+    matches!(row.call, RegisterCall::Put(new) | RegisterCall::Cas { new, .. } if new == value)
 }
 
 /// The maximum number of nemesis events in a timeline. The latest ones are kept.
@@ -325,8 +329,12 @@ impl Timeline {
         shown: &[(u32, Option<ScenarioTime>)],
         gap_suffix: &str,
     ) -> Timeline {
-        let row = |(id, point): &(u32, Option<ScenarioTime>)| columns.index_of(*id).map(|at| (columns.row(at), *point));
-        let rows: Vec<(OperationRow, Option<ScenarioTime>)> = shown.iter().filter_map(row).collect();
+        let mut rows = Vec::new();
+        for &(id, point) in shown {
+            if let Some(index) = columns.index_of(id) {
+                rows.push((columns.row(index), point));
+            }
+        }
 
         let mut axis = Vec::new();
         for (row, point) in &rows {
@@ -363,6 +371,22 @@ impl Timeline {
         widths.max().unwrap_or(0)
     }
 
+    /// Returns the width of the time axis. It has at least one column per step, so that the order of operations is
+    /// visible, even if that exceeds the `available` columns.
+    fn axis_width(&self, available: usize) -> usize {
+        const MAX_COLUMNS_PER_STEP: usize = 8;
+        available.clamp(self.steps.max(2), MAX_COLUMNS_PER_STEP * self.steps.max(1))
+    }
+
+    /// Returns the column of `step`. The steps are spread evenly from the first column to the last.
+    fn column_of(&self, step: usize, axis_width: usize) -> usize {
+        if self.steps <= 1 {
+            0
+        } else {
+            step * (axis_width - 1) / (self.steps - 1)
+        }
+    }
+
     /// Renders the timeline for a terminal of `width` columns, in ASCII unless `unicode` is set. The output ends with a
     /// newline.
     pub(crate) fn render(&self, width: usize, unicode: bool) -> String {
@@ -372,20 +396,13 @@ impl Timeline {
         let description_width = self.label_width(|labels| labels.description);
         let times_width = self.label_width(|labels| labels.times);
 
-        // Use at least one column per step so that the order of operations is visible.
-        let axis = width
-            .saturating_sub(client_width + description_width + times_width + SEPARATORS_WIDTH)
-            .clamp(self.steps.max(2), 8 * self.steps.max(1));
-        let column_of = |step: usize| {
-            if self.steps <= 1 {
-                0
-            } else {
-                step * (axis - 1) / (self.steps - 1)
-            }
-        };
+        let labels_width = client_width + description_width + times_width + SEPARATORS_WIDTH;
+        let axis_width = self.axis_width(width.saturating_sub(labels_width));
+        let column_of = |step: usize| self.column_of(step, axis_width);
 
         let mut text = String::new();
-        let mut background = vec![' '; axis];
+        // Each nemesis event leaves a vertical line in the background of all later rows.
+        let mut background = vec![' '; axis_width];
         for row in &self.lines {
             let mut cells = background.clone();
             match row {

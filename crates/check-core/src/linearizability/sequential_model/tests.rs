@@ -4,6 +4,34 @@ use super::*;
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 
+/// Searches a history whose operations all have the default key, and returns the verdict of that key.
+fn verdict_within<M: Model>(model: &M, history: &[Invocation<M::Op, M::Ret>], budget: SearchBudget) -> SearchVerdict {
+    match &search_linearizations(model, history, budget)[..] {
+        [(0, verdict)] => verdict.clone(),
+        verdicts => panic!("expected one key: {verdicts:?}"),
+    }
+}
+
+/// Returns whether the `(request, response)` pairs are linearizable if one client runs them one after another.
+fn is_legal_sequence<M: Model<Op: Copy, Ret: Copy>>(model: &M, calls: &[(M::Op, Option<M::Ret>)]) -> bool {
+    let mut history = Vec::new();
+    for (index, &(op, ret)) in (0u64..).zip(calls) {
+        history.push(Invocation {
+            client: 0,
+            op,
+            ret,
+            start: ScenarioTime::from_nanos(2 * index),
+            end: ScenarioTime::from_nanos(2 * index + 1),
+        });
+    }
+
+    match verdict_within(model, &history, SearchBudget::default()) {
+        SearchVerdict::Linearizable(_) => true,
+        SearchVerdict::Violation => false,
+        SearchVerdict::Unknown => panic!("the budget should suffice"),
+    }
+}
+
 /// A bag, whose elements can be removed in any order. `Some` inserts, and `None` removes and returns an element.
 struct Bag;
 
@@ -20,6 +48,7 @@ impl Model for Bag {
         unreachable!("the model is nondeterministic")
     }
 
+    /// `Some(item)` inserts the item. `None` removes the element in `ret`, or any element if there is no response.
     fn steps(
         &self,
         bag: &Vec<u32>,
@@ -27,9 +56,9 @@ impl Model for Bag {
         ret: Option<&Option<u32>>,
         _times: OperationTimes,
     ) -> Vec<Vec<u32>> {
-        let without = |at: usize| {
+        let without = |index: usize| {
             let mut smaller = bag.clone();
-            smaller.remove(at);
+            smaller.remove(index);
             smaller
         };
 
@@ -37,7 +66,7 @@ impl Model for Bag {
             Some(item) => vec![bag.iter().copied().chain([*item]).collect()],
             // If the removed element is unknown, several bags are possible.
             None => (0..bag.len())
-                .filter(|at| ret.is_none_or(|ret| *ret == Some(bag[*at])))
+                .filter(|index| ret.is_none_or(|ret| *ret == Some(bag[*index])))
                 .map(without)
                 .collect(),
         }
@@ -67,7 +96,9 @@ fn machine_reflects_model_properties() {
         start: ScenarioTime::ZERO,
         end: ScenarioTime::ZERO,
     };
-    let history = [call(true), call(false)];
+    let history = [call(TOSS), call(READ)];
+    let toss_index = 0;
+    let read_index = 1;
     let states = StateCache::new(vec![None], 1 << 20);
     let mut machine = ModelMachine {
         model: &Coin,
@@ -77,18 +108,24 @@ fn machine_reflects_model_properties() {
         copied_bytes: 0,
     };
 
-    assert!(!machine.is_read(0));
-    assert!(machine.is_read(1));
+    assert!(!machine.is_read(toss_index));
+    assert!(machine.is_read(read_index));
 
-    let tossed = machine.step(0, 0).unwrap();
-    assert!(!machine.can_narrow(0), "only an ambiguous state can be narrowed");
+    // After a toss, the coin may show either side.
+    let initial = machine.initial();
+    let tossed = machine.step(initial, toss_index).unwrap();
+    assert!(!machine.can_narrow(initial), "only an ambiguous state can be narrowed");
     assert!(machine.can_narrow(tossed));
-    assert_eq!(machine.step(0, 0), Some(tossed), "equal state sets should share an ID");
+    assert_eq!(
+        machine.step(initial, toss_index),
+        Some(tossed),
+        "equal state sets should share an ID"
+    );
 }
 
 /// A log whose state is the entire list. Every operation returns the full contents.
 struct Log {
-    grows: bool,
+    prunes_search: bool,
 }
 
 impl Model for Log {
@@ -109,7 +146,7 @@ impl Model for Log {
     }
 
     fn is_permanently_illegal(&self, log: &Vec<String>, _: &Option<u64>, ret: &Vec<String>) -> bool {
-        self.grows && !ret.starts_with(log)
+        self.prunes_search && !ret.starts_with(log)
     }
 
     fn is_read(&self, append: &Option<u64>) -> bool {
@@ -117,24 +154,26 @@ impl Model for Log {
     }
 }
 
-/// Creates 1,000 operations. One in every `unknown` operations is an indeterminate append, and half of these appends
-/// take effect.
-fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
+/// Creates 1,000 operations on a log. The last of every `unknown_period` is an indeterminate append, and half of these
+/// take effect. Of the others, every seventh is a read.
+fn long_history(unknown_period: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
     let mut log = Vec::new();
     let mut history = Vec::new();
     for record in 0..1_000u64 {
-        let is_unknown = record % unknown == unknown - 1;
+        let is_unknown = record % unknown_period == unknown_period - 1;
         let is_append = is_unknown || !record.is_multiple_of(7);
         let is_lost = is_unknown && !record.is_multiple_of(2);
         if is_append && !is_lost {
             log.push(format!("record {record}"));
         }
 
+        // The jitter makes neighbours overlap, but never lets an operation start after a later one has ended.
+        let jitter = 7 * record % 40;
         history.push(Invocation {
             client: 0,
             op: is_append.then_some(record),
             ret: (!is_unknown).then(|| log.clone()),
-            start: ScenarioTime::from_nanos(10 * record + 7 * record % 40),
+            start: ScenarioTime::from_nanos(10 * record + jitter),
             end: ScenarioTime::from_nanos(10 * record + 41),
         });
     }
@@ -143,87 +182,54 @@ fn long_history(unknown: u64) -> Vec<Invocation<Option<u64>, Vec<String>>> {
 
 #[test]
 fn large_states_stay_within_memory_budget() {
-    let mut history = long_history(33);
-    // Too small to cache all states, so evicted states are recomputed.
-    let budget = SearchBudget {
-        memory_bytes: 4 << 20,
+    let unknown_period = 33;
+    let mut history = long_history(unknown_period);
+    let memory = |memory_bytes| SearchBudget {
+        memory_bytes,
         ..SearchBudget::default()
     };
-    let [(0, SearchVerdict::Linearizable(_))] = search_linearizations(&Log { grows: false }, &history, budget)[..]
-    else {
-        panic!("indeterminate operations should not cause a violation");
-    };
 
+    // Too small to cache all states, so evicted states are recomputed.
+    let verdict = verdict_within(&Log { prunes_search: false }, &history, memory(4 << 20));
+    assert!(
+        matches!(verdict, SearchVerdict::Linearizable(_)),
+        "indeterminate operations should not cause a violation"
+    );
+
+    // A late response lacks an early record. Proving this violation takes more than 1 KiB.
     history[990].ret.as_mut().unwrap().remove(3);
-    let lost = search_linearizations(
-        &Log { grows: true },
-        &history,
-        SearchBudget {
-            memory_bytes: 64 << 20,
-            ..budget
-        },
-    );
-    assert_eq!(lost, [(0, SearchVerdict::Violation)]);
-
-    let tight = SearchBudget {
-        memory_bytes: 1 << 10,
-        ..budget
-    };
+    let log = Log { prunes_search: true };
     assert_eq!(
-        search_linearizations(&Log { grows: true }, &history, tight),
-        [(0, SearchVerdict::Unknown)]
+        verdict_within(&log, &history, memory(64 << 20)),
+        SearchVerdict::Violation
     );
+    assert_eq!(verdict_within(&log, &history, memory(1 << 10)), SearchVerdict::Unknown);
 }
 
 #[test]
 fn nondeterministic_model_is_supported() {
-    let call = |op, ret, start| Invocation {
-        client: 0,
-        op,
-        ret,
-        start: ScenarioTime::from_nanos(start),
-        end: ScenarioTime::from_nanos(start + 1),
-    };
-    let put = |item, at| call(Some(item), Some(None), at);
-    let history = |second| {
-        vec![
-            put(1, 0),
-            put(2, 2),
-            put(3, 4),
-            call(None, None, 6),
-            call(None, Some(Some(second)), 8),
-        ]
-    };
+    let put = |item: u32| (Some(item), Some(None));
+    let take = |item: u32| (None, Some(Some(item)));
+    let take_without_response = (None, None);
+    let start = [put(1), put(2), put(3), take_without_response];
+    let can_follow = |calls: &[_]| is_legal_sequence(&Bag, &[&start[..], calls].concat());
 
-    for taken in [1, 2, 3] {
-        let verdicts = search_linearizations(&Bag, &history(taken), SearchBudget::default());
-        assert!(
-            matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]),
-            "{taken}: {verdicts:?}"
-        );
+    for item in [1, 2, 3] {
+        assert!(can_follow(&[take(item)]), "{item}");
     }
+    assert!(!can_follow(&[take(4)]));
 
-    assert_eq!(
-        search_linearizations(&Bag, &history(4), SearchBudget::default()),
-        [(0, SearchVerdict::Violation)]
-    );
-
-    let mut all = history(1);
-    all.extend([call(None, Some(Some(2)), 10), call(None, Some(Some(3)), 12)]);
-    assert!(matches!(
-        search_linearizations(&Bag, &all, SearchBudget::default())[..],
-        [(0, SearchVerdict::Linearizable(_))]
-    ));
-
-    all.push(call(None, Some(Some(3)), 14));
-    assert_eq!(
-        search_linearizations(&Bag, &all, SearchBudget::default()),
-        [(0, SearchVerdict::Violation)]
-    );
+    // The removal without a response need not have taken effect.
+    assert!(can_follow(&[take(1), take(2), take(3)]));
+    assert!(!can_follow(&[take(1), take(2), take(3), take(3)]));
 }
 
 /// A coin that may show either side until a client reads it.
 struct Coin;
+
+/// The operations of a [`Coin`].
+const TOSS: bool = true;
+const READ: bool = false;
 
 impl Model for Coin {
     type State = Option<bool>;
@@ -254,27 +260,12 @@ impl Model for Coin {
 
 #[test]
 fn read_narrows_nondeterministic_state() {
-    let call = |op, ret, start| Invocation {
-        client: 0,
-        op,
-        ret: Some(ret),
-        start: ScenarioTime::from_nanos(start),
-        end: ScenarioTime::from_nanos(start + 1),
-    };
+    let toss = (TOSS, Some(true));
+    let read = |side| (READ, Some(side));
 
     for side in [false, true] {
-        let seen = [call(true, true, 0), call(false, side, 2), call(false, side, 4)];
-        let verdicts = search_linearizations(&Coin, &seen, SearchBudget::default());
-        assert!(
-            matches!(verdicts[..], [(0, SearchVerdict::Linearizable(_))]),
-            "{verdicts:?}"
-        );
-
-        let flipped = [call(true, true, 0), call(false, side, 2), call(false, !side, 4)];
-        assert_eq!(
-            search_linearizations(&Coin, &flipped, SearchBudget::default()),
-            [(0, SearchVerdict::Violation)]
-        );
+        assert!(is_legal_sequence(&Coin, &[toss, read(side), read(side)]));
+        assert!(!is_legal_sequence(&Coin, &[toss, read(side), read(!side)]));
     }
 }
 

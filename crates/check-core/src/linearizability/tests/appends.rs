@@ -19,59 +19,105 @@ const ALPHABETS: [&[&str]; 5] = [
 const DISTINCT: usize = 0;
 const NUMERIC: usize = 4;
 
+/// The values from which a call is built.
+struct Operands {
+    /// The value of the key.
+    current: Option<u64>,
+    /// A value that the key has held at some time.
+    earlier: Option<u64>,
+    /// The value that a response reports: usually `current`, but sometimes an earlier or reversed one.
+    seen: Option<u64>,
+    /// The string to write or append.
+    new: u64,
+    /// The result of appending `new` to `current`.
+    appended: u64,
+}
+
+/// Draws the operands of a call that writes `piece`, on a key that has held `states`.
+fn random_operands(
+    random: &mut impl RngExt,
+    columns: &mut ColumnarHistory,
+    states: &[Option<u64>],
+    piece: &str,
+) -> Operands {
+    let current = states[states.len() - 1];
+    let earlier = states[random.random_range(0..states.len())];
+
+    let text = current.map_or(String::new(), |value| columns.interned.raw_text(value).into_owned());
+    let mut intern = |text: String| columns.interned.intern_value(InternedValue::Text(text));
+    let new = intern(piece.to_owned());
+    let appended = intern(text.clone() + piece);
+    let seen = match random.random_range(0..10) {
+        0 | 1 => earlier,
+        2 => Some(intern(text.chars().rev().collect())),
+        _ => current,
+    };
+    Operands {
+        current,
+        earlier,
+        seen,
+        new,
+        appended,
+    }
+}
+
+/// Returns the call that the random `roll` selects, and the value of the key after it. Rolls below 8 select only gets
+/// and appends.
+fn select_call(roll: i32, alphabet: usize, operands: &Operands) -> (RegisterCall, Option<u64>) {
+    let Operands {
+        current,
+        earlier,
+        seen,
+        new,
+        appended,
+    } = *operands;
+    let mismatch = |expected, found| RegisterCall::CasMismatch { expected, new, found };
+
+    match roll {
+        0..3 => (RegisterCall::Get(seen), current),
+        8 | 9 => (RegisterCall::Put(new), Some(new)),
+        // The number 1, which differs from the string "1".
+        10 if alphabet == NUMERIC => (RegisterCall::Put(1), Some(1)),
+        10 | 11 => (RegisterCall::Delete, None),
+        12 => (RegisterCall::Cas { expected: seen, new }, Some(new)),
+        13 => (mismatch(Some(appended), Some(seen)), current),
+        14 => (mismatch(earlier, None), current),
+        15 => (RegisterCall::DeleteWithResult { found: seen.is_some() }, None),
+        _ => (RegisterCall::Append(new), Some(appended)),
+    }
+}
+
 /// Generates the history of a simulated store with one key. Some responses may report an earlier or a reordered value.
 fn random_history(seed: u64, max_operations: usize) -> ColumnarHistory {
     let mut random = rng::stream(seed, "linearizability/appends");
     let count = random.random_range(2..=max_operations);
     let alphabet = seed as usize % ALPHABETS.len();
-    // The higher this number, the more of the kinds below occur in addition to gets and appends.
+    // The higher this number, the more kinds of call occur in addition to gets and appends.
     let call_kinds = random.random_range(8..=16);
     let spread = random.random_range(1..8);
 
     let mut columns = ColumnarHistory::default();
     let mut states: Vec<Option<u64>> = vec![None];
-    for at in 0..count {
+    for index in 0..count {
         let pieces = ALPHABETS[alphabet];
         let piece = match alphabet {
-            DISTINCT => pieces[at],
+            DISTINCT => pieces[index],
             _ => pieces[random.random_range(0..pieces.len())],
         };
-        let current = states[states.len() - 1];
-        let other = states[random.random_range(0..states.len())];
-
-        let text = current.map_or(String::new(), |value| columns.interned.raw_text(value).into_owned());
-        let mut intern = |text: String| columns.interned.intern_value(InternedValue::Text(text));
-        let new = intern(piece.to_owned());
-        let appended = intern(text.clone() + piece);
-        let seen = match random.random_range(0..10) {
-            0 | 1 => other,
-            2 => Some(intern(text.chars().rev().collect())),
-            _ => current,
-        };
-
-        let mismatch = |expected, found| RegisterCall::CasMismatch { expected, new, found };
-        let (call, next) = match random.random_range(0..call_kinds) {
-            0..3 => (RegisterCall::Get(seen), current),
-            8 | 9 => (RegisterCall::Put(new), Some(new)),
-            10 if alphabet == NUMERIC => (RegisterCall::Put(1), Some(1)),
-            10 | 11 => (RegisterCall::Delete, None),
-            12 => (RegisterCall::Cas { expected: seen, new }, Some(new)),
-            13 => (mismatch(Some(appended), Some(seen)), current),
-            14 => (mismatch(other, None), current),
-            15 => (RegisterCall::DeleteWithResult { found: seen.is_some() }, None),
-            _ => (RegisterCall::Append(new), Some(appended)),
-        };
+        let operands = random_operands(&mut random, &mut columns, &states, piece);
+        let (call, next) = select_call(random.random_range(0..call_kinds), alphabet, &operands);
 
         let is_write = !matches!(call, RegisterCall::Get(_) | RegisterCall::CasMismatch { .. });
         let is_unknown = is_write && random.random_bool(0.2);
         let is_lost = is_unknown && random.random_bool(0.5);
-        states.push(if is_lost { current } else { next });
+        states.push(if is_lost { operands.current } else { next });
 
-        let effect = spread + at as u64;
+        // Calls take effect in order, each within `spread` of its invocation and of its response.
+        let effect = spread + index as u64;
         let start = effect - random.random_range(0..spread);
         let response = effect + random.random_range(0..spread);
         let end = if is_unknown { NO_RESPONSE } else { response };
-        columns.push(row(at as u32, at as u32, call, start, end));
+        columns.push(row(index as u32, index as u32, call, start, end));
     }
     columns
 }
@@ -93,14 +139,18 @@ fn has_linearization(register: &ReferenceRegister, remaining: &[OperationRow]) -
 
 #[test]
 fn appends_match_brute_force_with_valid_certificates() {
+    // Up to this size, a search without memoization or pruning provides a second reference.
+    const SMALL: usize = 7;
+
     // The number of keys with appends, by verdict and by whether they needed the search.
     let mut decided = std::collections::BTreeMap::new();
     for seed in seeds(10_000) {
-        let columns = random_history(seed, if seed % 8 == 0 { 14 } else { 7 });
+        let max_operations = if seed % 8 == 0 { 2 * SMALL } else { SMALL };
+        let columns = random_history(seed, max_operations);
         let report = assert_matches_brute_force(seed, &columns);
         let is_linearizable = report.is_linearizable() == Some(true);
 
-        if columns.len() <= 7 {
+        if columns.len() <= SMALL {
             let rows: Vec<OperationRow> = columns.rows().collect();
             let expected = has_linearization(&ReferenceRegister::new(&columns.interned), &rows);
             assert_eq!(is_linearizable, expected, "seed {seed}:\n{}", format_history(&columns));
@@ -116,6 +166,7 @@ fn appends_match_brute_force_with_valid_certificates() {
         }
     }
 
+    // All four combinations must be common.
     if !is_single_seed() {
         assert_eq!(decided.len(), 4, "{decided:?}");
         assert!(decided.values().all(|count| *count > 100), "{decided:?}");
@@ -125,8 +176,9 @@ fn appends_match_brute_force_with_valid_certificates() {
 /// The verifier accepts a witness with a write removed only if that write cannot have been observed.
 #[test]
 fn no_witness_is_accepted_for_a_linearizable_history() {
+    let max_operations = 7;
     for seed in 0..2_000 {
-        let columns = random_history(seed, 7);
+        let columns = random_history(seed, max_operations);
         if !brute_force(&columns) {
             continue;
         }
@@ -140,7 +192,7 @@ fn no_witness_is_accepted_for_a_linearizable_history() {
                 until: ScenarioTime::NEVER,
             };
             let witness = Witness {
-                key: Key(7),
+                key: KEY,
                 operations,
                 reason,
                 explanation: String::new(),

@@ -1,6 +1,7 @@
 //! Tests of the verifier on certificates with a single error. The algorithms produce only valid certificates, so other
 //! tests cannot show that the verifier rejects anything.
 
+use super::random_histories::SMALL_HISTORY_KEY;
 use super::*;
 use schism_trace::time::ScenarioTime;
 use serde_json::Value as Json;
@@ -21,50 +22,63 @@ fn arrangements(ids: &[u32]) -> Vec<Vec<u32>> {
     all
 }
 
+/// The IDs of the operations that [`with_ineligible_operations`] adds.
+const FAILED_ID: u32 = 8;
+const OTHER_KEY_ID: u32 = 9;
+
+/// Adds two puts that no linearization may contain: one that failed, and one on another key.
+fn with_ineligible_operations(rows: Vec<OperationRow>) -> ColumnarHistory {
+    let failed = OperationRow {
+        id: FAILED_ID,
+        completion: CompletionType::Fail,
+        call: RegisterCall::Put(1),
+        ..rows[0]
+    };
+    let other_key = OperationRow {
+        id: OTHER_KEY_ID,
+        key: SMALL_HISTORY_KEY + 1,
+        call: RegisterCall::Put(1),
+        ..rows[0]
+    };
+    rows.into_iter().chain([failed, other_key]).collect()
+}
+
 /// Some permutation is accepted if and only if the history is linearizable.
 #[test]
 fn some_order_is_accepted_iff_linearizable() {
     let mut passes = 0;
     let mut violations = 0;
     for seed in 0..4000 {
-        let own: Vec<OperationRow> = small_history_with(seed, HistoryKind::creates_every(4, seed))
+        let rows: Vec<OperationRow> = small_history_with(seed, HistoryKind::creates_every(4, seed))
             .rows()
             .collect();
-        if own.len() > 4 {
+        // The number of orders grows factorially.
+        if rows.len() > 4 {
             continue;
         }
 
-        let failed = OperationRow {
-            id: 8,
-            completion: CompletionType::Fail,
-            call: RegisterCall::Put(1),
-            ..own[0]
-        };
-        let other_key = OperationRow {
-            id: 9,
-            key: 4,
-            call: RegisterCall::Put(1),
-            ..own[0]
-        };
-        let columns: ColumnarHistory = own.into_iter().chain([failed, other_key]).collect();
-        let key_history: ColumnarHistory = columns.rows().filter(|row| row.key == 3).collect();
+        let columns = with_ineligible_operations(rows);
+        let key_history: ColumnarHistory = columns.rows().filter(|row| row.key == SMALL_HISTORY_KEY).collect();
 
         let mut accepted = arrangements(&columns.ids);
-        accepted.retain(|order| verify::verify_linearization(&columns, 3, order).is_ok());
+        accepted.retain(|order| verify::verify_linearization(&columns, SMALL_HISTORY_KEY, order).is_ok());
 
-        let expected = brute_force(&key_history);
+        let is_linearizable = brute_force(&key_history);
         assert_eq!(
             !accepted.is_empty(),
-            expected,
+            is_linearizable,
             "seed {seed}: {accepted:?}\n{}",
             format_history(&columns)
         );
         assert!(
-            !accepted.iter().flatten().any(|id| *id > 7),
+            !accepted
+                .iter()
+                .flatten()
+                .any(|id| [FAILED_ID, OTHER_KEY_ID].contains(id)),
             "seed {seed}: an accepted order contains a failed operation or one on another key"
         );
 
-        if expected {
+        if is_linearizable {
             passes += 1;
         } else {
             violations += 1;
@@ -77,28 +91,33 @@ fn some_order_is_accepted_iff_linearizable() {
 
 /// Returns every single mutation of `value`: a number replaced by another or by null, or an element removed from a
 /// list.
-fn mutations(value: &Json, numbers: &[u64]) -> Vec<Json> {
+fn mutations(value: &Json, replacements: &[u64]) -> Vec<Json> {
     let mut all = Vec::new();
     match value {
         Json::Number(_) | Json::Null => {
-            all.extend(numbers.iter().map(|number| Json::from(*number)).chain([Json::Null]));
+            all.extend(
+                replacements
+                    .iter()
+                    .map(|number| Json::from(*number))
+                    .chain([Json::Null]),
+            );
         }
         Json::Array(items) => {
-            for at in 0..items.len() {
+            for index in 0..items.len() {
                 let mut shorter = items.clone();
-                shorter.remove(at);
+                shorter.remove(index);
                 all.push(shorter.into());
 
-                for mutation in mutations(&items[at], numbers) {
+                for mutation in mutations(&items[index], replacements) {
                     let mut items = items.clone();
-                    items[at] = mutation;
+                    items[index] = mutation;
                     all.push(items.into());
                 }
             }
         }
         Json::Object(fields) => {
             for (name, field) in fields {
-                for mutation in mutations(field, numbers) {
+                for mutation in mutations(field, replacements) {
                     let mut fields = fields.clone();
                     fields.insert(name.clone(), mutation);
                     all.push(fields.into());
@@ -112,16 +131,17 @@ fn mutations(value: &Json, numbers: &[u64]) -> Vec<Json> {
 
 /// Returns every well-formed witness that differs from `witness` by one mutation, followed by `witness` itself.
 fn mutated_witnesses(columns: &ColumnarHistory, witness: &Witness) -> Vec<Witness> {
+    // A number in the witness may be replaced by any ID or time of the history.
     let times = columns
         .rows()
         .flat_map(|row| [row.start.as_nanos(), row.end.as_nanos()]);
-    let mut numbers: Vec<u64> = columns.ids.iter().map(|id| u64::from(*id)).chain(times).collect();
-    numbers.sort_unstable();
-    numbers.dedup();
+    let mut replacements: Vec<u64> = columns.ids.iter().map(|id| u64::from(*id)).chain(times).collect();
+    replacements.sort_unstable();
+    replacements.dedup();
 
     let proof = serde_json::to_value((&witness.operations, &witness.reason)).unwrap();
     let mut witnesses = Vec::new();
-    for mutation in mutations(&proof, &numbers).into_iter().chain([proof]) {
+    for mutation in mutations(&proof, &replacements).into_iter().chain([proof]) {
         let Ok((operations, reason)) = serde_json::from_value(mutation) else {
             continue;
         };
@@ -172,6 +192,7 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
             continue;
         };
 
+        // The same history with one read corrected, if that suffices. No witness may refute it.
         let fixed = make_linearizable(&columns);
         if fixed.is_some() {
             fixable += 1;
@@ -197,60 +218,74 @@ fn corrupted_witness_never_refutes_a_linearizable_history() {
     assert_eq!(result, "89306 accepted, 75471 rejected, 730 healed, 78227ffcd7a07e43");
 }
 
-/// An operation invoked at the same time as another's completion may be linearized before it.
-#[test]
-fn tied_times_do_not_cause_a_missing_delete() {
-    let put = RegisterCall::Put(1);
-    let get = RegisterCall::Get(Some(1));
-    let absent = RegisterCall::Get(None);
-    let lifetime = |write, last| ChainLifetime {
+/// Returns the lifetime of a value from its write to the last operation on it.
+fn lifetime(Id(write): Id, Id(last): Id) -> ChainLifetime {
+    ChainLifetime {
         writes: vec![write],
         first_completed: Some(write),
         last_invoked: Some(last),
-    };
-
-    // The read of absence comes before the value, ...
-    let first = [row(0, 0, put, 0, 5), row(1, 1, get, 5, 9), row(2, 2, absent, 5, 6)];
-    // ... or after a delete that comes before the value, ...
-    let before = [
-        row(0, 0, put, 4, 5),
-        row(1, 1, get, 10, 12),
-        row(2, 2, absent, 3, 5),
-        row(3, 3, RegisterCall::Delete, 5, 20),
-        row(4, 4, RegisterCall::Put(2), 0, 1),
-    ];
-    // ... or after a delete that comes after it.
-    let after = [
-        row(0, 0, put, 0, 5),
-        row(1, 1, get, 10, 11),
-        row(2, 2, absent, 12, 13),
-        row(3, 3, RegisterCall::Delete, 6, 10),
-    ];
-
-    for (rows, chain, lifetimes) in [
-        (&first[..], lifetime(0, 1), vec![]),
-        (&before[..], lifetime(4, 4), vec![lifetime(0, 1)]),
-        (&after[..], lifetime(0, 1), vec![lifetime(0, 1)]),
-    ] {
-        let columns: ColumnarHistory = rows.iter().copied().collect();
-        assert_eq!(
-            check_columns(&columns, CheckOptions::default()).is_linearizable(),
-            Some(true)
-        );
-
-        let reason = WitnessReason::TooFewDeletes {
-            needs: vec![RequiredDelete { read: 2, after: chain }],
-            deletes: vec![],
-            lifetimes,
-        };
-        let operations = columns.ids.clone();
-        let witness = Witness {
-            key: Key(7),
-            operations,
-            reason,
-            explanation: String::new(),
-            at: ScenarioTime::ZERO,
-        };
-        assert!(verify::verify_witness(&columns, &witness).is_err(), "{witness:?}");
     }
+}
+
+/// Asserts that `rows` are linearizable, and that the verifier rejects the claim that their read of absence lacks a
+/// delete after `chain`.
+fn assert_no_delete_is_missing(rows: &[OperationRow], chain: ChainLifetime, lifetimes: Vec<ChainLifetime>) {
+    let columns: ColumnarHistory = rows.iter().copied().collect();
+    assert_eq!(
+        check_columns(&columns, CheckOptions::default()).is_linearizable(),
+        Some(true)
+    );
+
+    let read = rows.iter().find(|row| row.call == RegisterCall::Get(None)).unwrap();
+    let reason = WitnessReason::TooFewDeletes {
+        needs: vec![RequiredDelete {
+            read: read.id,
+            after: chain,
+        }],
+        deletes: vec![],
+        lifetimes,
+    };
+    let operations = columns.ids.clone();
+    let witness = Witness {
+        key: KEY,
+        operations,
+        reason,
+        explanation: String::new(),
+        at: ScenarioTime::ZERO,
+    };
+    assert!(verify::verify_witness(&columns, &witness).is_err(), "{witness:?}");
+}
+
+/// An operation invoked at the same time as another's completion may be linearized before it.
+#[test]
+fn tied_read_of_absence_may_precede_the_value() {
+    let rows = [
+        row_ns(Id(0), Client(0), RegisterCall::Put(1), 0..5),
+        row_ns(Id(1), Client(1), RegisterCall::Get(Some(1)), 5..9),
+        row_ns(Id(2), Client(2), RegisterCall::Get(None), 5..6),
+    ];
+    assert_no_delete_is_missing(&rows, lifetime(Id(0), Id(1)), vec![]);
+}
+
+#[test]
+fn tied_delete_may_precede_the_value() {
+    let rows = [
+        row_ns(Id(0), Client(0), RegisterCall::Put(1), 4..5),
+        row_ns(Id(1), Client(1), RegisterCall::Get(Some(1)), 10..12),
+        row_ns(Id(2), Client(2), RegisterCall::Get(None), 3..5),
+        row_ns(Id(3), Client(3), RegisterCall::Delete, 5..20),
+        row_ns(Id(4), Client(4), RegisterCall::Put(2), 0..1),
+    ];
+    assert_no_delete_is_missing(&rows, lifetime(Id(4), Id(4)), vec![lifetime(Id(0), Id(1))]);
+}
+
+#[test]
+fn tied_delete_may_follow_the_value() {
+    let rows = [
+        row_ns(Id(0), Client(0), RegisterCall::Put(1), 0..5),
+        row_ns(Id(1), Client(1), RegisterCall::Get(Some(1)), 10..11),
+        row_ns(Id(2), Client(2), RegisterCall::Get(None), 12..13),
+        row_ns(Id(3), Client(3), RegisterCall::Delete, 6..10),
+    ];
+    assert_no_delete_is_missing(&rows, lifetime(Id(0), Id(1)), vec![lifetime(Id(0), Id(1))]);
 }

@@ -99,38 +99,46 @@ fn summarize(name: &str, budget: SearchBudget, histories: impl Iterator<Item = C
 
 /// Returns the lines of the table for the histories that are small enough for brute force.
 fn summarize_small_histories() -> String {
-    let full = SearchBudget::default();
-    let tiny = SearchBudget {
+    let full_budget = SearchBudget::default();
+    let tiny_budget = SearchBudget {
         steps: 12,
         memory_bytes: 2048,
     };
-    let memory = |memory_bytes| SearchBudget { memory_bytes, ..full };
+    let memory_budget = |memory_bytes| SearchBudget {
+        memory_bytes,
+        ..full_budget
+    };
 
     let small = |kind| (0..1500).map(move |seed| small_history_with(seed, kind));
-    let later = (0..1000).map(|seed| rescaled(&small_history_with(seed, HistoryKind::creates_every(3, seed)), seed));
+    let rescaled_histories =
+        (0..1000).map(|seed| rescaled(&small_history_with(seed, HistoryKind::creates_every(3, seed)), seed));
     let texts = || (0..1000).map(|seed| with_appends(&small_history(seed)));
     let contradictory = |contradiction| {
         (0..1000).flat_map(move |seed| {
             let original = contradictory_history(seed, contradiction);
-            let later = rescaled(&original, seed);
-            [original, later]
+            let rescaled_copy = rescaled(&original, seed);
+            [original, rescaled_copy]
         })
     };
 
     let lines = [
-        summarize("small", full, small(HistoryKind::Any)),
-        summarize("creates", full, small(HistoryKind::Creates)),
-        summarize("little budget", tiny, small(HistoryKind::Any)),
-        summarize("later", full, later),
-        summarize("texts", full, texts()),
-        summarize("few deletes", full, contradictory(Contradiction::FewDeletes)),
-        summarize("repeated values", full, contradictory(Contradiction::RepeatedValues)),
+        summarize("small", full_budget, small(HistoryKind::Any)),
+        summarize("creates", full_budget, small(HistoryKind::Creates)),
+        summarize("little budget", tiny_budget, small(HistoryKind::Any)),
+        summarize("later", full_budget, rescaled_histories),
+        summarize("texts", full_budget, texts()),
+        summarize("few deletes", full_budget, contradictory(Contradiction::FewDeletes)),
         summarize(
-            "little memory",
-            memory(420),
+            "repeated values",
+            full_budget,
             contradictory(Contradiction::RepeatedValues),
         ),
-        summarize("texts, little memory", memory(400), texts()),
+        summarize(
+            "little memory",
+            memory_budget(420),
+            contradictory(Contradiction::RepeatedValues),
+        ),
+        summarize("texts, little memory", memory_budget(400), texts()),
     ];
     lines.concat()
 }

@@ -2,6 +2,9 @@
 
 use super::*;
 
+/// The only key of a [`small_history`].
+pub(super) const SMALL_HISTORY_KEY: u32 = 3;
+
 /// The parameters of a small random history.
 #[derive(Debug, Clone, Copy)]
 struct SmallHistoryConfig {
@@ -48,28 +51,29 @@ pub(super) fn small_history(seed: u64) -> ColumnarHistory {
 pub(super) fn small_history_with(seed: u64, kind: HistoryKind) -> ColumnarHistory {
     let mut random = rng::stream(seed, "linearizability/small");
     let config = random_config(&mut random, kind);
-    let span = random.random_range(2..=3 * config.operations as u64);
+    let time_span = random.random_range(2..=3 * config.operations as u64);
 
     let mut rows: Vec<OperationRow> = Vec::new();
-    let mut effects: Vec<(u64, usize)> = Vec::new();
-    for at in 0..config.operations {
-        let start = random.random_range(0..span);
-        let end = start + random.random_range(0..=span / 2 + 1);
+    let mut effect_times: Vec<(u64, usize)> = Vec::new();
+    for index in 0..config.operations {
+        let start = random.random_range(0..time_span);
+        let end = start + random.random_range(0..=time_span / 2 + 1);
         let unknown = config.unknown && random.random_bool(0.25);
-        let call = random_call(config, &mut random, at);
-        let effect = random.random_range(start..=end);
-        effects.push((effect, at));
+        let call = random_call(config, &mut random, index);
+        let effect_time = random.random_range(start..=end);
+        effect_times.push((effect_time, index));
 
-        let id = at as u32;
+        let id = index as u32;
         let end = if unknown { NO_RESPONSE } else { end };
         rows.push(OperationRow {
-            key: 3,
+            key: SMALL_HISTORY_KEY,
             ..row(id, id, call, start, end)
         });
     }
 
+    // So far, the responses are arbitrary.
     if config.plausible {
-        simulate_responses(config, &mut random, &mut rows, effects);
+        simulate_responses(config, &mut random, &mut rows, effect_times);
     }
     rows.into_iter().collect()
 }
@@ -100,21 +104,23 @@ fn random_config(random: &mut impl RngExt, kind: HistoryKind) -> SmallHistoryCon
     }
 }
 
-/// Draws the call at index `at`, with an arbitrary response.
-fn random_call(config: SmallHistoryConfig, random: &mut impl RngExt, at: usize) -> RegisterCall {
-    let own = if config.repeats {
+/// Draws the call at `index`, with an arbitrary response.
+fn random_call(config: SmallHistoryConfig, random: &mut impl RngExt, index: usize) -> RegisterCall {
+    let written = if config.repeats {
         random.random_range(0..3)
     } else {
-        at as u64 + 1
+        index as u64 + 1
     };
+
+    // The value that the call reads or expects, which may never be written.
     let any = random.random_range(0..=config.operations as u64 + 1);
-    let other = if config.repeats { any % 3 } else { any };
-    let seen = if random.random_bool(0.2) { None } else { Some(other) };
-    let expected = if config.creates { seen } else { Some(other) };
+    let compared = if config.repeats { any % 3 } else { any };
+    let seen = if random.random_bool(0.2) { None } else { Some(compared) };
+    let expected = if config.creates { seen } else { Some(compared) };
 
     match random.random_range(0..12) {
         0..4 => RegisterCall::Get(seen),
-        4..7 => RegisterCall::Put(own),
+        4..7 => RegisterCall::Put(written),
         7..9 if config.deletes => RegisterCall::Delete,
         9 if config.unusual_results => RegisterCall::DeleteWithResult {
             found: random.random_bool(0.5),
@@ -122,17 +128,17 @@ fn random_call(config: SmallHistoryConfig, random: &mut impl RngExt, at: usize) 
         9..12 if config.cas => match random.random_range(0..4) {
             0 => RegisterCall::CasMismatch {
                 expected,
-                new: own,
+                new: written,
                 found: Some(seen),
             },
             1 if config.unusual_results => RegisterCall::CasMismatch {
                 expected,
-                new: own,
+                new: written,
                 found: None,
             },
-            _ => RegisterCall::Cas { expected, new: own },
+            _ => RegisterCall::Cas { expected, new: written },
         },
-        _ => RegisterCall::Put(own),
+        _ => RegisterCall::Put(written),
     }
 }
 
@@ -175,26 +181,28 @@ pub(super) fn contradictory_history(seed: u64, contradiction: Contradiction) -> 
     columns
 }
 
-/// Fills in responses from a simulated store that applies each operation at its time in `effects`. One response may be
-/// left corrupted.
+/// Fills in responses from a simulated store that applies each operation at its time in `effect_times`. One response
+/// may be left corrupted.
 fn simulate_responses(
     config: SmallHistoryConfig,
     random: &mut impl RngExt,
     rows: &mut [OperationRow],
-    mut effects: Vec<(u64, usize)>,
+    mut effect_times: Vec<(u64, usize)>,
 ) {
-    effects.sort_unstable();
-    let corrupted = random.random_range(0..2 * config.operations);
+    effect_times.sort_unstable();
+
+    // This operation keeps its arbitrary response. In half of the histories, the index is out of range.
+    let corrupted_index = random.random_range(0..2 * config.operations);
 
     let mut current = None;
-    for (_, at) in effects {
-        let lost = rows[at].completion == CompletionType::Info && random.random_bool(0.3);
-        if at == corrupted || lost {
+    for (_, index) in effect_times {
+        let lost = rows[index].completion == CompletionType::Info && random.random_bool(0.3);
+        if index == corrupted_index || lost {
             continue;
         }
 
-        let call = simulate_response(config, random, &rows[at], current);
-        rows[at].call = call;
+        let call = simulate_response(config, random, &rows[index], current);
+        rows[index].call = call;
         match call {
             RegisterCall::Put(value) => current = Some(value),
             RegisterCall::Cas { expected, new } if current == expected => current = Some(new),
@@ -218,6 +226,7 @@ fn simulate_response(
             let expects_current = random.random_bool(0.7) && (config.creates || current.is_some());
             let expected = if expects_current { current } else { expected };
 
+            // Without a response, the client never learns of a mismatch.
             if current == expected || row.completion == CompletionType::Info {
                 RegisterCall::Cas { expected, new }
             } else {
@@ -231,6 +240,7 @@ fn simulate_response(
         RegisterCall::CasMismatch { expected, new, found } if current != expected => RegisterCall::CasMismatch {
             expected,
             new,
+            // A response that reported no value still reports none.
             found: found.map(|_| current),
         },
         RegisterCall::DeleteWithResult { .. } => RegisterCall::DeleteWithResult {

@@ -69,7 +69,11 @@ impl<'a> BruteForce<'a> {
     /// Returns `true` if one of the operations that are not `done` must observe a state, but none can overwrite the
     /// current one.
     fn must_observe_without_overwrite(&self, done: &[bool]) -> bool {
-        let remaining = || (0..self.rows.len()).filter(|at| !done[*at]).map(|at| &self.rows[at]);
+        let remaining = || {
+            (0..self.rows.len())
+                .filter(|index| !done[*index])
+                .map(|index| &self.rows[index])
+        };
         remaining().all(|row| written_state(row).is_none())
             && remaining().any(|row| row.completion == CompletionType::Ok && observed_state(row).is_some())
     }
@@ -77,37 +81,43 @@ impl<'a> BruteForce<'a> {
     /// Returns whether the operations that are not `done` can be linearized from the state of `register`, or `None` if
     /// the work limit is exceeded.
     fn search(&mut self, done: &mut Vec<bool>, register: &ReferenceRegister<'a>) -> Option<bool> {
-        let missing = |at: &usize| !done[*at] && self.rows[*at].completion == CompletionType::Ok;
-        let first_end = (0..self.rows.len()).filter(missing).map(|at| self.rows[at].end).min();
-        let Some(first_end) = first_end else {
+        let is_required = |index: &usize| !done[*index] && self.rows[*index].completion == CompletionType::Ok;
+        let next_deadline = (0..self.rows.len())
+            .filter(is_required)
+            .map(|index| self.rows[index].end)
+            .min();
+        let Some(next_deadline) = next_deadline else {
+            // Every acknowledged operation has been linearized.
             return Some(true);
         };
         self.remaining_work = self.remaining_work.checked_sub(self.rows.len() as u64)?;
 
-        let state = self.is_observable(register).then(|| register.state.clone());
-        let is_stuck = state.is_none() && self.must_observe_without_overwrite(done);
+        // All values that no operation can observe count as one state, `None`.
+        let is_observable = self.is_observable(register);
+        let state = is_observable.then(|| register.state.clone());
+        let is_stuck = !is_observable && self.must_observe_without_overwrite(done);
         let visit = (done.clone(), state);
         if is_stuck || self.dead_ends.contains(&visit) {
             return Some(false);
         }
 
-        for at in 0..self.rows.len() {
+        for index in 0..self.rows.len() {
             // An operation cannot go next if it was invoked after a remaining operation completed.
-            if done[at] || self.rows[at].start > first_end {
+            if done[index] || self.rows[index].start > next_deadline {
                 continue;
             }
 
             let mut after = register.clone();
-            let is_legal = after.apply(self.rows[at].call);
-            let is_optional = self.rows[at].completion != CompletionType::Ok;
+            let is_legal = after.apply(self.rows[index].call);
+            let is_optional = self.rows[index].completion != CompletionType::Ok;
             // An indeterminate operation with an unobservable result can be left out of any linearization.
             if !is_legal || (is_optional && !self.is_observable(&after)) {
                 continue;
             }
 
-            done[at] = true;
+            done[index] = true;
             let possible = self.search(done, &after)?;
-            done[at] = false;
+            done[index] = false;
             if possible {
                 return Some(true);
             }
@@ -143,7 +153,10 @@ pub(super) fn verify_no_linearization(
     since: Option<u32>,
     until: ScenarioTime,
 ) -> Result<(), VerifyError> {
-    let start = since.map(|id| starting_write(rows, id, until)).transpose()?;
+    let start = match since {
+        Some(id) => Some(starting_write(rows, id, until)?),
+        None => None,
+    };
     let is_before_start = |row: &OperationRow| start.is_some_and(|start| precedes(row, &start));
     let rows: Vec<OperationRow> = rows
         .iter()
@@ -151,27 +164,40 @@ pub(super) fn verify_no_linearization(
         .map(|row| within_bounds(row, start, until))
         .collect();
 
+    // An operation invoked at `until` may precede a response at the same time.
+    let writes_in_window = all
+        .iter()
+        .filter(|row| may_write(row) && row.start <= until && !is_before_start(row));
+    verify_no_write_is_missing(&columns.interned, &rows, all, writes_in_window)?;
+
+    verify_no_order(&rows, &columns.interned)
+}
+
+/// Verifies that the witness's `rows` include each of `writes` on which one of them may depend. `all` holds all
+/// operations on the key.
+fn verify_no_write_is_missing<'a>(
+    interned: &InternTable,
+    rows: &[OperationRow],
+    all: &[OperationRow],
+    writes: impl Iterator<Item = &'a OperationRow>,
+) -> Result<(), CertificateError> {
     // An operation that observed a value depends on every write of that value. An operation that only reveals which
     // value the key did not hold depends on all writes.
     let all_writes_matter = all.iter().any(only_excludes);
     let has_appends = all.iter().any(is_append);
     let may_observe = |reader: &OperationRow, write: &OperationRow| match observed_state(reader) {
         None => false,
-        Some(Some(value)) if has_appends => may_be_part_of(&columns.interned, write, value),
+        Some(Some(value)) if has_appends => may_be_part_of(interned, write, value),
         observed => observed == written_state(write),
     };
-    for write in all.iter().filter(|row| may_write(row)) {
-        // An operation invoked at `until` may precede a response at the same time.
-        if write.start > until || is_before_start(write) {
-            continue;
-        }
+
+    for write in writes {
         let matters = all_writes_matter || rows.iter().any(|reader| may_observe(reader, write));
         if matters && !rows.iter().any(|row| row.id == write.id) {
-            return Err(CertificateError::MissingWrite(write.id).into());
+            return Err(CertificateError::MissingWrite(write.id));
         }
     }
-
-    verify_no_order(&rows, &columns.interned)
+    Ok(())
 }
 
 /// Returns the read `id` at which a witness starts, as a write of the state that it observed.

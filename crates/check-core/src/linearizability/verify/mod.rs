@@ -31,17 +31,18 @@ use std::borrow::Cow;
 /// budget.
 pub fn verify_report(columns: &ColumnarHistory, report: &LinearizabilityReport) -> Result<(), VerifyError> {
     let mut budget_error = None;
-    for key in &report.keys {
-        let confirmed = match &key.verdict {
+    for key_report in &report.keys {
+        let key = key_report.key.0;
+        let confirmed = match &key_report.verdict {
             KeyVerdict::Linearizable { order: Some(order) } => {
-                verify_linearization(columns, key.key.0, order).map_err(VerifyError::from)
+                verify_linearization(columns, key, order).map_err(VerifyError::from)
             }
             KeyVerdict::Linearizable { order: None } => Err(CertificateError::MissingLinearization.into()),
             KeyVerdict::Violation { witness } => verify_witness(columns, witness),
             KeyVerdict::Unknown => Ok(()),
         };
 
-        let key_name = || columns.format_key(key.key.0);
+        let key_name = || columns.format_key(key);
         match confirmed {
             Ok(()) => {}
             Err(VerifyError::Invalid(reason)) => return Err(reason.with_key(key_name()).into()),
@@ -88,13 +89,14 @@ pub(crate) fn verify_linearization(columns: &ColumnarHistory, key: u32, order: &
     let mut latest_start = ScenarioTime::ZERO;
 
     for &id in order {
-        let at = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
-        let row = columns.row(at);
-        if row.key != key || row.completion == CompletionType::Fail || listed[at] {
+        let index = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
+        let row = columns.row(index);
+        if row.key != key || row.completion == CompletionType::Fail || listed[index] {
             return Err(CertificateError::IneligibleOperation(id));
         }
-        listed[at] = true;
+        listed[index] = true;
 
+        // An operation cannot follow one that was invoked after it completed.
         if row.end < latest_start {
             return Err(CertificateError::OutOfOrder(id));
         }
@@ -124,8 +126,8 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
     let key = witness.key.0;
     let mut rows: Vec<OperationRow> = Vec::new();
     for &id in &witness.operations {
-        let at = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
-        let row = columns.row(at);
+        let index = columns.index_of(id).ok_or(CertificateError::UnknownOperation(id))?;
+        let row = columns.row(index);
         let is_repeated = rows.iter().any(|earlier| earlier.id == id);
         if row.key != key || row.completion == CompletionType::Fail || is_repeated {
             return Err(CertificateError::IneligibleOperation(id).into());
@@ -137,7 +139,7 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
     let is_irrelevant = |row: &OperationRow| {
         row.completion == CompletionType::Fail || (row.completion == CompletionType::Info && !may_write(row))
     };
-    let all: Vec<OperationRow> = columns
+    let all_on_key: Vec<OperationRow> = columns
         .rows()
         .filter(|row| row.key == key && !is_irrelevant(row))
         .collect();
@@ -147,11 +149,12 @@ pub fn verify_witness(columns: &ColumnarHistory, witness: &Witness) -> Result<()
             needs,
             deletes,
             lifetimes,
-        } => too_few_deletes::verify_too_few_deletes(&rows, &all, needs, deletes, lifetimes).map_err(VerifyError::from),
+        } => too_few_deletes::verify_too_few_deletes(&rows, &all_on_key, needs, deletes, lifetimes)
+            .map_err(VerifyError::from),
         WitnessReason::NoLinearization { since, until, .. } => {
-            brute_force_search::verify_no_linearization(columns, &rows, &all, *since, *until)
+            brute_force_search::verify_no_linearization(columns, &rows, &all_on_key, *since, *until)
         }
-        _ => precedence_cycle::verify_contradiction(&rows, &all).map_err(VerifyError::from),
+        _ => precedence_cycle::verify_contradiction(&rows, &all_on_key).map_err(VerifyError::from),
     }
 }
 

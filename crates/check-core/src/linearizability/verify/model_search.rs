@@ -8,6 +8,20 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 /// The work limit, in search states examined times operations.
 const MAX_WORK: usize = 2_000_000;
 
+/// Returns the indices of the operations on the key of `evidence`, or of all operations if it names none.
+fn indices_on_key<M: Model>(
+    model: &M,
+    history: &[Invocation<M::Op, M::Ret>],
+    evidence: &ViolationEvidence,
+) -> Vec<usize> {
+    let key_of = |index: &usize| model.key(&history[*index].op);
+    let mut on_key: Vec<usize> = (0..history.len()).collect();
+    if let Some(key) = evidence.operations.first().map(key_of) {
+        on_key.retain(|index| key_of(index) == key);
+    }
+    on_key
+}
+
 /// Confirms that the operations on the key of `evidence` have no linearization, by trying every order that respects
 /// real time. A violation that exceeds the verifier's budget is accepted.
 ///
@@ -18,14 +32,9 @@ pub fn verify_model_violation<M: Model>(
     history: &[Invocation<M::Op, M::Ret>],
     evidence: &ViolationEvidence,
 ) -> Result<(), CertificateError> {
-    let key_of = |at: &usize| model.key(&history[*at].op);
-    let mut on_key: Vec<usize> = (0..history.len()).collect();
-    if let Some(key) = evidence.operations.first().map(key_of) {
-        on_key.retain(|at| key_of(at) == key);
-    }
-
+    // A depth-first search over pairs of a state and the operations that remain to be ordered.
+    let mut stack = vec![(model.initial(), indices_on_key(model, history, evidence))];
     let hasher = BuildHasherDefault::<DefaultHasher>::new();
-    let mut stack = vec![(model.initial(), on_key)];
     let mut visited = BTreeSet::new();
     let mut work = 0;
     while work < MAX_WORK
@@ -36,7 +45,7 @@ pub fn verify_model_violation<M: Model>(
             continue;
         }
 
-        let calls = remaining.iter().map(|at| &history[*at]);
+        let calls = remaining.iter().map(|index| &history[*index]);
         let ends = calls
             .clone()
             .filter(|call| call.ret.is_some())
@@ -48,14 +57,14 @@ pub fn verify_model_violation<M: Model>(
         };
 
         // An operation cannot go next if it was invoked after a remaining operation completed.
-        for (at, call) in calls.enumerate().filter(|(_, call)| call.start <= first_end) {
+        for (position, call) in calls.enumerate().filter(|(_, call)| call.start <= first_end) {
             let times = OperationTimes {
                 called: call.start,
                 returned: call.ret.as_ref().map(|_| call.end),
             };
             for next in model.steps(&state, &call.op, call.ret.as_ref(), times) {
                 work += remaining.len();
-                let others = [&remaining[..at], &remaining[at + 1..]].concat();
+                let others = [&remaining[..position], &remaining[position + 1..]].concat();
                 stack.push((next, others));
             }
         }

@@ -22,6 +22,7 @@ pub(super) fn verify_contradiction(rows: &[OperationRow], all: &[OperationRow]) 
         return Ok(());
     }
 
+    // The graph has a node for each row, and one for the initial state. `before[a][b]` means that `a` must precede `b`.
     let initial: Node = rows.len();
     let values = unique_values(&rows, all, initial);
     let mut before = direct_constraints(&rows, &values, initial);
@@ -54,7 +55,8 @@ fn has_impossible_response(row: &OperationRow, all: &[OperationRow]) -> bool {
     count_writes(all, value) == 0 && !all.iter().any(is_append)
 }
 
-/// Returns the constraints of rules 1 and 3 as a matrix, in which `[a][b]` is `true` if `a` must precede `b`.
+/// Returns a matrix in which `[a][b]` is `true` if `a` must precede `b`. The `initial` state precedes everything, real
+/// time is respected, a write precedes its observers, and a cas follows the other observers of the value it replaced.
 fn direct_constraints(rows: &[OperationRow], values: &[UniqueValue], initial: Node) -> Vec<Vec<bool>> {
     let mut before = vec![vec![false; rows.len() + 1]; rows.len() + 1];
     for (first, first_row) in rows.iter().enumerate() {
@@ -112,13 +114,14 @@ struct UniqueValue {
 /// Returns the values that exactly one operation writes. If the key has no deletes, absence counts as such a value,
 /// written by the node `initial`.
 fn unique_values(rows: &[OperationRow], all: &[OperationRow], initial: Node) -> Vec<UniqueValue> {
+    // Appends can produce a value that another operation also writes.
     if all.iter().any(is_append) {
         return Vec::new();
     }
 
     let observers = |value: Option<u64>| -> Vec<Node> {
         (0..rows.len())
-            .filter(|at| observed_state(&rows[*at]) == Some(value))
+            .filter(|index| observed_state(&rows[*index]) == Some(value))
             .collect()
     };
     let mut values = Vec::new();
@@ -157,7 +160,7 @@ fn transitive_closure(before: &mut [Vec<bool>]) {
     }
 }
 
-/// Applies rule 2 to every value: a conflicting operation cannot lie between the value's write and its observers.
+/// Adds to `before` that a conflicting operation cannot lie between a value's write and its observers (rule 2).
 /// Returns `true` if it added a constraint.
 fn propagate(rows: &[OperationRow], values: &[UniqueValue], before: &mut [Vec<bool>]) -> bool {
     let mut changed = false;
@@ -175,6 +178,7 @@ fn propagate(rows: &[OperationRow], values: &[UniqueValue], before: &mut [Vec<bo
                 continue;
             }
 
+            // If it follows the write, it follows every observer.
             if before[*writer][candidate] {
                 for &observer in observers {
                     changed |= !before[observer][candidate];
@@ -182,6 +186,7 @@ fn propagate(rows: &[OperationRow], values: &[UniqueValue], before: &mut [Vec<bo
                 }
             }
 
+            // If it precedes an observer, it precedes the write.
             if observers.iter().any(|observer| before[candidate][*observer]) {
                 changed |= !before[candidate][*writer];
                 before[candidate][*writer] = true;

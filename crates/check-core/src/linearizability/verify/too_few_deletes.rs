@@ -12,6 +12,12 @@ struct Interval {
     high: ScenarioTime,
 }
 
+impl Interval {
+    fn overlaps(self, other: Interval) -> bool {
+        self.low <= other.high && other.low <= self.high
+    }
+}
+
 /// Verifies that each read in `needs` requires a separate delete, and that too few deletes are available. `rows` holds
 /// the witness's operations, and `all` holds all operations on the key.
 pub(super) fn verify_too_few_deletes(
@@ -30,6 +36,7 @@ pub(super) fn verify_too_few_deletes(
         return Err(CertificateError::EmptyLifetime);
     }
 
+    // Each read needs a delete within its window. One delete could serve two windows that overlap.
     let mut windows = Vec::new();
     for need in needs {
         windows.push(delete_window(rows, all, &lifetimes, need)?);
@@ -39,11 +46,11 @@ pub(super) fn verify_too_few_deletes(
         return Err(CertificateError::SharedDelete);
     }
 
+    // The witness must list every delete that can take effect in some window.
     let mut available = 0;
     for delete in all.iter().filter(|row| written_state(row) == Some(None)) {
-        let interval = outside(&lifetimes, delete.start, delete.end);
-        let overlaps = |window: &Interval| interval.low <= window.high && window.low <= interval.high;
-        if !windows.iter().any(overlaps) {
+        let interval = clamp_outside(&lifetimes, delete.start, delete.end);
+        if !windows.iter().any(|window| interval.overlaps(*window)) {
             continue;
         }
         if !deletes.contains(&delete.id) {
@@ -62,7 +69,7 @@ pub(super) fn verify_too_few_deletes(
 }
 
 /// Clamps an interval to lie outside `lifetimes`. While a chain is live, only its own operations can take effect.
-fn outside(lifetimes: &[Interval], low: ScenarioTime, high: ScenarioTime) -> Interval {
+fn clamp_outside(lifetimes: &[Interval], low: ScenarioTime, high: ScenarioTime) -> Interval {
     let inside = |instant: ScenarioTime| {
         lifetimes
             .iter()
@@ -86,15 +93,17 @@ fn delete_window(
         return Err(CertificateError::NotAReadOfAbsence(read.id));
     }
 
-    let read = outside(lifetimes, read.start, read.end);
+    let read_interval = clamp_outside(lifetimes, read.start, read.end);
+
+    // `chain.low` is the chain's first completion, and `chain.high` its last invocation.
     let chain = chain_interval(rows, all, &need.after)?;
     let (follows_chain, delete_after) = if chain.low < chain.high {
         // A forward zone: the read follows the chain if it is invoked at or after the end of the zone.
-        (read.low >= chain.high, chain.high)
+        (read_interval.low >= chain.high, chain.high)
     } else {
         // A backward zone: the chain lies at one point between the last invocation and the first completion.
-        let point = outside(lifetimes, chain.high, chain.low);
-        (point.high < read.low, point.low)
+        let point = clamp_outside(lifetimes, chain.high, chain.low);
+        (point.high < read_interval.low, point.low)
     };
     if !follows_chain {
         return Err(CertificateError::ReadMayPrecedeChain);
@@ -102,7 +111,7 @@ fn delete_window(
 
     Ok(Interval {
         low: delete_after,
-        high: read.high,
+        high: read_interval.high,
     })
 }
 
@@ -126,21 +135,29 @@ fn chain_interval(
         .collect::<Result<_, _>>()?;
     verify_chain(&writes, all)?;
 
-    let chain_member = |id: Option<u32>| {
-        let id = id.ok_or(CertificateError::InitialAbsenceInChain)?;
-        let row = find(rows, id)?;
-        let value = written_state(row).flatten().or(observed_state(row).flatten());
-        let is_member = value.is_some() && writes.iter().any(|write| written_state(write) == Some(value));
-        if !is_member {
-            return Err(CertificateError::NotInChain(id));
-        }
-        Ok(row)
-    };
-
+    let first_completed = chain_member(rows, &writes, lifetime.first_completed)?;
+    let last_invoked = chain_member(rows, &writes, lifetime.last_invoked)?;
     Ok(Interval {
-        low: chain_member(lifetime.first_completed)?.end,
-        high: chain_member(lifetime.last_invoked)?.start,
+        low: first_completed.end,
+        high: last_invoked.start,
     })
+}
+
+/// Returns the operation `id`, which must write or read the value of one of a chain's `writes`.
+fn chain_member<'a>(
+    rows: &'a [OperationRow],
+    writes: &[&OperationRow],
+    id: Option<u32>,
+) -> Result<&'a OperationRow, CertificateError> {
+    let id = id.ok_or(CertificateError::InitialAbsenceInChain)?;
+    let row = find(rows, id)?;
+
+    let value = written_state(row).flatten().or(observed_state(row).flatten());
+    let is_member = value.is_some() && writes.iter().any(|write| written_state(write) == Some(value));
+    if !is_member {
+        return Err(CertificateError::NotInChain(id));
+    }
+    Ok(row)
 }
 
 /// Verifies that each of `writes` is the only write of its value in `all`, and replaced the value of the previous one.

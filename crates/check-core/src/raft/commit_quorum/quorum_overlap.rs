@@ -11,15 +11,20 @@ impl CommitQuorum {
     /// Checks that a majority of each configuration has saved a vote for `winner`, or a later vote (Raft paper,
     /// sections 5.2 and 6).
     pub(super) fn check_election(&self, event: &Event, winner: LeaderId, before: &ClusterState) -> Option<Violation> {
-        let (index, active) = self.active_configuration(winner.node, before)?;
+        let (active_index, active) = self.active_configuration(winner.node, before)?;
         let mut voted = self.nodes_where(before, |replica| replica.vote.is_some_and(|vote| vote.leader >= winner));
         voted.insert(winner.node);
-        let lacking = |voters| find_without_majority(voters, voted.union(self.unknown_votes));
-        let voters = lacking(&active.voters)?;
+
+        let may_have_voted = voted.union(self.unknown_votes);
+        let voters = find_without_majority(&active.voters, may_have_voted)?;
 
         // A node uses the configuration of a snapshot before it has finished installing it.
-        let mut later = self.configurations.range(index + 1..).flat_map(|(_, known)| known);
-        if later.any(|known| lacking(&known.voters).is_none()) {
+        let mut later_configurations = self
+            .configurations
+            .range(active_index + 1..)
+            .flat_map(|(_, known)| known);
+        let has_quorum = |known: &Configuration| find_without_majority(&known.voters, may_have_voted).is_none();
+        if later_configurations.any(has_quorum) {
             return None;
         }
 
@@ -48,15 +53,19 @@ impl CommitQuorum {
     ) -> Option<Violation> {
         let (active_index, _) = self.active_configuration(winner.node, before)?;
 
-        for (index, candidates) in self.configurations.iter().rev() {
-            let mut voter_sets = candidates.iter().flat_map(|known| &known.voters);
+        // Search from the newest index. Several leaders may each have created a configuration at one index.
+        for (index, configurations) in self.configurations.iter().rev() {
+            let mut voter_sets = configurations.iter().flat_map(|known| &known.voters);
             if voter_sets.any(|voters| voters.contains(winner.node)) {
                 return None;
             }
 
             // The last configuration that counts is the newest committed one before the active one.
-            let committed = before.committed.get(index).map(|entry| entry.leader);
-            if *index < active_index && candidates.iter().any(|known| Some(known.leader) == committed) {
+            let committed_creator = before.committed.get(index).map(|entry| entry.leader);
+            let is_committed = configurations
+                .iter()
+                .any(|known| Some(known.leader) == committed_creator);
+            if *index < active_index && is_committed {
                 break;
             }
         }
@@ -109,19 +118,22 @@ impl CommitQuorum {
         if !is_own_entry {
             return None;
         }
-        let (index, old) = self
-            .active_configuration(event.host, before)
-            .filter(|(index, _)| *index < at.index)?;
+        let (old_index, old) = self.active_configuration(event.host, before)?;
+        if old_index >= at.index {
+            return None;
+        }
 
-        let old_at = old.leader.position(index);
-        let is_known_committed = index == 0 || old.applied.is_some() || before.committed.contains_key(&index);
+        let old_position = old.leader.position(old_index);
+        let is_initial = old_index == 0;
+        let is_known_committed = is_initial || old.applied.is_some() || before.committed.contains_key(&old_index);
+
         let problem = if !quorums_overlap(old, voters) {
             ChangeProblem::DisjointMajorities {
                 from: *old.voters.first()?,
                 to: *voters.first()?,
             }
-        } else if !is_known_committed && self.missing_quorum(event.host, old_at, before).is_some() {
-            ChangeProblem::PreviousUncommitted { index }
+        } else if !is_known_committed && self.missing_quorum(event.host, old_position, before).is_some() {
+            ChangeProblem::PreviousUncommitted { index: old_index }
         } else if !self.has_committed_own_entry(leader, before) {
             ChangeProblem::NoCommitInTerm
         } else {
@@ -192,33 +204,37 @@ mod tests {
     #[test]
     fn leader_needs_the_votes_of_a_majority_of_each_configuration() {
         let is_elected_by = |joint: &[u16], others: &[(u16, EventKind)]| {
-            let campaign = [(1, members(0, &[1, 2, 3], joint)), (1, vote(1, 1))];
-            !violated(&[&campaign, others, &[(1, committed_vote(1, 1))]].concat()).contains(&CheckName::ElectionSafety)
+            let campaign = [(N1, members(0, &[N1, N2, N3], joint)), (N1, vote(TERM_1, N1))];
+            !violated(&[&campaign, others, &[(N1, committed_vote(TERM_1, N1))]].concat())
+                .contains(&CheckName::ElectionSafety)
         };
-        let for_n1 = vote(1, 1);
+        let for_n1 = vote(TERM_1, N1);
         let restart = EventKind::FoundLog { last: None };
 
-        assert!(is_elected_by(&[], &[(2, for_n1)]));
-        assert!(!is_elected_by(&[], &[(4, for_n1)]));
+        assert!(is_elected_by(&[], &[(N2, for_n1)]));
+        assert!(!is_elected_by(&[], &[(N4, for_n1)]));
 
         // A restarted node may have voted, until it records another vote.
-        assert!(is_elected_by(&[], &[(2, restart)]));
-        assert!(!is_elected_by(&[], &[(2, restart), (2, vote(0, 2))]));
+        assert!(is_elected_by(&[], &[(N2, restart)]));
+        assert!(!is_elected_by(&[], &[(N2, restart), (N2, vote(TERM_0, N2))]));
 
-        assert!(!is_elected_by(&[1, 4, 5], &[(2, for_n1)]));
-        assert!(is_elected_by(&[1, 4, 5], &[(2, for_n1), (4, for_n1)]));
+        assert!(!is_elected_by(&[N1, N4, N5], &[(N2, for_n1)]));
+        assert!(is_elected_by(&[N1, N4, N5], &[(N2, for_n1), (N4, for_n1)]));
     }
 
-    const ALL: &[u16] = &[1, 2, 3, 4, 5];
+    const ALL: &[u16] = &[N1, N2, N3, N4, N5];
 
     /// Returns the events with which `nodes` store the entry of term 1 at `index`.
     fn stored(index: u64, nodes: &[u16]) -> Vec<(u16, EventKind)> {
-        nodes.iter().map(|node| (*node, append(at(1, 1, index), 1))).collect()
+        nodes
+            .iter()
+            .map(|node| (*node, append(at(TERM_1, N1, index), 1)))
+            .collect()
     }
 
     /// Returns whether the rules of membership allow `steps` after n1 has been elected by five voters.
     fn is_allowed(steps: &[&[(u16, EventKind)]]) -> bool {
-        let mut events = vec![(1, committed_vote(1, 1)), (1, members(0, ALL, &[]))];
+        let mut events = vec![(N1, committed_vote(TERM_1, N1)), (N1, members(0, ALL, &[]))];
         events.extend(steps.concat());
 
         let checks = violated(&events);
@@ -228,44 +244,49 @@ mod tests {
 
     #[test]
     fn leader_commits_an_entry_of_its_term_before_a_change() {
-        let change = [(1, members(2, &[1, 2, 3, 4], &[]))];
-        assert!(is_allowed(&[&stored(1, &[1, 2, 3]), &change]));
-        assert!(!is_allowed(&[&stored(1, &[1, 2]), &change]));
+        let change = [(N1, members(2, &[N1, N2, N3, N4], &[]))];
+        assert!(is_allowed(&[&stored(1, &[N1, N2, N3]), &change]));
+        assert!(!is_allowed(&[&stored(1, &[N1, N2]), &change]));
     }
 
     #[test]
     fn configuration_must_overlap_a_committed_predecessor() {
         let no_op = stored(1, ALL);
-        assert!(!is_allowed(&[&no_op, &[(1, members(2, &[1, 2, 3], &[]))]]));
+        assert!(!is_allowed(&[&no_op, &[(N1, members(2, &[N1, N2, N3], &[]))]]));
 
-        let joint = [(1, members(2, &[1, 2, 3], ALL))];
-        let last = [(1, members(3, &[1, 2, 3], &[]))];
-        assert!(is_allowed(&[&no_op, &joint, &stored(2, &[1, 2, 4]), &last]));
-        assert!(!is_allowed(&[&no_op, &joint, &stored(2, &[1, 2]), &last]));
+        let joint = [(N1, members(2, &[N1, N2, N3], ALL))];
+        let last = [(N1, members(3, &[N1, N2, N3], &[]))];
+        assert!(is_allowed(&[&no_op, &joint, &stored(2, &[N1, N2, N4]), &last]));
+        assert!(!is_allowed(&[&no_op, &joint, &stored(2, &[N1, N2]), &last]));
 
         // openraft 0.10.2 can have a third set of voters, and go from there to that set alone.
-        let third = [(1, members(2, &[1, 4, 5], &[1, 2, 3]))];
-        let last = [(1, members(3, &[1, 4, 5], &[]))];
-        assert!(is_allowed(&[&no_op, &joint, &third, &stored(2, &[1, 2, 4]), &last]));
+        let third = [(N1, members(2, &[N1, N4, N5], &[N1, N2, N3]))];
+        let last = [(N1, members(3, &[N1, N4, N5], &[]))];
+        assert!(is_allowed(&[&no_op, &joint, &third, &stored(2, &[N1, N2, N4]), &last]));
     }
 
     #[test]
     fn node_may_be_elected_only_until_its_removal_is_known_to_be_committed() {
         let mut removal = stored(1, ALL);
-        removal.push((1, members(2, &[1, 2, 3, 4], &[])));
+        removal.push((N1, members(2, &[N1, N2, N3, N4], &[])));
         removal.extend(stored(2, ALL));
 
         let mut later_change = vec![
-            (1, EventKind::Commit { upto: at(1, 1, 2) }),
-            (1, members(3, &[1, 2, 3], &[])),
+            (
+                N1,
+                EventKind::Commit {
+                    upto: at(TERM_1, N1, 2),
+                },
+            ),
+            (N1, members(3, &[N1, N2, N3], &[])),
         ];
         later_change.extend(stored(3, ALL));
 
         let election = [
-            (2, vote(2, 5)),
-            (3, vote(2, 5)),
-            (4, vote(2, 5)),
-            (5, committed_vote(2, 5)),
+            (N2, vote(TERM_2, N5)),
+            (N3, vote(TERM_2, N5)),
+            (N4, vote(TERM_2, N5)),
+            (N5, committed_vote(TERM_2, N5)),
         ];
         assert!(is_allowed(&[&removal, &election]));
         assert!(!is_allowed(&[&removal, &later_change, &election]));

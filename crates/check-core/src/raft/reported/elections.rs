@@ -105,12 +105,25 @@ fn check_vote(event: &Event, term: u64, vote: HostId, before: &ClusterState, see
         return ONE_VOTE.broken(event, &[], action);
     }
 
-    let is_for_another_node = vote != HostId::WORLD && vote != event.host;
-    if !is_for_another_node {
+    let is_no_vote = vote == HostId::WORLD;
+    if is_no_vote || vote == event.host {
         return None;
     }
+    check_granted_vote(event, term, vote, before, seen)
+}
 
-    let was_asked = node.heard_terms.get(&vote).is_some_and(|heard| *heard >= term);
+/// Checks that the candidate `vote` has asked the node for its vote in `term`, and has a log that is at least as up to
+/// date as the node's.
+fn check_granted_vote(
+    event: &Event,
+    term: u64,
+    vote: HostId,
+    before: &ClusterState,
+    seen: &Observations,
+) -> Option<Violation> {
+    // Any message from that term or a later one may have been the request.
+    let heard_term = seen.node(event.host).heard_terms.get(&vote);
+    let was_asked = heard_term.is_some_and(|heard| *heard >= term);
     let theirs = match seen.campaigns.get(&LeaderId { term, node: vote }) {
         Some(&log_end) if was_asked => log_end,
         _ => {
@@ -137,7 +150,8 @@ fn check_vote(event: &Event, term: u64, vote: HostId, before: &ClusterState, see
 /// Checks that a node may become the leader of `term`.
 fn check_election(event: &Event, term: u64, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
-    if seen.leaders.get(&term) == Some(&event.host) {
+    let has_already_won = seen.leaders.get(&term) == Some(&event.host);
+    if has_already_won {
         return None;
     }
     if let Some(old) = node.leader_term {
@@ -157,6 +171,7 @@ fn check_election(event: &Event, term: u64, seen: &Observations) -> Option<Viola
         return MAJORITY_OF_VOTES.broken(event, &[], action);
     }
 
+    // The election is valid, unless the term already has another leader.
     let other = *seen.leaders.get(&term)?;
     ONE_VOTE.broken(event, &[other], ElectionAction::BecameSecondLeader { term, other })
 }

@@ -87,16 +87,14 @@ fn invariants() -> [Invariant; 3] {
 /// `history` is given if the service is a key-value store, whose writes must go through the log. If `is_required` is
 /// set, every node must report its state, and such a store must also follow the rules for reads, which exclude leases.
 pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: bool) -> Option<Violation> {
-    // The time at which each request was invoked.
-    let mut writes = BTreeMap::new();
-    let mut reads = BTreeMap::new();
+    let mut write_starts = BTreeMap::new();
+    let mut read_starts = BTreeMap::new();
     for operation in history.iter().flat_map(|history| &history.operations) {
-        let requests = if operation.op.is_write() {
-            &mut writes
+        if operation.op.is_write() {
+            write_starts.insert(operation.request_id, operation.start);
         } else {
-            &mut reads
-        };
-        requests.insert(operation.request_id, operation.start);
+            read_starts.insert(operation.request_id, operation.start);
+        }
     }
     let checks_reads = history.is_some() && is_required;
 
@@ -105,13 +103,13 @@ pub fn check_reported(trace: &Trace, history: Option<&History>, is_required: boo
     let mut invariants = invariants();
     let is_of_node = |event: &&Event| (1..=trace.nodes).contains(&event.host.index());
     for event in trace.events.iter().filter(is_of_node) {
-        let violation = check_completeness(event, &seen, &writes, is_required)
+        let violation = check_completeness(event, &seen, &write_starts, is_required)
             .or_else(|| elections::check(event, &cluster, &seen))
             .or_else(|| replication::check(event, &cluster, &seen));
         if violation.is_some() {
             return violation;
         }
-        if checks_reads && let Some(violation) = reads::check(event, &cluster, &seen, &reads) {
+        if checks_reads && let Some(violation) = reads::check(event, &cluster, &seen, &read_starts) {
             return Some(violation);
         }
         for invariant in &mut invariants {
@@ -137,6 +135,8 @@ fn check_invariant(
     seen: &Observations,
 ) -> Option<Violation> {
     let mut violation = invariant.property.observe(event, before)?;
+
+    // Until a process has reported its term, its events describe what it recovered from disk.
     if !seen.node(event.host).has_reported {
         let action = UnreportedAction::Recovery;
         return RECOVER_LOG.broken(event, &[], action);
@@ -161,14 +161,16 @@ fn check_completeness(
     writes: &BTreeMap<RequestId, ScenarioTime>,
     is_required: bool,
 ) -> Option<Violation> {
+    let has_reported_entries = !seen.created_at.is_empty();
     match event.kind {
         EventKind::Send { .. } if is_required && !seen.node(event.host).has_reported => {
             REPORT_STATE.broken(event, &[], UnreportedAction::Message)
         }
-        // An entry may hold several writes, but none that was invoked after the entry was created.
-        EventKind::Acknowledge { request_id, .. } if is_required || !seen.created_at.is_empty() => {
+        EventKind::Acknowledge { request_id, .. } if is_required || has_reported_entries => {
             let invoked = *writes.get(&request_id)?;
-            if seen.newest_committed >= invoked {
+            // An entry may hold several writes, but none that was invoked after the entry was created.
+            let has_committed_entry_since = seen.newest_committed >= invoked;
+            if has_committed_entry_since {
                 return None;
             }
 

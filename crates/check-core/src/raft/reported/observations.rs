@@ -223,7 +223,9 @@ impl Observations {
     ) -> MessageFacts {
         let from = event.host;
         let receiver_term = self.node(to).term;
-        if self.node(from).term == receiver_term && self.node(to).leader_term.is_some() {
+        let is_to_own_leader = self.node(from).term == receiver_term && self.node(to).leader_term.is_some();
+        if is_to_own_leader {
+            // The message may acknowledge every entry that the two logs share.
             self.record_match(from, receiver_term, cluster);
         }
 
@@ -264,7 +266,9 @@ impl Observations {
 
         raise(&mut process.heard_terms, from, facts.sender_term);
         raise(&mut process.heard_until, from, facts.sent_at);
+        // A round trip started when `host` sent the newest message that the sender had received.
         raise(&mut process.round_trip_starts, from, facts.heard_until);
+
         process.last_heard_term = facts.sender_term;
         process.heard_commit = process.heard_commit.max(facts.sender_commit);
 
@@ -285,11 +289,9 @@ impl Observations {
         raise(&mut process.acknowledged, from, facts.matched);
 
         // A response from a higher term to a request that the process sent as leader completes an outdated round.
-        let request = facts
-            .cause
-            .filter(|cause| cause.host == host)
-            .and_then(|cause| self.messages.get(&cause));
-        if let Some(request) = request
+        if let Some(cause) = facts.cause
+            && cause.host == host
+            && let Some(request) = self.messages.get(&cause)
             && request.leader_term == Some(process.term)
             && facts.sender_term > process.term
         {

@@ -63,14 +63,16 @@ fn check_read(event: &Event, invoked: ScenarioTime, before: &ClusterState, seen:
         return None;
     }
 
-    // Any other node may pass on the response of a leader.
+    // A node that is not the leader may pass on the response of one that has confirmed its leadership.
     let node = seen.node(event.host);
     let is_leader = seen.leaders.get(&node.term) == Some(&event.host);
-    if !is_leader && seen.newest_round >= invoked {
+    let has_any_leader_confirmed = seen.newest_round >= invoked;
+    if !is_leader && has_any_leader_confirmed {
         return None;
     }
 
-    if before.term_at(before.node(event.host), node.commit_index) != Some(node.term) {
+    let committed_term = before.term_at(before.node(event.host), node.commit_index);
+    if committed_term != Some(node.term) {
         let action = ReadAction::ReadBeforeCommit { term: node.term };
         return COMMIT_BEFORE_READING.broken(event, &[], action);
     }

@@ -57,13 +57,18 @@ const PERSIST_LOG: Rule = Rule {
 /// Returns the rule that `event` breaks, if any.
 pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -> Option<Violation> {
     let node = seen.node(event.host);
+    let is_leader = node.leader_term.is_some();
+    // The formula in figure 2 lowers the commit index if a late request carries a higher one but few entries.
+    let may_lower_commit_index = node.heard_commit > node.commit_index;
+
     match event.kind {
+        // A new process first reports what it recovered from disk, and ends with its vote.
         EventKind::Vote { term, .. } if !node.has_reported => check_recovery(event, term, before, seen),
         _ if !node.has_reported => None,
-        EventKind::Truncate { from } if node.leader_term.is_some() => {
+        EventKind::Truncate { from } if is_leader => {
             APPEND_ONLY.broken(event, &[], ReplicationAction::TruncatedAsLeader { from })
         }
-        EventKind::Append { at, .. } if node.leader_term.is_some() => {
+        EventKind::Append { at, .. } if is_leader => {
             if at.term == node.term {
                 return None;
             }
@@ -79,8 +84,7 @@ pub(super) fn check(event: &Event, before: &ClusterState, seen: &Observations) -
         EventKind::Progress {
             follower, match_index, ..
         } => check_match_index(event, follower, match_index, seen),
-        // The formula in figure 2 lowers the commit index if a late request carries a higher one but few entries.
-        EventKind::Commit { upto } if upto.index < node.commit_index && node.heard_commit <= node.commit_index => {
+        EventKind::Commit { upto } if upto.index < node.commit_index && !may_lower_commit_index => {
             let action = ReplicationAction::LoweredCommitIndex {
                 from: node.commit_index,
                 to: upto.index,
@@ -182,6 +186,26 @@ fn check_commit(event: &Event, upto: LogPosition, before: &ClusterState, seen: &
     FOLLOW_COMMIT.broken(event, &[], ReplicationAction::CommittedAsFollower { index: upto.index })
 }
 
+/// Returns `leader` and the followers that may have acknowledged `index` to it in its term.
+fn acknowledgers_of(index: u64, leader: HostId, seen: &Observations) -> HostSet {
+    let followers = seen
+        .node(leader)
+        .acknowledged
+        .iter()
+        .filter(|(_, matched)| **matched >= index)
+        .map(|(node, _)| *node);
+    followers.chain([leader]).collect()
+}
+
+/// Returns whether a majority may have acknowledged an entry of the current term of `leader`.
+fn has_own_entry_on_majority(leader: HostId, cluster: &ClusterState, seen: &Observations) -> bool {
+    let process = seen.node(leader);
+    process.acknowledged.values().any(|&index| {
+        let is_own_entry = cluster.term_at(cluster.node(leader), index) == Some(process.term);
+        is_own_entry && seen.is_majority(acknowledgers_of(index, leader, seen))
+    })
+}
+
 /// Checks that a majority has acknowledged the entry at `upto` to the leader, that the entry's term allows the commit,
 /// and that its `holders` are still a majority.
 fn check_leader_commit(
@@ -193,28 +217,21 @@ fn check_leader_commit(
 ) -> Option<Violation> {
     let node = seen.node(event.host);
     let index = upto.index;
-    let supporters = |index: u64| -> HostSet {
-        let followers = node
-            .acknowledged
-            .iter()
-            .filter(|(_, matched)| **matched >= index)
-            .map(|(node, _)| *node);
-        followers.chain([event.host]).collect()
-    };
 
-    let known = supporters(index);
-    if !seen.is_majority(known) {
+    let acknowledgers = acknowledgers_of(index, event.host, seen);
+    if !seen.is_majority(acknowledgers) {
         let nodes = seen.nodes.len();
-        let action = ReplicationAction::CommittedOnMinority { index, nodes, known };
+        let action = ReplicationAction::CommittedOnMinority {
+            index,
+            nodes,
+            known: acknowledgers,
+        };
         return COMMIT_ON_MAJORITY.broken(event, &[], action);
     }
 
-    let is_own_entry_on_majority = |&matched: &u64| {
-        before.term_at(before.node(event.host), matched) == Some(node.term) && seen.is_majority(supporters(matched))
-    };
     // Section 5.4.2 also allows committing an entry that is stored on every server.
-    let may_commit =
-        upto.term == node.term || known == seen.nodes || node.acknowledged.values().any(is_own_entry_on_majority);
+    let is_on_every_node = acknowledgers == seen.nodes;
+    let may_commit = upto.term == node.term || is_on_every_node || has_own_entry_on_majority(event.host, before, seen);
     if !may_commit {
         let action = ReplicationAction::CommittedEarlierTerm {
             index,
@@ -227,7 +244,7 @@ fn check_leader_commit(
     if seen.is_majority(holders) {
         return None;
     }
-    let lost = known.difference(holders);
+    let lost = acknowledgers.difference(holders);
     let others: Vec<HostId> = lost.iter().collect();
     PERSIST_LOG.broken(event, &others, ReplicationAction::CommittedLostEntry { index, lost })
 }

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::history::{Operation, OperationStatus};
-use crate::raft::testing::{append, at, n, trace, vote};
+use crate::raft::testing::*;
 use schism_trace::kv::{Key, Op};
 use schism_trace::time::ScenarioTime;
 use schism_trace::{KeyScope, MessageId, MessageKind, Role};
@@ -23,8 +23,10 @@ enum Entry {
 impl Run {
     /// Returns a run in which n1 is leader of term 1 and has appended one entry.
     fn new() -> Run {
-        let steps = (1..=5).map(|node| (node, vote(0, 0))).collect();
-        Run { steps }.elect(1, 1, &[2, 3]).then(1, append(at(1, 1, 1), 1))
+        let steps = (1..=5).map(|node| (node, vote(TERM_0, NOBODY))).collect();
+        Run { steps }
+            .elect(N1, TERM_1, &[N2, N3])
+            .then(N1, append(at(TERM_1, N1, 1), 1))
     }
 
     fn then(mut self, node: u16, event: EventKind) -> Run {
@@ -43,6 +45,7 @@ impl Run {
         )
     }
 
+    /// Sends and delivers a message, whose cause is the last message that `from` received.
     fn message(self, from: u16, to: u16) -> Run {
         let message = MessageId {
             host: n(from),
@@ -87,23 +90,28 @@ impl Run {
     /// Replicates n1's first entry.
     fn replicate(mut self, followers: &[u16]) -> Run {
         for &node in followers {
-            self = self.message(1, node).acknowledge(node, append(at(1, 1, 1), 1));
+            self = self.message(N1, node).acknowledge(node, append(at(TERM_1, N1, 1), 1));
         }
         self
     }
 
     /// Makes `node` append an entry and respond to n1.
     fn acknowledge(self, node: u16, entry: EventKind) -> Run {
-        self.then(node, entry).message(node, 1)
+        self.then(node, entry).message(node, N1)
     }
 
     fn commit(self, node: u16) -> Run {
-        self.then(node, EventKind::Commit { upto: at(1, 1, 1) })
+        self.then(
+            node,
+            EventKind::Commit {
+                upto: at(TERM_1, N1, 1),
+            },
+        )
     }
 
     fn restart(self, node: u16, entry: Entry, recovered_vote: EventKind) -> Run {
         let last = match entry {
-            Entry::Kept => Some(at(1, 1, 1)),
+            Entry::Kept => Some(at(TERM_1, N1, 1)),
             Entry::Lost => None,
         };
         self.then(node, EventKind::Crash)
@@ -131,145 +139,183 @@ impl Run {
 
 #[test]
 fn vote_may_change_only_to_the_elected_leader() {
-    let rival = Run::new().campaign(4, 1, &[]);
-    rival.clone().then(4, vote(1, 1)).passes();
-    rival.clone().then(2, vote(1, 4)).breaks("at most one candidate");
-    rival.then(2, vote(1, 0)).breaks("at most one candidate");
+    let rival = Run::new().campaign(N4, TERM_1, &[]);
+    rival.clone().then(N4, vote(TERM_1, N1)).passes();
+    rival.clone().then(N2, vote(TERM_1, N4)).breaks("at most one candidate");
+    rival.then(N2, vote(TERM_1, NOBODY)).breaks("at most one candidate");
 }
 
 #[test]
 fn leader_needs_a_majority_of_received_votes_of_its_term() {
-    Run::new().elect(2, 2, &[3, 4]).passes();
-    Run::new().elect(2, 2, &[3, 3]).breaks("2 of 5 votes");
-    Run::new().campaign(2, 2, &[3]).elect(2, 3, &[4]).breaks("2 of 5 votes");
+    Run::new().elect(N2, TERM_2, &[N3, N4]).passes();
+    Run::new().elect(N2, TERM_2, &[N3, N3]).breaks("2 of 5 votes");
+    Run::new()
+        .campaign(N2, TERM_2, &[N3])
+        .elect(N2, TERM_3, &[N4])
+        .breaks("2 of 5 votes");
 
-    let unsent = Run::new().campaign(2, 2, &[3]).message(2, 4).then(4, vote(2, 2));
-    unsent.clone().role(2, Role::Leader, 2).breaks("2 of 5 votes");
+    let unsent = Run::new()
+        .campaign(N2, TERM_2, &[N3])
+        .message(N2, N4)
+        .then(N4, vote(TERM_2, N2));
+    unsent.clone().role(N2, Role::Leader, TERM_2).breaks("2 of 5 votes");
     unsent
-        .then(4, vote(3, 0))
-        .message(4, 2)
-        .role(2, Role::Leader, 2)
+        .then(N4, vote(TERM_3, NOBODY))
+        .message(N4, N2)
+        .role(N2, Role::Leader, TERM_2)
         .passes();
 }
 
 #[test]
 fn voter_compares_terms_and_logs() {
     let asked = Run::new()
-        .replicate(&[2])
-        .campaign(4, 2, &[])
-        .message(4, 2)
-        .message(4, 3);
+        .replicate(&[N2])
+        .campaign(N4, TERM_2, &[])
+        .message(N4, N2)
+        .message(N4, N3);
 
-    asked.clone().then(3, vote(2, 4)).passes();
+    asked.clone().then(N3, vote(TERM_2, N4)).passes();
     asked
         .clone()
-        .then(3, vote(3, 4))
+        .then(N3, vote(TERM_3, N4))
         .breaks("rejects requests from earlier terms");
-    asked.then(2, vote(2, 4)).breaks("section 5.4.1");
+    asked.then(N2, vote(TERM_2, N4)).breaks("section 5.4.1");
 }
 
 #[test]
-fn only_state_on_which_others_depend_must_survive_a_restart() {
-    let forgets = |run: Run, node| run.restart(node, Entry::Lost, vote(0, 0));
-    forgets(Run::new().then(4, vote(1, 0)).message(4, 1), 4).passes();
-    forgets(Run::new().campaign(4, 2, &[5]), 4).passes();
-    forgets(Run::new().campaign(4, 2, &[5]), 5).breaks("currentTerm and votedFor");
+fn only_a_vote_on_which_others_depend_must_survive_a_restart() {
+    let forgets = |run: Run, node| run.restart(node, Entry::Lost, vote(TERM_0, NOBODY));
+    forgets(Run::new().then(N4, vote(TERM_1, NOBODY)).message(N4, N1), N4).passes();
+    forgets(Run::new().campaign(N4, TERM_2, &[N5]), N4).passes();
+    forgets(Run::new().campaign(N4, TERM_2, &[N5]), N5).breaks("currentTerm and votedFor");
+}
 
-    let committed = Run::new().replicate(&[2, 3]).commit(1);
+#[test]
+fn committed_entry_must_survive_restarts_on_a_majority() {
+    // The leader n1 commits its entry of term 1 on three of five nodes, and then loses its own copy.
+    let committed = Run::new().replicate(&[N2, N3]).commit(N1);
     committed
         .clone()
-        .restart(1, Entry::Lost, vote(1, 1))
+        .restart(N1, Entry::Lost, vote(TERM_1, N1))
         .breaks("safe on only 2 of 5");
 
-    let with_spare = committed
-        .then(4, vote(1, 0))
-        .replicate(&[4])
-        .restart(1, Entry::Lost, vote(1, 1));
-    with_spare.clone().restart(4, Entry::Kept, vote(1, 0)).passes();
+    // With a fourth copy on n4, a majority remains. That copy is safe only while n4 also remembers the term.
+    let with_spare =
+        committed
+            .then(N4, vote(TERM_1, NOBODY))
+            .replicate(&[N4])
+            .restart(N1, Entry::Lost, vote(TERM_1, N1));
     with_spare
-        .restart(4, Entry::Kept, vote(0, 0))
+        .clone()
+        .restart(N4, Entry::Kept, vote(TERM_1, NOBODY))
+        .passes();
+    with_spare
+        .restart(N4, Entry::Kept, vote(TERM_0, NOBODY))
         .breaks("safe on only 2 of 5");
+}
 
+#[test]
+fn entry_that_was_lost_in_a_restart_does_not_count_for_a_commit() {
     Run::new()
-        .replicate(&[2, 3])
-        .restart(2, Entry::Lost, vote(1, 1))
-        .commit(1)
+        .replicate(&[N2, N3])
+        .restart(N2, Entry::Lost, vote(TERM_1, N1))
+        .commit(N1)
         .breaks("lost in a restart");
 }
 
 #[test]
 fn commit_needs_acknowledgements_from_a_majority() {
-    Run::new().replicate(&[2, 3]).commit(1).commit(2).passes();
+    Run::new().replicate(&[N2, N3]).commit(N1).commit(N2).passes();
     Run::new()
-        .replicate(&[2])
-        .then(3, append(at(1, 1, 1), 1))
-        .commit(1)
+        .replicate(&[N2])
+        .then(N3, append(at(TERM_1, N1, 1), 1))
+        .commit(N1)
         .breaks("on 2 of 5 nodes");
-    Run::new().replicate(&[2]).commit(2).breaks("no leader has committed");
+    Run::new().replicate(&[N2]).commit(N2).breaks("no leader has committed");
 }
 
 #[test]
 fn old_entry_is_committed_only_on_all_nodes_or_with_a_current_one() {
     let reelected = Run::new()
-        .elect(1, 2, &[2, 3, 4, 5])
-        .then(1, append(at(2, 1, 2), 2))
-        .replicate(&[2, 3]);
-    reelected.clone().commit(1).breaks("figure 8");
-    reelected.clone().replicate(&[4, 5]).commit(1).passes();
+        .elect(N1, TERM_2, &[N2, N3, N4, N5])
+        .then(N1, append(at(TERM_2, N1, 2), 2))
+        .replicate(&[N2, N3]);
+    reelected.clone().commit(N1).breaks("figure 8");
+    reelected.clone().replicate(&[N4, N5]).commit(N1).passes();
 
-    let current = append(at(2, 1, 2), 2);
+    let current = append(at(TERM_2, N1, 2), 2);
     reelected
-        .acknowledge(2, current)
-        .acknowledge(3, current)
-        .commit(1)
+        .acknowledge(N2, current)
+        .acknowledge(N3, current)
+        .commit(N1)
+        .passes();
+}
+
+#[test]
+fn node_deletes_only_entries_that_its_current_leader_lacks() {
+    // n1 leads term 1 and has one entry.
+    let truncate = EventKind::Truncate { from: 1 };
+    Run::new().then(N1, truncate).breaks("only appends");
+    Run::new()
+        .replicate(&[N2])
+        .then(N2, truncate)
+        .breaks("only if they conflict");
+
+    // The leader of term 2 does not have the entry.
+    Run::new()
+        .replicate(&[N2])
+        .elect(N3, TERM_2, &[N4, N5])
+        .then(N2, vote(TERM_2, NOBODY))
+        .then(N2, truncate)
         .passes();
 }
 
 #[test]
 fn log_follows_only_the_current_leader() {
-    let truncate = EventKind::Truncate { from: 1 };
-    Run::new().then(1, truncate).breaks("only appends");
+    // n2 is still in n1's term, whereas n4 has voted in the next one.
+    Run::new().elect(N3, TERM_2, &[N4, N5]).replicate(&[N2]).passes();
     Run::new()
-        .replicate(&[2])
-        .then(2, truncate)
-        .breaks("only if they conflict");
-    Run::new()
-        .replicate(&[2])
-        .elect(3, 2, &[4, 5])
-        .then(2, vote(2, 0))
-        .then(2, truncate)
-        .passes();
-
-    Run::new().elect(3, 2, &[4, 5]).replicate(&[2]).passes();
-    Run::new()
-        .elect(3, 2, &[4, 5])
-        .message(1, 4)
-        .then(4, append(at(1, 1, 1), 1))
+        .elect(N3, TERM_2, &[N4, N5])
+        .message(N1, N4)
+        .then(N4, append(at(TERM_1, N1, 1), 1))
         .breaks("rejects AppendEntries");
 }
 
 #[test]
 fn commit_index_may_decrease_only_as_in_figure_2() {
     let extend = |run: Run, index| {
-        let entry = append(at(1, 1, index), index);
-        let run = run.then(1, entry).acknowledge(2, entry).acknowledge(3, entry);
-        run.then(1, EventKind::Commit { upto: at(1, 1, index) })
+        let entry = append(at(TERM_1, N1, index), index);
+        let run = run.then(N1, entry).acknowledge(N2, entry).acknowledge(N3, entry);
+        run.then(
+            N1,
+            EventKind::Commit {
+                upto: at(TERM_1, N1, index),
+            },
+        )
     };
-    let run = extend(Run::new().replicate(&[2, 3]), 2)
-        .message(1, 2)
-        .then(2, EventKind::Commit { upto: at(1, 1, 2) });
+    let run = extend(Run::new().replicate(&[N2, N3]), 2).message(N1, N2).then(
+        N2,
+        EventKind::Commit {
+            upto: at(TERM_1, N1, 2),
+        },
+    );
 
-    run.clone().commit(2).breaks("lowered its commit index");
-    extend(run, 3).message(1, 2).commit(2).passes();
+    run.clone().commit(N2).breaks("lowered its commit index");
+    extend(run, 3).message(N1, N2).commit(N2).passes();
 }
 
 #[test]
 fn leader_steps_down_after_responses_from_a_higher_term() {
-    let round_trip = |run: Run| run.message(1, 2).message(2, 1);
-    let outdated = round_trip(round_trip(Run::new().campaign(2, 2, &[])));
-    outdated.clone().message(2, 1).message(2, 1).message(1, 2).passes();
+    let round_trip = |run: Run| run.message(N1, N2).message(N2, N1);
+    let outdated = round_trip(round_trip(Run::new().campaign(N2, TERM_2, &[])));
+    outdated
+        .clone()
+        .message(N2, N1)
+        .message(N2, N1)
+        .message(N1, N2)
+        .passes();
 
-    let mut ignored = round_trip(outdated).message(1, 2);
+    let mut ignored = round_trip(outdated).message(N1, N2);
     ignored.steps.pop();
     ignored.breaks("becomes a follower");
 }
@@ -297,11 +343,11 @@ fn serve_read(start: &Run, run: impl Fn(Run) -> Run, node: u16) -> Option<String
 
 #[test]
 fn read_needs_a_committed_entry_and_a_new_round_of_messages() {
-    let send = |run: Run| run.message(1, 2).message(1, 3);
-    let respond = |run: Run| run.message(2, 1).message(3, 1);
+    let send = |run: Run| run.message(N1, N2).message(N1, N3);
+    let respond = |run: Run| run.message(N2, N1).message(N3, N1);
     let round = |run| respond(send(run));
-    let replicated = Run::new().replicate(&[2, 3]);
-    let committed = replicated.clone().commit(1).commit(2);
+    let replicated = Run::new().replicate(&[N2, N3]);
+    let committed = replicated.clone().commit(N1).commit(N2);
 
     for node in [1, 2] {
         assert_eq!(serve_read(&committed, round, node), None);
@@ -310,7 +356,7 @@ fn read_needs_a_committed_entry_and_a_new_round_of_messages() {
         assert!(round_before_read.contains("1 of 5 nodes"));
     }
 
-    let one_response = serve_read(&committed, |run| send(run).message(2, 1), 1).unwrap();
+    let one_response = serve_read(&committed, |run| send(run).message(N2, N1), 1).unwrap();
     assert!(one_response.contains("2 of 5 nodes"));
 
     let uncommitted = serve_read(&replicated, round, 1).unwrap();
@@ -319,7 +365,7 @@ fn read_needs_a_committed_entry_and_a_new_round_of_messages() {
 
 #[test]
 fn reports_are_needed_only_if_required() {
-    let run = Run { steps: Vec::new() }.role(1, Role::Leader, 1).message(1, 2);
+    let run = Run { steps: Vec::new() }.role(N1, Role::Leader, TERM_1).message(N1, N2);
     let silent = trace(&run.steps);
 
     assert_eq!(check_reported(&silent, None, false), None);

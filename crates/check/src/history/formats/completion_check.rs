@@ -46,30 +46,18 @@ pub(super) fn check_completion(
     result: &Edn,
     completion: CompletionType,
 ) -> Result<(), CompletionError> {
-    let is_lock = matches!(f, "acquire" | "release");
-    let is_update = is_lock || UPDATE_OPS.contains(&f);
+    let is_update = is_lock_operation(f) || UPDATE_OPS.contains(&f);
     if !is_update || argument == result {
         return Ok(());
     }
 
     // An update without an argument reports the value that the client chose, which can be anything.
-    let reports_chosen_value = !is_lock && *argument == Edn::Nil;
-    let is_ok = completion == CompletionType::Ok;
-    if is_ok && !reports_chosen_value {
+    let reports_chosen_value = !is_lock_operation(f) && *argument == Edn::Nil;
+    if completion == CompletionType::Ok && !reports_chosen_value {
         check_acknowledged_result(f, result)?;
     }
 
-    let is_consistent = match (f, argument, result) {
-        (_, Edn::Nil, _) | (_, _, Edn::Nil) => true,
-        // Clients may report an error in place of the value.
-        _ if !is_ok && !has_same_form(argument, result) => true,
-        // The models interpret a counter's total, a log's index and a lock's fencing token.
-        ("add" | "append", _, Edn::Integer(_)) => true,
-        ("append", _, Edn::Vector(pair)) if pair.len() == 2 && pair[0] == *argument => true,
-        _ if is_lock => argument.name().is_none() || result.name().is_none() || is_acknowledgement(result),
-        _ => is_acknowledgement(result) || fills_in(argument, result),
-    };
-    if !is_consistent {
+    if !is_consistent_result(f, argument, result, completion) {
         return Err(CompletionError::DifferentArguments {
             f: f.to_owned(),
             argument: argument.clone(),
@@ -77,6 +65,27 @@ pub(super) fn check_completion(
         });
     }
     Ok(())
+}
+
+fn is_lock_operation(f: &str) -> bool {
+    matches!(f, "acquire" | "release")
+}
+
+/// Returns whether the update `f` may complete with a `result` that differs from its `argument`.
+fn is_consistent_result(f: &str, argument: &Edn, result: &Edn, completion: CompletionType) -> bool {
+    match (f, argument, result) {
+        (_, Edn::Nil, _) | (_, _, Edn::Nil) => true,
+        // Clients may report an error in place of the value.
+        _ if completion != CompletionType::Ok && !has_same_form(argument, result) => true,
+        // The models interpret a counter's total, a log's index and a lock's fencing token.
+        ("add" | "append", _, Edn::Integer(_)) => true,
+        ("append", _, Edn::Vector(pair)) if pair.len() == 2 && pair[0] == *argument => true,
+        _ if is_lock_operation(f) => {
+            let are_different_names = argument.name().is_some() && result.name().is_some();
+            !are_different_names || is_acknowledgement(result)
+        }
+        _ => is_acknowledgement(result) || fills_in(argument, result),
+    }
 }
 
 /// Checks that the value of an `:ok` completion does not say that the update did not take effect.

@@ -192,7 +192,8 @@ impl<'a> EdnReader<'a> {
 
     /// Consumes the next value and returns its contents if it is a keyword or string.
     pub(crate) fn read_name(&mut self) -> Result<Option<Cow<'a, str>>, FormatError> {
-        self.skip_whitespace(0)?;
+        let depth = 0;
+        self.skip_whitespace(depth)?;
 
         // Fast path: almost all names have no escapes and can be borrowed.
         if self.peek() == Some(b':') && !self.is_json {
@@ -205,13 +206,14 @@ impl<'a> EdnReader<'a> {
                 .iter()
                 .take_while(|byte| byte.is_ascii_alphanumeric())
                 .count();
-            if self.text.get(start + length) == Some(&b'"') {
-                self.offset = start + length + 1;
-                return Ok(Some(String::from_utf8_lossy(&self.text[start..start + length])));
+            let end = start + length;
+            if self.text.get(end) == Some(&b'"') {
+                self.offset = end + 1;
+                return Ok(Some(String::from_utf8_lossy(&self.text[start..end])));
             }
         }
 
-        Ok(match self.value(0)? {
+        Ok(match self.value(depth)? {
             Edn::Keyword(name) | Edn::Text(name) => Some(Cow::Owned(name)),
             _ => None,
         })
@@ -491,12 +493,13 @@ impl<'a> EdnReader<'a> {
         &self.text[start..self.offset]
     }
 
+    /// Reads a value that is a single token: a constant, a number, a keyword or a symbol.
     fn atom(&mut self) -> Result<Edn, FormatError> {
         let Ok(token) = std::str::from_utf8(self.token()) else {
             return self.error("a token is not valid UTF-8");
         };
         let number = token.strip_prefix('+').unwrap_or(token);
-        let numeric = number
+        let is_number = number
             .trim_start_matches('-')
             .starts_with(|first: char| first.is_ascii_digit());
 
@@ -505,7 +508,8 @@ impl<'a> EdnReader<'a> {
             "null" if self.is_json => Edn::Nil,
             "true" => Edn::Bool(true),
             "false" => Edn::Bool(false),
-            _ if numeric => {
+            _ if is_number => {
+                // The suffix `N` marks an integer of arbitrary precision.
                 let number = number.strip_suffix('N').unwrap_or(number);
                 number.parse().map_or_else(|_| self.decimal(number), Edn::Integer)
             }

@@ -89,13 +89,13 @@ impl OrderValidator {
     /// Records a conflict if an invocation is older than a completion on an earlier line, or the other way round.
     fn observe_time(&mut self, line: usize, kind: EventType, time: Timestamp) {
         let is_completion = kind != EventType::Invoke;
-        let (own, other) = if is_completion {
+        let (latest_of_kind, latest_of_other_kind) = if is_completion {
             (&mut self.latest_completion, &self.latest_invocation)
         } else {
             (&mut self.latest_invocation, &self.latest_completion)
         };
 
-        if let Some(other) = other
+        if let Some(other) = latest_of_other_kind
             && other.time > time
             && self.time_conflict.is_none()
         {
@@ -114,8 +114,8 @@ impl OrderValidator {
             self.time_conflict = Some(FormatError::new(line, reason));
         }
 
-        if own.as_ref().is_none_or(|latest| latest.time < time) {
-            *own = Some(TimedLine { time, line });
+        if latest_of_kind.as_ref().is_none_or(|latest| latest.time < time) {
+            *latest_of_kind = Some(TimedLine { time, line });
         }
     }
 
@@ -136,21 +136,23 @@ impl OrderValidator {
 /// Sorts events by index. A nemesis event without an index stays after the event that precedes it.
 pub(super) fn sort(events: Vec<(EventPosition, RawEvent<'_>)>) -> Result<Vec<RawEvent<'_>>, FormatError> {
     let mut sorted = Vec::with_capacity(events.len());
-    let mut last = i64::MIN;
+    let mut preceding_index = i64::MIN;
     for (position, event) in events {
-        last = match position.index {
+        let index = match position.index {
             Some(index) => index,
-            None if event.is_nemesis() => last,
+            None if event.is_nemesis() => preceding_index,
             None => {
                 let reason = "this event has no `index`, but other indices show that the lines are out of order; give \
                      every event an index";
                 return Err(FormatError::new(event.line, reason));
             }
         };
-        sorted.push((last, event));
+        sorted.push((index, event));
+        preceding_index = index;
     }
     sorted.sort_by_key(|(index, _)| *index);
 
+    // Two client events with the same index have no known order.
     let client_events = || sorted.iter().filter(|(_, event)| !event.is_nemesis());
     for ((previous_index, previous), (index, event)) in client_events().zip(client_events().skip(1)) {
         if previous_index == index {

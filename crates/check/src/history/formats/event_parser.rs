@@ -19,25 +19,32 @@ pub(super) fn read(reader: EdnReader<'_>) -> Result<RawHistory, FormatError> {
     // Almost all histories are already in order, so pair events as they arrive instead of buffering them.
     let mut builder = HistoryBuilder::new(is_one_line);
     let mut order = OrderValidator::default();
-    let mut paired = Ok(());
+    // A pairing error is deferred, because it counts only if the events turn out to be in order.
+    let mut pairing_result = Ok(());
     for_each_event(reader.clone(), is_one_line, |position, event| {
         if !event.is_nemesis() {
             order.observe(event.line, event.kind, &position);
         }
-        if paired.is_ok() {
-            paired = builder.push(event);
+        if pairing_result.is_ok() {
+            pairing_result = builder.push(event);
         }
     })?;
-    if !order.is_shuffled() {
-        order.finish().map_err(locate)?;
-        paired.map_err(locate)?;
-        return builder.finish().map_err(locate);
+    if order.is_shuffled() {
+        return read_shuffled(reader, is_one_line);
     }
 
-    // Read the events again, and pair them in the order of their indices.
+    order.finish().map_err(locate)?;
+    pairing_result.map_err(locate)?;
+    builder.finish().map_err(locate)
+}
+
+/// Buffers all events, and pairs them in the order of their indices.
+fn read_shuffled(reader: EdnReader<'_>, is_one_line: bool) -> Result<RawHistory, FormatError> {
+    let locate = |error| locate_error(error, is_one_line);
     let mut events = Vec::new();
     for_each_event(reader, is_one_line, |position, event| events.push((position, event)))?;
-    builder = HistoryBuilder::new(is_one_line);
+
+    let mut builder = HistoryBuilder::new(is_one_line);
     for event in event_order_recovery::sort(events).map_err(locate)? {
         builder.push(event).map_err(locate)?;
     }
@@ -130,6 +137,7 @@ impl<'a> EventFields<'a> {
                 "index" => fields.index = reader.read_value()?,
                 "ts" | "timestamp" => fields.timestamp = reader.read_value()?,
                 _ => {
+                    // Any other field matters only if it reports a failure.
                     let value = reader.read_value()?;
                     if reports_success(&field, &value) == Some(false) {
                         fields.failure = Some((field, value));
@@ -141,7 +149,7 @@ impl<'a> EventFields<'a> {
     }
 
     /// Validates the fields, and fills in those that an event may omit.
-    fn into_event(self, line: usize) -> Result<(EventPosition, RawEvent<'a>), FormatError> {
+    fn into_event(mut self, line: usize) -> Result<(EventPosition, RawEvent<'a>), FormatError> {
         let invalid = |reason: &str| FormatError::new(line, reason);
         if self.process == Edn::Nil {
             return Err(invalid(":process is missing"));
@@ -162,6 +170,7 @@ impl<'a> EventFields<'a> {
             }
             _ => None,
         };
+        let position = self.take_position();
         let f = match self.f {
             Some(f) if f.starts_with(':') => Cow::Owned(f[1..].to_owned()),
             Some(f) => f,
@@ -170,6 +179,7 @@ impl<'a> EventFields<'a> {
             None if is_nemesis => Cow::Borrowed("nemesis"),
             None => return Err(invalid(":f is missing")),
         };
+
         let event = RawEvent {
             line,
             process: self.process,
@@ -180,15 +190,19 @@ impl<'a> EventFields<'a> {
             time,
             failure: self.failure,
         };
+        Ok((position, event))
+    }
 
+    /// Returns the fields that can order events. A negative index is ignored, and `time` overrides `timestamp`.
+    fn take_position(&mut self) -> EventPosition {
         let index = match self.index {
             Edn::Integer(index @ 0..) => Some(index),
             _ => None,
         };
-        let time = match self.time {
-            Edn::Nil => self.timestamp,
+        let time = match std::mem::take(&mut self.time) {
+            Edn::Nil => std::mem::take(&mut self.timestamp),
             time => time,
         };
-        Ok((EventPosition { index, time }, event))
+        EventPosition { index, time }
     }
 }

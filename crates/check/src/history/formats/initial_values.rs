@@ -99,14 +99,15 @@ impl InitialValue {
     /// # Errors
     /// Returns an error if a key is given two values or does not occur in the history.
     pub fn apply(initial_values: &[InitialValue], columns: &mut ColumnarHistory) -> Result<(), InitialValueError> {
-        let mut keys = columns.keys.clone();
-        keys.sort_unstable();
-        keys.dedup();
+        let mut used_keys = columns.keys.clone();
+        used_keys.sort_unstable();
+        used_keys.dedup();
 
         let mut by_key: BTreeMap<u32, u64> = BTreeMap::new();
         for initial in initial_values {
             let Some(name) = &initial.key else { continue };
-            let Some(key) = key_id(&columns.interned, name).filter(|key| keys.binary_search(key).is_ok()) else {
+            let is_used = |key: &u32| used_keys.binary_search(key).is_ok();
+            let Some(key) = key_id(&columns.interned, name).filter(is_used) else {
                 return Err(InitialValueError::UnknownKey(name.clone()));
             };
 
@@ -120,7 +121,7 @@ impl InitialValue {
         let mut defaults = initial_values.iter().filter(|initial| initial.key.is_none());
         if let Some(initial) = defaults.next() {
             let value = value_id(&mut columns.interned, &initial.value);
-            for key in keys {
+            for key in used_keys {
                 by_key.entry(key).or_insert(value);
             }
         }

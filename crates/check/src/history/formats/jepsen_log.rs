@@ -24,26 +24,31 @@ pub(super) fn read(text: &[u8]) -> Result<RawHistory, FormatError> {
         ..LogParser::default()
     };
 
-    let mut start = 0;
-    for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
-        let rest = &text[start..];
-        start += line.len() + 1;
-        if at < parser.filter.skip_until || line.trim_ascii().is_empty() {
+    let mut next_line_start = 0;
+    for (line_index, line) in text.split(|byte| *byte == b'\n').enumerate() {
+        let rest = &text[next_line_start..];
+        next_line_start += line.len() + 1;
+
+        // The filter checks a value that spans several lines when it sees the first of them.
+        let is_already_checked = line_index < parser.filter.skip_until;
+        if is_already_checked || line.trim_ascii().is_empty() {
             continue;
         }
         let Some(event_line) = split_event(line) else {
-            parser.skip_line(at, line, rest)?;
+            parser.skip_line(line_index, line, rest)?;
             continue;
         };
 
-        let is_unfinished = start > text.len();
-        if is_unfinished && may_be_truncated(event_line.rest) {
+        let line_number = line_index + 1;
+        let lacks_line_break = line.len() == rest.len();
+        if lacks_line_break && may_be_truncated(event_line.rest) {
             let reason = "the last line is unterminated, so its value may be truncated; if the value is complete, add \
                           a line break";
-            return Err(FormatError::new(at + 1, reason));
+            return Err(FormatError::new(line_number, reason));
         }
 
-        let ends_with_error = parse_event(at + 1, event_line, &mut parser.builder)?;
+        let ends_with_error = parse_event(line_number, event_line, &mut parser.builder)?;
+        // The text of an error may continue on the following lines.
         parser.is_free_text = ends_with_error;
         parser.has_events = true;
     }
@@ -64,15 +69,18 @@ struct LogParser {
 }
 
 impl LogParser {
-    /// Checks that the line with index `at`, which is not an event, can be skipped. `rest` is the input from its start.
-    fn skip_line(&mut self, at: usize, line: &[u8], rest: &[u8]) -> Result<(), FormatError> {
-        let invalid = |reason: &str| Err(FormatError::new(at + 1, reason));
+    /// Checks that `line`, which is not an event, can be skipped. `rest` is the input from its start.
+    fn skip_line(&mut self, line_index: usize, line: &[u8], rest: &[u8]) -> Result<(), FormatError> {
+        let line_number = line_index + 1;
+        let invalid = |reason: &str| Err(FormatError::new(line_number, reason));
+
         let (prefix, message) = line.split_at(line.len() - log_message(line).len());
         let starts_test = find(prefix, CORE_LOGGER).is_some() && message.starts_with(b"Running test");
         if self.has_events && starts_test {
             return invalid("a second test starts here; check the log of each test separately");
         }
 
+        // A message of any logger but the one for events is free text, up to the next line that names a logger.
         if self.is_log && names_logger(prefix) {
             self.is_free_text = find(prefix, LOGGER).is_none();
         }
@@ -80,14 +88,15 @@ impl LogParser {
             return Ok(());
         }
 
+        // A `history.txt` holds only events. A log may hold anything that does not resemble one.
         if !self.is_log {
             return invalid("expected an event: a process, :invoke, :ok, :fail or :info, the operation and its value");
         }
         let is_event = |line: &[u8]| split_event(line).is_some();
         let is_name = |f: &str| self.builder.is_known_op(f);
         self.filter
-            .check_line(at, rest, is_event, &is_name)
-            .map_err(|reason| FormatError::new(at + 1, reason))
+            .check_line(line_index, rest, is_event, &is_name)
+            .map_err(|reason| FormatError::new(line_number, reason))
     }
 }
 
@@ -159,8 +168,9 @@ fn after_logger(line: &[u8]) -> Option<&[u8]> {
 
 /// Splits a line that looks like an event, meaning a process followed by a type.
 fn split_event(line: &[u8]) -> Option<EventLine<'_>> {
-    let logged = after_logger(line);
-    let message = logged.unwrap_or_else(|| log_message(line).trim_ascii());
+    let logger_message = after_logger(line);
+    let has_logger = logger_message.is_some();
+    let message = logger_message.unwrap_or_else(|| log_message(line).trim_ascii());
 
     // A line that starts with a bracket or `#` is either an event in another format or not an event at all. If it is a
     // JSON object that wraps a log line, the wrapped text is escaped and cannot be parsed here.
@@ -168,23 +178,22 @@ fn split_event(line: &[u8]) -> Option<EventLine<'_>> {
         return None;
     }
 
-    let has_logger = logged.is_some();
-    let end = match type_offsets(message).next() {
+    // A line that starts like an event but has no valid type is split too, so that parsing reports the error.
+    let type_offset = match type_offsets(message).next() {
         Some(offset) if has_logger || may_precede_type(&message[..offset]) => offset,
         _ => malformed_event_offset(message, has_logger)?,
     };
 
-    // The process is the last field before the type. It may contain spaces if tabs separate the fields.
-    let before = message[..end].trim_ascii_end();
-    let is_spaced = !message[..end].ends_with(b"\t");
-    let start = before
-        .iter()
-        .rposition(|byte| *byte == b'\t' || (is_spaced && *byte == b' '))
-        .map_or(0, |at| at + 1);
-    Some(EventLine {
-        process: &before[start..],
-        rest: &message[end..],
-    })
+    let (before_type, rest) = message.split_at(type_offset);
+    let process = last_field(before_type);
+    Some(EventLine { process, rest })
+}
+
+/// Returns the last field of `text`. If a tab follows that field, only tabs separate fields; otherwise spaces do too.
+fn last_field(text: &[u8]) -> &[u8] {
+    let separators: &[u8] = if text.ends_with(b"\t") { b"\t" } else { b"\t " };
+    let mut fields = text.trim_ascii_end().rsplit(|byte| separators.contains(byte));
+    fields.next().unwrap_or_default()
 }
 
 fn is_jepsen_process(process: &[u8]) -> bool {
@@ -225,27 +234,33 @@ fn type_offsets(text: &[u8]) -> impl Iterator<Item = usize> {
     keyword_starts.filter(|at| EventType::is_name(first_word(&text[at + 1..])))
 }
 
+fn trimmed_text(text: &[u8]) -> Edn {
+    Edn::Text(String::from_utf8_lossy(text.trim_ascii()).into_owned())
+}
+
+/// Parses the process of an event, or returns `None` if there is none. A symbol or several words count as a string.
+fn parse_process(text: &[u8]) -> Result<Option<Edn>, FormatError> {
+    let mut reader = EdnReader::new(text);
+    let first_value = reader.next()?;
+    let has_more_values = reader.has_more()?;
+    if has_more_values || matches!(first_value, Some(Edn::Other(_))) {
+        return Ok(Some(trimmed_text(text)));
+    }
+    Ok(first_value)
+}
+
 /// Adds an event to `builder`. Returns `true` if the line ends with text that may continue on the next line.
 fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuilder) -> Result<bool, FormatError> {
     let at_line = |error: FormatError| FormatError { line, ..error };
     let invalid = |reason: &str| FormatError::new(line, reason);
-    let as_text = |text: &[u8]| Edn::Text(String::from_utf8_lossy(text.trim_ascii()).into_owned());
 
-    let mut reader = EdnReader::new(event_line.process);
-    let first_value = reader.next().map_err(at_line)?;
-    let has_more_values = reader.has_more().map_err(at_line)?;
-    let process = if has_more_values || matches!(first_value, Some(Edn::Other(_))) {
-        as_text(event_line.process)
-    } else {
-        first_value.ok_or_else(|| invalid("the process is missing"))?
-    };
+    let process = parse_process(event_line.process).map_err(at_line)?;
+    let process = process.ok_or_else(|| invalid("the process is missing"))?;
 
+    // The rest of the line is `type operation [value [error text]]`.
     let mut reader = EdnReader::new(event_line.rest);
-    let kind = reader
-        .read_name()
-        .map_err(at_line)?
-        .as_deref()
-        .and_then(EventType::parse);
+    let type_name = reader.read_name().map_err(at_line)?;
+    let kind = type_name.as_deref().and_then(EventType::parse);
     let kind = kind.ok_or_else(|| invalid("expected :invoke, :ok, :fail or :info after the process"))?;
 
     let f = if reader.has_more().map_err(at_line)? {
@@ -255,13 +270,14 @@ fn parse_event(line: usize, event_line: EventLine<'_>, builder: &mut HistoryBuil
     };
     let f = f.ok_or_else(|| invalid("expected the operation's name after the type"))?;
 
-    let (value, error) = match reader.next() {
+    let (value, error_text) = match reader.next() {
+        Ok(value) => (value, reader.rest().trim_ascii()),
         // Nemesis values do not have to be parseable.
         Err(_) if process.keyword() == Some("nemesis") => (None, event_line.rest),
-        value => (value.map_err(at_line)?, reader.rest().trim_ascii()),
+        Err(error) => return Err(at_line(error)),
     };
-    let has_error = !matches!(error, b"" | b"nil");
-    let failure = has_error.then(|| ("error".into(), as_text(error)));
+    let has_error = !matches!(error_text, b"" | b"nil");
+    let failure = has_error.then(|| ("error".into(), trimmed_text(error_text)));
 
     builder.push(RawEvent {
         line,

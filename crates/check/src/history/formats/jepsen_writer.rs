@@ -14,7 +14,10 @@ use std::fmt::Write;
 /// under `:cas`. If it did not report the value, it fails with Maelstrom's `:precondition-failed`. After an
 /// indeterminate outcome, a client continues as a new process.
 pub fn write(columns: &ColumnarHistory) -> String {
+    const ESTIMATED_BYTES_PER_OPERATION: usize = 160;
+
     let events = sorted_events(columns);
+    // An operation that never ends gets its completion at the time of the last other event.
     let last_time = events
         .iter()
         .rfind(|event| event.time != ScenarioTime::NEVER)
@@ -22,7 +25,7 @@ pub fn write(columns: &ColumnarHistory) -> String {
 
     let mut processes = ProcessPool::new(columns);
     let mut process_of = vec![0; columns.len()];
-    let mut text = String::with_capacity(160 * columns.len());
+    let mut text = String::with_capacity(ESTIMATED_BYTES_PER_OPERATION * columns.len());
     let mut nemesis_events = columns.nemesis_events.iter().peekable();
     for (index, event) in events.into_iter().enumerate() {
         while let Some(nemesis_event) = nemesis_events.next_if(|next| next.at <= event.time) {
@@ -32,6 +35,7 @@ pub fn write(columns: &ColumnarHistory) -> String {
         let row = columns.row(event.row);
         match event.phase {
             Phase::Invocation => process_of[event.row] = processes.acquire(row.client),
+            // The process of an indeterminate operation is never reused.
             Phase::Completion if row.completion == CompletionType::Info => {}
             Phase::Completion => processes.release(row.client, process_of[event.row]),
         }
@@ -100,12 +104,14 @@ struct CallFields {
     extra: String,
 }
 
+/// Returns the Jepsen fields of a call. A delete becomes a write of nil, and a call that changed nothing but reported
+/// the current value becomes a read of that value.
 fn call_fields(interned: &InternTable, row: &OperationRow, phase: Phase) -> CallFields {
-    let value = |value: Option<u64>| match value {
+    let to_edn = |value: Option<u64>| match value {
         None => "nil".to_owned(),
         Some(value) => format_id(&interned.values, value, format_interned),
     };
-    let cas_arguments = |expected, new| format!("[{} {}]", value(expected), value(Some(new)));
+    let cas_arguments = |expected, new| format!("[{} {}]", to_edn(expected), to_edn(Some(new)));
     let has_result = phase == Phase::Completion && row.completion == CompletionType::Ok;
 
     let extra = match row.call {
@@ -120,15 +126,15 @@ fn call_fields(interned: &InternTable, row: &OperationRow, phase: Phase) -> Call
 
     let (f, value) = match row.call {
         RegisterCall::Get(found) | RegisterCall::CasMismatch { found: Some(found), .. } => {
-            ("read", value(if has_result { found } else { None }))
+            ("read", to_edn(if has_result { found } else { None }))
         }
-        RegisterCall::Put(new) => ("write", value(Some(new))),
-        RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => ("write", value(None)),
-        RegisterCall::DeleteWithResult { found: false } => ("read", value(None)),
+        RegisterCall::Put(new) => ("write", to_edn(Some(new))),
+        RegisterCall::Delete | RegisterCall::DeleteWithResult { found: true } => ("write", to_edn(None)),
+        RegisterCall::DeleteWithResult { found: false } => ("read", to_edn(None)),
         RegisterCall::Cas { expected, new } | RegisterCall::CasMismatch { expected, new, .. } => {
             ("cas", cas_arguments(expected, new))
         }
-        RegisterCall::Append(new) => ("append", value(Some(new))),
+        RegisterCall::Append(new) => ("append", to_edn(Some(new))),
     };
     CallFields { f, value, extra }
 }

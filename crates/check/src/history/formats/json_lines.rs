@@ -118,18 +118,21 @@ fn describe_json_error(error: &serde_json::Error) -> String {
 
 /// Parses a JSON Lines history.
 pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
+    const ESTIMATED_BYTES_PER_LINE: usize = 80;
+
     let mut interner = Interner::default();
-    let mut columns = ColumnarHistory::with_capacity(text.len() / 80);
-    for (at, line) in text.split(|byte| *byte == b'\n').enumerate() {
+    let mut columns = ColumnarHistory::with_capacity(text.len() / ESTIMATED_BYTES_PER_LINE);
+    for (line_number, line) in (1..).zip(text.split(|byte| *byte == b'\n')) {
         if line.trim_ascii().is_empty() {
             continue;
         }
 
-        let row = JsonOperation::parse(line).and_then(|line| line.row(columns.len() as u64, &mut interner));
-        let row = row.map_err(|reason| FormatError::new(at + 1, reason))?;
-        check_time(at + 1, row.start)?;
+        let next_id = columns.len() as u64;
+        let row = JsonOperation::parse(line).and_then(|operation| operation.row(next_id, &mut interner));
+        let row = row.map_err(|reason| FormatError::new(line_number, reason))?;
+        check_time(line_number, row.start)?;
         if row.end != ScenarioTime::NEVER {
-            check_time(at + 1, row.end)?;
+            check_time(line_number, row.end)?;
         }
         columns.push(row);
     }
@@ -227,12 +230,12 @@ impl<'a> JsonOperation<'a> {
             .key
             .index("key", |interned| interner.key(interned))?
             .ok_or(LineError::Missing("key"))?;
-        let client = if self.client == FieldValue::Missing {
+        let client_field = if self.client == FieldValue::Missing {
             &self.process
         } else {
             &self.client
         };
-        let client = client
+        let client = client_field
             .index("client", |interned| interner.client(interned))?
             .unwrap_or(0);
         let id = self.id.number("id")?.unwrap_or(next_id);
@@ -251,6 +254,7 @@ impl<'a> JsonOperation<'a> {
 
     /// Checks that no field contradicts the acknowledgement of `call`.
     fn check_acknowledgement(&self, call: RegisterCall) -> Result<(), LineError> {
+        // A get's `found` must agree with whether it returned a value.
         if let RegisterCall::Get(out) = call
             && let FieldValue::Bool(found) = self.found
             && found != out.is_some()
@@ -258,6 +262,7 @@ impl<'a> JsonOperation<'a> {
             return Err(LineError::FoundContradictsOut);
         }
 
+        // `"ok": false` is a failure, except as the result of a cas or a delete that had no effect.
         let ok_is_result = matches!(
             call,
             RegisterCall::CasMismatch { .. } | RegisterCall::DeleteWithResult { found: false }
@@ -266,15 +271,22 @@ impl<'a> JsonOperation<'a> {
             check_no_failure("ok", &Edn::Bool(false))?;
         }
 
+        // A write must not return a refusal in `out`, unless that only repeats the written value.
+        let is_write = matches!(call, RegisterCall::Put(_) | RegisterCall::Append(_));
         let is_refused = match &self.out {
             FieldValue::Bool(has_succeeded) => !has_succeeded,
             FieldValue::Text(text) => describes_failure(&Edn::Text(text.to_string())),
             _ => false,
         };
-        if is_refused && self.out != self.val && matches!(call, RegisterCall::Put(_) | RegisterCall::Append(_)) {
+        if is_write && is_refused && self.out != self.val {
             return Err(LineError::FailureInOut);
         }
 
+        self.check_other_fields(call)
+    }
+
+    /// Checks that no unknown field reports a failure, except for a missing key that `call` also found to be absent.
+    fn check_other_fields(&self, call: RegisterCall) -> Result<(), LineError> {
         let is_absent = matches!(
             call,
             RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false }
@@ -293,26 +305,30 @@ impl<'a> JsonOperation<'a> {
 
     /// Returns the call that the line describes, and interns its values.
     fn call(&self, completion: CompletionType, interner: &mut Interner) -> Result<RegisterCall, LineError> {
+        // Each of these four is `None` if the field is missing, and `Some(None)` if it is null.
         let out = self.out.value(interner);
         let old = self.old.value(interner);
         let val = self.val.value(interner);
         let seen = self.seen.value(interner);
         let ok = self.ok.flag("ok")?;
         let found = self.found.flag("found")?;
-        let value = || val.flatten().ok_or(LineError::Missing("val"));
+        let written_value = || val.flatten().ok_or(LineError::Missing("val"));
 
         Ok(match self.op.text("op")? {
-            "get" if out.is_none() && completion == CompletionType::Ok => return Err(LineError::Missing("out")),
-            "get" => RegisterCall::Get(out.flatten()),
-            "put" => RegisterCall::Put(value()?),
-            "append" => match (value()?, &self.val) {
+            "get" => match out {
+                Some(result) => RegisterCall::Get(result),
+                None if completion == CompletionType::Ok => return Err(LineError::Missing("out")),
+                None => RegisterCall::Get(None),
+            },
+            "put" => RegisterCall::Put(written_value()?),
+            "append" => match (written_value()?, &self.val) {
                 (text, FieldValue::Text(_)) => RegisterCall::Append(text),
                 _ => return Err(LineError::AppendOfNonString),
             },
             "del" => found.map_or(RegisterCall::Delete, |found| RegisterCall::DeleteWithResult { found }),
             "cas" => {
                 let expected = old.ok_or(LineError::Missing("old"))?;
-                let new = value()?;
+                let new = written_value()?;
                 match (ok, completion) {
                     (Some(false), CompletionType::Ok) => RegisterCall::CasMismatch {
                         expected,

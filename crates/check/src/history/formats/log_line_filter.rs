@@ -44,13 +44,13 @@ pub(super) struct LogFilter {
 }
 
 impl LogFilter {
-    /// Returns an error if the line with index `at` may be an event in a different format. `rest` is the input from the
-    /// start of that line.
+    /// Returns an error if a line may be an event in a different format. `rest` is the input from the start of that
+    /// line. Sets `skip_until` to the next line to examine, because a value may span several lines.
     ///
     /// `is_event` recognizes events in the log's own format, and `is_name` recognizes operation names.
     pub(crate) fn check_line(
         &mut self,
-        at: usize,
+        line_index: usize,
         rest: &[u8],
         is_event: fn(&[u8]) -> bool,
         is_name: &dyn Fn(&str) -> bool,
@@ -60,6 +60,7 @@ impl LogFilter {
             return Err(SkipError::EmbeddedInJson);
         }
 
+        // The message consists of any number of bracketed values, and then trailing text.
         let describes_event = |text: &str| is_event(text.as_bytes()) || has_event_words(text.as_bytes(), is_name);
         let message_start = line.len() - log_message(line).len();
         let (remaining, line_breaks) = self.skip_values(&rest[message_start..], is_event, &describes_event)?;
@@ -73,16 +74,12 @@ impl LogFilter {
         }
 
         // If the last line of a multi-line value has trailing text, examine that line again in full.
-        let last_line = at + line_breaks;
+        let last_line = line_index + line_breaks;
         let examines_again = line_breaks > 0 && !trailing.is_empty();
         self.skip_until = if examines_again { last_line } else { last_line + 1 };
 
         // `skip_values` has already checked the fields of an unterminated map.
-        let is_map = trailing
-            .iter()
-            .find(|byte| !b" [(".contains(byte))
-            .is_some_and(|first| b"{#".contains(first));
-        if !is_map && has_event_words(trailing, is_name) {
+        if !starts_with_map(trailing) && has_event_words(trailing, is_name) {
             return Err(SkipError::MixedFormat);
         }
         Ok(())
@@ -98,6 +95,7 @@ impl LogFilter {
     ) -> Result<(&'a [u8], usize), SkipError> {
         let mut line_breaks = 0;
         while matches!(text.first(), Some(b'{' | b'[' | b'(' | b'#')) {
+            // Text that turns out not to be a value may be scanned again from each of its lines, so limit that work.
             if self.wasted_bytes > MAX_WASTED_BYTES {
                 return Err(SkipError::UnclosedBrackets);
             }
@@ -111,7 +109,8 @@ impl LogFilter {
 
             // An unclosed bracket must not swallow the events that follow it.
             let spans_event = scanned.split(|byte| *byte == b'\n').skip(1).any(is_event);
-            if value.is_none() || spans_event {
+            let is_complete_value = value.is_some() && !spans_event;
+            if !is_complete_value {
                 self.wasted_bytes += scanned.len();
                 if has_operation_fields(&field_names(text)) {
                     return Err(SkipError::MixedFormat);
@@ -119,7 +118,7 @@ impl LogFilter {
                 break;
             }
 
-            line_breaks += reader.line - 1;
+            line_breaks += reader.line - 1; // the reader starts at line 1
             let separators = after
                 .iter()
                 .take_while(|byte| matches!(byte, b' ' | b'\t' | b','))
@@ -191,6 +190,12 @@ pub(super) fn log_message(line: &[u8]) -> &[u8] {
     line.trim_ascii_start()
 }
 
+/// Returns whether `text` starts with a map or a tagged value, possibly inside vectors or lists.
+fn starts_with_map(text: &[u8]) -> bool {
+    let first = text.iter().find(|byte| !b" [(".contains(byte));
+    matches!(first, Some(b'{' | b'#'))
+}
+
 /// Removes the bracketed field, thread and logger from the part of a log line that follows its level.
 fn message_after_level(mut rest: &[u8]) -> &[u8] {
     if rest.starts_with(b"[")
@@ -206,11 +211,14 @@ fn message_after_level(mut rest: &[u8]) -> &[u8] {
     }
 
     // `thread - logger message` or `logger - message`
-    let Some(dash) = rest.windows(3).position(|bytes| bytes == b" - ") else {
+    let separator = b" - ";
+    let Some(separator_start) = rest.windows(separator.len()).position(|bytes| bytes == separator) else {
         return rest;
     };
-    let body = rest[dash + 3..].trim_ascii_start();
+    let body = rest[separator_start + separator.len()..].trim_ascii_start();
     let (word, message) = split_word(body);
+
+    // A logger has a dotted name, such as `jepsen.core`.
     let is_name_part = |byte: &u8| byte.is_ascii_alphanumeric() || b".-_$".contains(byte);
     let is_logger = word.contains(&b'.') && word[0].is_ascii_alphabetic() && word.iter().all(is_name_part);
     if is_logger { message } else { body }
@@ -339,16 +347,22 @@ fn strip_timestamps(message: &[u8]) -> &[u8] {
 fn has_event_words(message: &[u8], is_name: &dyn Fn(&str) -> bool) -> bool {
     let message = strip_timestamps(message);
     let text = String::from_utf8_lossy(message).to_ascii_lowercase();
+    has_event_assignments(&text) || starts_with_event_words(&text, is_name)
+}
 
+/// Returns whether the `name=value` words of `text` name both a request and an outcome.
+fn has_event_assignments(text: &str) -> bool {
     let fields: Vec<String> = text
         .split_whitespace()
         .filter_map(|word| word.split_once('='))
         .map(|(name, _)| name.to_owned())
         .collect();
-    if has_outcome(&fields) && has_request(&fields) {
-        return true;
-    }
+    has_outcome(&fields) && has_request(&fields)
+}
 
+/// Returns whether `text` starts with the three words of an event, apart from labels.
+fn starts_with_event_words(text: &str, is_name: &dyn Fn(&str) -> bool) -> bool {
+    // A colon starts a new word, which may be a keyword.
     let text = text.replace(':', " :");
     let is_part = |character: char| character.is_alphanumeric() || ":_-?!.".contains(character);
     let words = text.split(|character| !is_part(character)).filter(|word| {

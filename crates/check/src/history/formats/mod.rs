@@ -82,25 +82,43 @@ pub fn detect_format(text: &[u8]) -> Option<HistoryFormat> {
         text = text[comment_length..].trim_ascii_start();
     }
 
-    // Only the start of the input can identify EDN or JSON, because logs quote both. Skip the brackets that may enclose
-    // a history.
-    let first = text
-        .iter()
-        .position(|byte| !byte.is_ascii_whitespace() && !b"[(".contains(byte));
-    let (format, is_certain) = match first.map(|at| &text[at..]) {
-        Some([b'{', map @ ..]) if map.trim_ascii_start().starts_with(b"\"") => {
-            (Some(HistoryFormat::Json), JsonSchema::detect(text).is_some())
-        }
-        // A log may start with a map of test options.
-        Some([b'{' | b'#', ..]) => (Some(HistoryFormat::Edn), event_parser::starts_with_event(text)),
-        Some([b']' | b')' | b';', ..]) | None if matches!(text.first(), Some(b'[' | b'(')) => {
-            (Some(HistoryFormat::Edn), true)
-        }
-        _ => (None, false),
-    };
+    // Logs quote both EDN and JSON, so a log line overrides a format that the start only suggests.
+    let has_log_line = || text.split(|byte| *byte == b'\n').any(jepsen_log::is_log_line);
+    match guess_format_from_start(text) {
+        FormatGuess::Certain(format) => Some(format),
+        _ if has_log_line() => Some(HistoryFormat::Log),
+        FormatGuess::Possible(format) => Some(format),
+        FormatGuess::Unknown => None,
+    }
+}
 
-    let is_log = !is_certain && text.split(|byte| *byte == b'\n').any(jepsen_log::is_log_line);
-    if is_log { Some(HistoryFormat::Log) } else { format }
+/// What the start of an input shows about its format.
+enum FormatGuess {
+    Certain(HistoryFormat),
+    Possible(HistoryFormat),
+    Unknown,
+}
+
+/// Recognizes EDN and JSON by what follows the brackets that may enclose a history.
+fn guess_format_from_start(text: &[u8]) -> FormatGuess {
+    let is_enclosed = matches!(text.first(), Some(b'[' | b'('));
+    let content_start = text
+        .iter()
+        .take_while(|byte| byte.is_ascii_whitespace() || matches!(byte, b'[' | b'('))
+        .count();
+
+    match &text[content_start..] {
+        [b'{', map @ ..] if map.trim_ascii_start().starts_with(b"\"") => match JsonSchema::detect(text) {
+            Some(_) => FormatGuess::Certain(HistoryFormat::Json),
+            None => FormatGuess::Possible(HistoryFormat::Json),
+        },
+        [b'{' | b'#', ..] if event_parser::starts_with_event(text) => FormatGuess::Certain(HistoryFormat::Edn),
+        // A log may start with a map of test options.
+        [b'{' | b'#', ..] => FormatGuess::Possible(HistoryFormat::Edn),
+        // The history is empty, or starts with a comment.
+        [] | [b']' | b')' | b';', ..] if is_enclosed => FormatGuess::Certain(HistoryFormat::Edn),
+        _ => FormatGuess::Unknown,
+    }
 }
 
 /// Skips the byte order mark that some editors add.

@@ -16,19 +16,28 @@ pub(super) fn reports_success(name: &str, value: &Edn) -> Option<bool> {
     };
 
     match &*normalize(name) {
+        // A success flag must be set or nil.
         "ok" | "success" | "succeeded" | "applied" | "committed" | "swapped" => {
             Some(is_ok() || matches!(value, Edn::Nil | Edn::Bool(true) | Edn::Integer(1)))
         }
+        // An error field must be empty, or say that there was no error.
         "err" | "errno" | "exception" | "failed" | "aborted" | "timedout" | "unknown" | "indeterminate" => {
             Some(is_unset || is_ok())
         }
         name if name.starts_with("error") => Some(is_unset || is_ok() || *value == Edn::Vector(Vec::new())),
         // A number is the length of a timeout.
         "timeout" => Some(*value != Edn::Bool(true)),
-        "status" | "outcome" | "result" | "response" if is_ok() => Some(true),
         // An HTTP server error. Client errors such as 404 and 412 can be ordinary results.
         "status" if matches!(value, Edn::Integer(500..600)) => Some(false),
-        "status" | "outcome" | "result" | "response" => describes_failure(value).then_some(false),
+        "status" | "outcome" | "result" | "response" => {
+            if is_ok() {
+                Some(true)
+            } else if describes_failure(value) {
+                Some(false)
+            } else {
+                None
+            }
+        }
         _ => None,
     }
 }

@@ -129,7 +129,9 @@ pub(super) fn read(text: &[u8]) -> Result<ColumnarHistory, FormatError> {
 
 fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<OperationRow, OperationError> {
     // Go's `porcupine.Event` has an application-defined `Value`.
-    if operation.get("Kind").is_some() || operation.get("Input").is_some_and(|input| input.get("op").is_none()) {
+    let is_event = operation.get("Kind").is_some();
+    let has_custom_input = operation.get("Input").is_some_and(|input| input.get("op").is_none());
+    if is_event || has_custom_input {
         return Err(OperationError::UnsupportedInput);
     }
 
@@ -147,7 +149,7 @@ fn parse_row(id: u32, operation: &Edn, interner: &mut Interner) -> Result<Operat
     }
 
     let client = match require(operation, "ClientId")? {
-        &Edn::Integer(client @ 0..0x1_0000_0000) => client as u32,
+        &Edn::Integer(client) if u32::try_from(client).is_ok() => client as u32,
         client => interner.client(client.to_interned()),
     };
     let start = parse_time(operation, "Call")?;
@@ -199,12 +201,14 @@ fn parse_value(map: &Edn, field: &'static str, interner: &mut Interner) -> Resul
     }
 }
 
+/// Returns the call that an `Input` and its `Output` describe, and interns their values.
 fn parse_call(
     input: &Edn,
     output: &Edn,
     completion: CompletionType,
     interner: &mut Interner,
 ) -> Result<RegisterCall, OperationError> {
+    // A missing value is an error only for the operations that write one.
     let written = parse_value(input, "value", interner)?.ok_or(OperationError::Missing("value"));
     // A missing result is not the same as a null result.
     let require_result = |field| match output.get(field) {
@@ -227,6 +231,7 @@ fn parse_call(
                 return Ok(RegisterCall::Cas { expected, new });
             }
 
+            // The cas did not match. It may report the value that it found, which is null for an absent key.
             let found = match output.get("value") {
                 Some(_) => Some(parse_value(output, "value", interner)?),
                 None => None,
@@ -256,6 +261,7 @@ fn check_output(output: &Edn, call: RegisterCall) -> Result<(), OperationError> 
         RegisterCall::Get(None) | RegisterCall::DeleteWithResult { found: false }
     );
 
+    // A field that is not part of the result must report success, or a missing key that the call also found absent.
     for (name, value) in fields {
         let name = name.name().unwrap_or_default();
         if is_part_of_result(name, value, call) {

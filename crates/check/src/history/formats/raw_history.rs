@@ -198,6 +198,7 @@ impl RawEvent<'_> {
             && let Some((name, value)) = &self.failure
             && let Err(failure) = check_no_failure(name, value)
         {
+            // An error such as "key not found" is consistent with a result of nil.
             let explains_nil = payload == Some(&Edn::Nil) && failure.is_missing_key();
             if !explains_nil {
                 return Err(FormatError::new(self.line, failure));
@@ -245,10 +246,14 @@ impl HistoryBuilder {
     /// Adds the next event.
     pub(crate) fn push(&mut self, event: RawEvent<'_>) -> Result<(), FormatError> {
         let event = event.normalize_outcome()?;
+
+        // Each event is at least 1 ns later than the last client event, even if its own time is missing or earlier.
         let earliest = self
             .last_time
             .map_or(ScenarioTime::ZERO, |last| last + Duration::from_nanos(1));
-        let now = check_time(event.line, event.time.unwrap_or(ScenarioTime::ZERO).max(earliest))?;
+        let reported_time = event.time.unwrap_or(ScenarioTime::ZERO);
+        let now = check_time(event.line, reported_time.max(earliest))?;
+
         let f = self.intern(&event.f);
         if event.is_nemesis() {
             self.push_nemesis(f, &event.value.unwrap_or_default(), now);
@@ -262,7 +267,8 @@ impl HistoryBuilder {
 
         self.last_time = Some(now);
         let process = match &event.process {
-            &Edn::Integer(number @ 0..0x8000_0000) => number as u32,
+            // A small number is its own ID.
+            &Edn::Integer(number @ 0..) if number < i64::from(super::FIRST_NAME_ID) => number as u32,
             other => self.processes.client(other.to_interned()),
         };
         match event.kind {
@@ -279,8 +285,8 @@ impl HistoryBuilder {
         f: Arc<str>,
         now: ScenarioTime,
     ) -> Result<(), FormatError> {
-        let at = self.history.operations.len();
-        let earlier = self.pending.insert(process, at);
+        let index = self.history.operations.len();
+        let earlier = self.pending.insert(process, index);
         if let Some(earlier) = earlier {
             let unit = self.history.location_unit();
             let line = self.history.operations[earlier].line;
@@ -288,8 +294,9 @@ impl HistoryBuilder {
             return Err(event.process_error(&problem));
         }
 
+        // The completion may still supply the value.
         if event.value.is_none() && UPDATE_OPS.contains(&&*f) {
-            self.missing_values.insert(at);
+            self.missing_values.insert(index);
         }
         self.history.operations.push(RawOperation {
             line: event.line,
@@ -308,13 +315,13 @@ impl HistoryBuilder {
 
     /// Completes the pending operation of `process`, which must have the name and key of `event`.
     fn push_completion(&mut self, event: RawEvent<'_>, process: u32, now: ScenarioTime) -> Result<(), FormatError> {
-        let Some(at) = self.pending.remove(&process) else {
+        let Some(index) = self.pending.remove(&process) else {
             let problem = "completes an operation that it did not invoke; part of the history is missing";
             return Err(event.process_error(problem));
         };
 
         let unit = self.history.location_unit();
-        let operation = &mut self.history.operations[at];
+        let operation = &mut self.history.operations[index];
         let line = operation.line;
         if *operation.f != *event.f {
             let problem = format!("completes :{}, but invoked :{} at {unit} {line}", event.f, operation.f);
@@ -327,7 +334,7 @@ impl HistoryBuilder {
         }
 
         if event.value.is_some() {
-            self.missing_values.remove(&at);
+            self.missing_values.remove(&index);
         }
         operation.complete(event, now);
         Ok(())
@@ -348,8 +355,8 @@ impl HistoryBuilder {
                 return Err(error);
             }
         }
-        if let Some(at) = self.missing_values.first() {
-            let RawOperation { line, f, .. } = &self.history.operations[*at];
+        if let Some(index) = self.missing_values.first() {
+            let RawOperation { line, f, .. } = &self.history.operations[*index];
             return Err(FormatError::new(
                 *line,
                 format!("this {f} has no value in either its invocation or its completion"),
@@ -362,13 +369,7 @@ impl HistoryBuilder {
 
         let is_alias = |name: &Arc<str>| ALIASES.iter().any(|(alias, _)| **name == **alias);
         if self.names.iter().any(is_alias) {
-            let is_sum = |inc: &RawOperation| {
-                inc.f.starts_with("inc") && inc.argument == Edn::Nil && matches!(inc.result, Edn::Integer(_))
-            };
-            self.history.returns_totals = self.history.operations.iter().any(is_sum);
-            for operation in &mut self.history.operations {
-                canonicalize(operation);
-            }
+            resolve_aliases(&mut self.history);
         }
 
         for operation in &self.history.operations {
@@ -420,12 +421,26 @@ const ALIASES: [(&str, &str); 7] = [
     ("decrement", "add"),
 ];
 
+/// Gives all operations their canonical names.
+fn resolve_aliases(history: &mut RawHistory) {
+    // An `inc` without an amount that returns a number is taken to return the total. Renaming would hide this.
+    let returns_total = |inc: &RawOperation| {
+        inc.f.starts_with("inc") && inc.argument == Edn::Nil && matches!(inc.result, Edn::Integer(_))
+    };
+    history.returns_totals = history.operations.iter().any(returns_total);
+
+    for operation in &mut history.operations {
+        canonicalize(operation);
+    }
+}
+
 /// Replaces an alias with its canonical name. `inc` adds its argument (1 by default) and `dec` subtracts it.
 fn canonicalize(operation: &mut RawOperation) {
     let Some((alias, name)) = ALIASES.iter().find(|(alias, _)| *operation.f == **alias) else {
         return;
     };
 
+    // Apart from `broadcast`, the aliases of `add` are increments and decrements.
     let is_inc_or_dec = *name == "add" && *alias != "broadcast";
     if is_inc_or_dec {
         let sign = if alias.starts_with("dec") { -1 } else { 1 };
@@ -454,12 +469,13 @@ fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), Form
         return Ok(());
     };
 
-    // A query of the form `[key nil]` occurs only in histories with keys.
+    // Some operation has no key. That is an error if there is a query of the form `[key nil]`, which occurs only in
+    // histories with keys.
     let is_keyed_query = |operation: &&RawOperation| {
-        let is_open = matches!(&operation.argument, Edn::Vector(pair) if pair.last() == Some(&Edn::Nil));
-        is_open && syntax.is_keyed(operation) && QUERY_OPS.contains(&&*operation.f)
+        let ends_with_nil = matches!(&operation.argument, Edn::Vector(pair) if pair.last() == Some(&Edn::Nil));
+        ends_with_nil && syntax.is_keyed(operation) && QUERY_OPS.contains(&&*operation.f)
     };
-    let Some(other) = operations.iter().find(is_keyed_query) else {
+    let Some(keyed) = operations.iter().find(is_keyed_query) else {
         return Ok(());
     };
 
@@ -467,9 +483,9 @@ fn separate_keys(operations: &mut [RawOperation], unit: &str) -> Result<(), Form
         "this {} has no key, but the {} at {unit} {} has one: {}; give every operation a key, or remove those without \
          one",
         unkeyed.f,
-        other.f,
-        other.line,
-        other.argument.to_edn_string()
+        keyed.f,
+        keyed.line,
+        keyed.argument.to_edn_string()
     );
     Err(FormatError::new(unkeyed.line, reason))
 }
@@ -525,19 +541,23 @@ impl KeySyntax {
         operation.key = argument.next();
         operation.argument = argument.next().unwrap_or_default();
 
-        let pair = match &mut operation.result {
-            Edn::Vector(pair) if pair.len() == 2 => pair,
-            _ => return Ok(()),
+        let Edn::Vector(result) = &mut operation.result else {
+            return Ok(());
         };
-        if Some(&pair[0]) == operation.key.as_ref() {
-            operation.result = pair.swap_remove(1);
+        let [result_key, result_value] = result.as_mut_slice() else {
+            return Ok(());
+        };
+        if operation.key.as_ref() == Some(&*result_key) {
+            operation.result = std::mem::take(result_value);
             return Ok(());
         }
 
-        // A completion other than `:ok` may hold an error, such as `[:timeout "n1"]`.
-        let repeats_value = matches!(pair[0], Edn::Integer(_)) && pair[1] == operation.argument;
-        if self.is_key(&pair[0]) && (operation.completion == CompletionType::Ok || repeats_value) {
-            let key = pair[0].to_edn_string();
+        // A different key is rejected. However, a completion other than `:ok` may hold an error such as
+        // `[:timeout "n1"]`, so its pair counts as a key and a value only if it repeats the value.
+        let repeats_value = matches!(result_key, Edn::Integer(_)) && *result_value == operation.argument;
+        let may_be_error = operation.completion != CompletionType::Ok && !repeats_value;
+        if self.is_key(result_key) && !may_be_error {
+            let key = result_key.to_edn_string();
             let reason = format!("the operation invoked here has a different key, {key}, in its completion");
             return Err(FormatError::new(operation.line, reason));
         }

@@ -7,7 +7,7 @@
 use super::edn_parser::Edn;
 use super::outcome_fields::StateError;
 use super::raw_history::{RawHistory, RawOperation, locate_error};
-use super::{FormatError, Interner};
+use super::{FIRST_NAME_ID, FormatError, Interner};
 use crate::history::ColumnarHistory;
 use crate::history::columnar::{CompletionType, InternTable, OperationRow, RegisterCall};
 
@@ -33,9 +33,9 @@ impl RawHistory {
 
         let mut interner = Interner::default();
         let mut columns = ColumnarHistory::with_capacity(self.operations.len());
-        for (at, operation) in self.operations.into_iter().enumerate() {
+        for (index, operation) in self.operations.into_iter().enumerate() {
             let row =
-                to_row(at, &operation, &mut interner).map_err(|reason| FormatError::new(operation.line, reason))?;
+                to_row(index, &operation, &mut interner).map_err(|reason| FormatError::new(operation.line, reason))?;
             columns.push(row);
         }
 
@@ -113,13 +113,15 @@ impl RegisterOpKind {
     }
 }
 
-fn to_row(at: usize, operation: &RawOperation, interner: &mut Interner) -> Result<OperationRow, ConversionError> {
-    let id = u32::try_from(at).map_err(|_| ConversionError::TooManyOperations)?;
+/// Converts the operation at `index` of the history to a row with that ID.
+fn to_row(index: usize, operation: &RawOperation, interner: &mut Interner) -> Result<OperationRow, ConversionError> {
+    let id = u32::try_from(index).map_err(|_| ConversionError::TooManyOperations)?;
     let kind = RegisterOpKind::from_operation(operation)?;
     let mut call = to_call(kind, operation, interner)?;
 
     let mut completion = operation.completion;
     if let Some(observation) = operation.state_error.and_then(|error| to_observation(call, error)) {
+        // An error such as "key does not exist" reveals the register's state, so it counts as a result.
         call = observation;
         completion = CompletionType::Ok;
     } else if kind == RegisterOpKind::Append && *operation.update_value() == Edn::Nil {
@@ -129,7 +131,8 @@ fn to_row(at: usize, operation: &RawOperation, interner: &mut Interner) -> Resul
 
     let key = match &operation.key {
         None => 0,
-        Some(Edn::Integer(key @ 0..0x8000_0000)) => *key as u32,
+        // A small number is its own ID.
+        Some(Edn::Integer(key @ 0..)) if *key < i64::from(FIRST_NAME_ID) => *key as u32,
         Some(key) => interner.key(key.to_interned()),
     };
     Ok(OperationRow {
@@ -149,7 +152,8 @@ fn to_call(
     operation: &RawOperation,
     interner: &mut Interner,
 ) -> Result<RegisterCall, ConversionError> {
-    let mut number = |value: &Edn| match value {
+    // Nil is an absent value, and a non-negative integer is its own ID.
+    let mut value_id = |value: &Edn| match value {
         Edn::Nil => None,
         Edn::Integer(number @ 0..) => Some(*number as u64),
         value => Some(interner.value(value.to_interned())),
@@ -158,19 +162,21 @@ fn to_call(
     let request = operation.update_value();
     let call = match kind {
         RegisterOpKind::Read if operation.completion == CompletionType::Ok => {
-            RegisterCall::Get(number(&operation.result))
+            RegisterCall::Get(value_id(&operation.result))
         }
         RegisterOpKind::Read => RegisterCall::Get(None),
-        RegisterOpKind::Write => number(request).map_or(RegisterCall::Delete, RegisterCall::Put),
+        // Writing nil deletes the value.
+        RegisterOpKind::Write => value_id(request).map_or(RegisterCall::Delete, RegisterCall::Put),
         RegisterOpKind::Append if !matches!(request, Edn::Nil | Edn::Text(_)) => {
             return Err(ConversionError::AppendOfNonString);
         }
-        RegisterOpKind::Append => number(request).map_or(RegisterCall::Get(None), RegisterCall::Append),
+        // Appending nil has no effect, so it becomes a read, which the caller marks as failed.
+        RegisterOpKind::Append => value_id(request).map_or(RegisterCall::Get(None), RegisterCall::Append),
         RegisterOpKind::Delete => RegisterCall::Delete,
         RegisterOpKind::Cas => match request {
             Edn::Vector(pair) if pair.len() == 2 => {
-                let expected = number(&pair[0]);
-                let new = number(&pair[1]).ok_or(ConversionError::CasToNil)?;
+                let expected = value_id(&pair[0]);
+                let new = value_id(&pair[1]).ok_or(ConversionError::CasToNil)?;
                 RegisterCall::Cas { expected, new }
             }
             _ => return Err(ConversionError::InvalidCas(request.clone())),
@@ -292,6 +298,8 @@ fn check_unambiguous(operations: &[RawOperation]) -> Result<(), FormatError> {
 fn check_operation(operation: &RawOperation) -> Result<(), ConversionError> {
     let RawOperation { f, argument, .. } = operation;
     let kind = RegisterOpKind::from_operation(operation)?;
+
+    // A `put` or `get` without a key may belong to a queue, and a register appends only strings.
     if matches!(&**f, "put" | "get") && operation.key.is_none() {
         return Err(ConversionError::AmbiguousName { f: f.to_string() });
     }
@@ -299,6 +307,7 @@ fn check_operation(operation: &RawOperation) -> Result<(), ConversionError> {
         return Err(ConversionError::AmbiguousAppend);
     }
 
+    // A register holds no collections. The `[old new]` pair of a cas does not count as one.
     let response = match operation.completion {
         CompletionType::Ok => &operation.result,
         _ => &Edn::Nil,
@@ -312,8 +321,10 @@ fn check_operation(operation: &RawOperation) -> Result<(), ConversionError> {
         return Err(ConversionError::AmbiguousCollection(collection.clone()));
     }
 
-    let echoes = [&Edn::Nil, argument, &Edn::Bool(true)].contains(&response) || *argument == Edn::Nil;
-    if kind == RegisterOpKind::Append && !echoes && response.name().is_none() {
+    // An append that returns more than an acknowledgement may be reporting an index in a log.
+    let is_plain_acknowledgement =
+        matches!(response, Edn::Nil | Edn::Bool(true)) || response == argument || response.name().is_some();
+    if kind == RegisterOpKind::Append && *argument != Edn::Nil && !is_plain_acknowledgement {
         return Err(ConversionError::AmbiguousResponse {
             argument: argument.clone(),
             response: response.clone(),

@@ -45,7 +45,11 @@ fn register(text: &str) -> ColumnarHistory {
     raw(text).into_register(true).unwrap()
 }
 
-fn assert_rejected(text: &str, line: usize, reason: &str) {
+/// The number of a line of the input, starting at 1.
+#[derive(Clone, Copy)]
+struct Line(usize);
+
+fn assert_rejected(text: &str, Line(line): Line, reason: &str) {
     let error = parse_register_history(text.as_bytes(), None).expect_err(text);
     assert_eq!(error.line, line, "{text:?} was rejected with: {error}");
     assert!(error.reason.contains(reason), "{text:?} was rejected with: {error}");
@@ -127,7 +131,7 @@ fn json_lines_distinguish_a_number_from_its_string() {
 
     assert_rejected(
         r#"{"key":1,"op":"append","val":5,"start":5,"end":9,"status":"ok"}"#,
-        1,
+        Line(1),
         "an appended value must be a string",
     );
 }
@@ -135,47 +139,55 @@ fn json_lines_distinguish_a_number_from_its_string() {
 #[test]
 fn malformed_json_lines_are_rejected_with_line_and_reason() {
     let good = r#"{"id":0,"client":2,"key":12,"op":"put","val":1,"start":0,"end":9,"status":"ok"}"#;
-    let with = |from: &str, to: &str| format!("{good}\n\n{}\n", good.replace("\"id\":0", "\"id\":1").replace(from, to));
-    parse(&with("", ""));
+    // The input is the good line, a blank line, and a copy with the next ID in which `from` is replaced with `to`.
+    let copy = good.replace("\"id\":0", "\"id\":1");
+    let with = |from: &str, to: &str| format!("{good}\n\n{}\n", copy.replace(from, to));
+    parse(&format!("{good}\n\n{copy}\n"));
 
-    assert_rejected(&with("\"id\":1", "\"id\":0"), 3, "the id 0 is used twice");
-    assert_rejected(&with("\"val\":1,", ""), 3, "`val` is missing");
+    assert_rejected(&with("\"id\":1", "\"id\":0"), Line(3), "the id 0 is used twice");
+    assert_rejected(&with("\"val\":1,", ""), Line(3), "`val` is missing");
     assert_rejected(
         &with("\"val\":1,", "\"val\":1,\"ok\":\"false\","),
-        3,
+        Line(3),
         "`ok` must be true or false",
     );
-    assert_rejected(&with("\"key\":12,", ""), 3, "`key` is missing");
-    assert_rejected(&with("\"end\":9", "\"end\":null"), 3, "needs an `end`");
+    assert_rejected(&with("\"key\":12,", ""), Line(3), "`key` is missing");
+    assert_rejected(&with("\"end\":9", "\"end\":null"), Line(3), "needs an `end`");
     assert_rejected(
         &with("\"start\":0,\"end\":9", "\"start\":10,\"end\":9"),
-        3,
+        Line(3),
         "`end` 9 is before `start` 10",
     );
-    assert_rejected(&with("\"put\"", "\"shove\""), 3, "`op` is \"shove\"");
-    assert_rejected(&with("\"ok\"", "\"fine\""), 3, "`status` is \"fine\"");
+    assert_rejected(&with("\"put\"", "\"shove\""), Line(3), "`op` is \"shove\"");
+    assert_rejected(&with("\"ok\"", "\"fine\""), Line(3), "`status` is \"fine\"");
 
     assert_rejected(
         &with("\"start\":0", "\"start\":-1"),
-        3,
+        Line(3),
         "expected a non-negative integer",
     );
-    assert_rejected(&with("\"start\":0", "\"start\":0.5"), 3, "an integer");
-    assert_rejected(&with("\"end\":9", "\"end\":99999999999999999999"), 3, "2^64");
-    assert_rejected(&with("\"end\":9", "\"end\":9999999999999999999"), 3, "146 years");
+    assert_rejected(&with("\"start\":0", "\"start\":0.5"), Line(3), "an integer");
+    assert_rejected(&with("\"end\":9", "\"end\":99999999999999999999"), Line(3), "2^64");
+    assert_rejected(&with("\"end\":9", "\"end\":9999999999999999999"), Line(3), "146 years");
 
-    assert_rejected(&with("}", ""), 3, "EOF while parsing an object");
-    assert_rejected(&with("}", "} x"), 3, "column 81: trailing characters");
-    assert_rejected(&with("\"val\":1", "\"val\":1,\"val\":2"), 3, "duplicate field `val`");
-    assert_rejected(&format!("[{good}]"), 1, "jq -c '.[]'");
-    assert_rejected(&good.replace("{", "{\n"), 1, "jq -c .");
+    assert_rejected(&with("}", ""), Line(3), "EOF while parsing an object");
+    assert_rejected(&with("}", "} x"), Line(3), "column 81: trailing characters");
+    assert_rejected(
+        &with("\"val\":1", "\"val\":1,\"val\":2"),
+        Line(3),
+        "duplicate field `val`",
+    );
 
-    assert_rejected("", 1, "empty");
-    assert_rejected("hello", 1, "unrecognized format");
+    // For an array, or an object that spans lines, the error suggests a conversion.
+    assert_rejected(&format!("[{good}]"), Line(1), "jq -c '.[]'");
+    assert_rejected(&good.replace("{", "{\n"), Line(1), "jq -c .");
+
+    assert_rejected("", Line(1), "empty");
+    assert_rejected("hello", Line(1), "unrecognized format");
 }
 
 #[test]
-fn jepsen_events_with_and_without_independent_keys() {
+fn jepsen_events_without_keys() {
     let plain = "
         {:type :invoke, :f :write, :value 1, :process 0, :time 10, :index 0}
         {:type :info, :f :start-partition, :value nil, :process :nemesis, :time 11}
@@ -203,7 +215,10 @@ fn jepsen_events_with_and_without_independent_keys() {
     assert_eq!(columns.starts[1], ScenarioTime::from_nanos(30));
     assert_eq!(columns.ends[1], ScenarioTime::from_nanos(40));
     assert_eq!(verdict(&columns), Some(true));
+}
 
+#[test]
+fn jepsen_events_with_independent_keys() {
     let keyed = "[{:type :invoke, :f :write, :value [3 1], :process 0}
         {:type :ok, :f :write, :value [3 1], :process 0}
         {:type :invoke, :f :cas, :value #jepsen.independent/tuple [4 [1 2]], :process 0}
@@ -220,31 +235,31 @@ fn jepsen_events_with_and_without_independent_keys() {
 #[test]
 fn malformed_events_are_rejected_with_line_and_reason() {
     let invoke = "{:type :invoke, :f :read, :value nil, :process 0}";
-    assert_rejected(&format!("{invoke}\n{invoke}"), 2, "at line 1 is still pending");
-    assert_rejected("{:type :ok, :f :read, :value 1, :process 0}", 1, "did not invoke");
-    assert_rejected("{:type :invoke, :f :read, :value nil}", 1, ":process is missing");
-    assert_rejected("{:type :begin, :f :read, :process 0}", 1, ":type must be");
-    assert_rejected("\n{:type :invoke, :f :scan, :value 1, :process 0}", 2, ":f :scan");
+    assert_rejected(&format!("{invoke}\n{invoke}"), Line(2), "at line 1 is still pending");
+    assert_rejected("{:type :ok, :f :read, :value 1, :process 0}", Line(1), "did not invoke");
+    assert_rejected("{:type :invoke, :f :read, :value nil}", Line(1), ":process is missing");
+    assert_rejected("{:type :begin, :f :read, :process 0}", Line(1), ":type must be");
+    assert_rejected("\n{:type :invoke, :f :scan, :value 1, :process 0}", Line(2), ":f :scan");
     assert_rejected(
         &format!("{invoke}\n{{:type :ok, :f :cas, :value 1, :process 0}}"),
-        2,
+        Line(2),
         "but invoked :read at line 1",
     );
 
-    assert_rejected(&format!("{invoke}\n{{:type"), 2, "end of input in the middle");
-    assert_rejected("[17]", 1, "unrecognized format");
-    assert_rejected(&format!("[{invoke}] 3"), 1, "unexpected input after");
+    assert_rejected(&format!("{invoke}\n{{:type"), Line(2), "end of input in the middle");
+    assert_rejected("[17]", Line(1), "unrecognized format");
+    assert_rejected(&format!("[{invoke}] 3"), Line(1), "unexpected input after");
 
     // Errors in single-line input are located by event number.
     assert_rejected(
         &format!("[{invoke} {invoke}]"),
-        1,
+        Line(1),
         "event 2: process 0 invokes an operation while its operation at event 1 is still pending",
     );
 
-    assert_rejected(&format!("{{:type {}", "[".repeat(1_000)), 1, "nested too deeply");
-    assert_rejected("INFO jepsen.util - 1\t:ok\t:read\t3\n", 1, "did not invoke");
-    assert_rejected("INFO jepsen.util - 1\t:invoke\t:scan\t3", 1, ":scan");
+    assert_rejected(&format!("{{:type {}", "[".repeat(1_000)), Line(1), "nested too deeply");
+    assert_rejected("INFO jepsen.util - 1\t:ok\t:read\t3\n", Line(1), "did not invoke");
+    assert_rejected("INFO jepsen.util - 1\t:invoke\t:scan\t3", Line(1), ":scan");
 }
 
 #[test]
@@ -266,18 +281,21 @@ INFO  jepsen.util - 4\t:ok\t:read\t3
     assert_eq!(detect_format(log.as_bytes()), Some(HistoryFormat::Log));
 
     let columns = parse(log);
-    assert_eq!(columns.row(1).completion, CompletionType::Fail);
-    assert_eq!(columns.row(2).completion, CompletionType::Info);
-    assert_eq!(columns.row(3).completion, CompletionType::Info);
+    let failed_cas = columns.row(1);
+    let timed_out_cas = columns.row(2);
+    let timed_out_read = columns.row(3);
+    assert_eq!(failed_cas.completion, CompletionType::Fail);
+    assert_eq!(timed_out_cas.completion, CompletionType::Info);
+    assert_eq!(timed_out_read.completion, CompletionType::Info);
     assert_eq!(verdict(&columns), Some(true));
 
     // A cas can fail for several reasons, so a failure reveals nothing about the value.
-    let failed = log.replace("[4 1]", "[1 4]");
-    assert_eq!(verdict(&parse(&failed)), Some(true));
+    let matching_cas_fails = log.replace("[4 1]", "[1 4]");
+    assert_eq!(verdict(&parse(&matching_cas_fails)), Some(true));
 
-    // Other keywords are values.
-    let named = log.replace("\t3\n", "\t:c\n");
-    assert_eq!(verdict(&parse(&named)), Some(false));
+    // Keywords other than `:timed-out` are values, and `:c` was never written.
+    let last_read_returns_keyword = log.replace("\t3\n", "\t:c\n");
+    assert_eq!(verdict(&parse(&last_read_returns_keyword)), Some(false));
 }
 
 #[test]
@@ -323,9 +341,12 @@ fn jepsen_round_trip_preserves_verdict() {
 
 #[test]
 fn porcupine_operations_are_json() {
-    let mut columns = generate_history(CONFIG, 1);
+    let seed = 1;
+    let mut columns = generate_history(CONFIG, seed);
+    let generated_count = columns.len();
+    assert_eq!(generated_count, 300);
     let failed = OperationRow {
-        id: 300,
+        id: generated_count as u32,
         client: 0,
         key: 0,
         call: RegisterCall::Put(999),
@@ -336,18 +357,19 @@ fn porcupine_operations_are_json() {
     columns.push(failed);
 
     let operations: Vec<serde_json::Value> = serde_json::from_str(&write_porcupine(&columns)).unwrap();
-    assert_eq!(operations.len(), 300);
+    assert_eq!(operations.len(), generated_count, "the failed operation is omitted");
 
-    let unknown = columns.ends[..300]
+    // An indeterminate operation returns at the greatest possible time.
+    let indeterminate_count = columns.ends[..generated_count]
         .iter()
         .filter(|end| **end == ScenarioTime::NEVER)
         .count();
-    let last = operations
+    let max_return_count = operations
         .iter()
         .filter(|operation| operation["Return"] == i64::MAX)
         .count();
-    assert!(unknown > 0);
-    assert_eq!(last, unknown);
+    assert!(indeterminate_count > 0);
+    assert_eq!(max_return_count, indeterminate_count);
 
     assert!(
         operations
@@ -360,7 +382,7 @@ fn porcupine_operations_are_json() {
 fn history_fragments() -> impl Strategy<Value = Vec<u8>> {
     let brackets = prop::sample::select("{ } [ ] ( ) # #_ #{ \" \\ , ;".split(' ').collect::<Vec<_>>());
 
-    let pieces = prop::sample::select(vec![
+    let tokens = prop::sample::select(vec![
         ":type ",
         ":invoke ",
         ":ok ",
@@ -416,10 +438,10 @@ fn history_fragments() -> impl Strategy<Value = Vec<u8>> {
         "{:type :info, :f :cas, :value nil, :process 1}\n",
     ]);
 
-    let raw = prop::collection::vec(any::<u8>(), 0..4);
-    let pieces = prop_oneof![brackets, pieces];
-    let piece = prop_oneof![9 => pieces.prop_map(|text| text.as_bytes().to_vec()), 1 => raw];
-    prop::collection::vec(piece, 0..40).prop_map(|pieces| pieces.concat())
+    let random_bytes = prop::collection::vec(any::<u8>(), 0..4);
+    let valid_text = prop_oneof![brackets, tokens].prop_map(|text| text.as_bytes().to_vec());
+    let fragment = prop_oneof![9 => valid_text, 1 => random_bytes];
+    prop::collection::vec(fragment, 0..40).prop_map(|fragments| fragments.concat())
 }
 
 proptest! {

@@ -76,11 +76,11 @@ struct QueueItem {
     enqueue: usize,
     dequeue: Option<Dequeue>,
     /// The interval in which the value entered the queue.
-    in_from: u64,
-    in_by: u64,
+    earliest_entry: u64,
+    latest_entry: u64,
     /// The interval in which the value left the queue.
-    out_from: u64,
-    out_by: u64,
+    earliest_exit: u64,
+    latest_exit: u64,
 }
 
 /// The operations on one value.
@@ -168,8 +168,9 @@ impl<'a> QueueHistory<'a> {
             match dequeue {
                 // An enqueue that was neither observed nor acknowledged need not have taken effect.
                 None if !self.timeline.is_ok(enqueue) => {}
-                Some(Dequeue { at, .. }) if self.timeline.end(at) < self.timeline.start(enqueue) => {
-                    return Err(PairingError::Violation(self.describe_early_dequeue(value, enqueue, at)));
+                Some(dequeue) if self.timeline.end(dequeue.at) < self.timeline.start(enqueue) => {
+                    let evidence = self.describe_early_dequeue(value, enqueue, dequeue.at);
+                    return Err(PairingError::Violation(evidence));
                 }
                 _ => items.push(QueueItem::new(self.timeline, value, enqueue, dequeue)),
             }
@@ -185,10 +186,10 @@ impl<'a> QueueHistory<'a> {
         };
 
         // Only indeterminate dequeues and drains can resolve the contradiction.
-        let start = |at: &usize| self.timeline.start(*at);
-        let dequeuers: Vec<u64> = self.ops.indeterminate_dequeues.iter().map(start).collect();
-        let drained_from = self.ops.indeterminate_drains.iter().map(start).min();
-        let Some(earliest) = dequeuers.iter().copied().chain(drained_from).min() else {
+        let start = |operation: &usize| self.timeline.start(*operation);
+        let dequeue_starts: Vec<u64> = self.ops.indeterminate_dequeues.iter().map(start).collect();
+        let first_drain_start = self.ops.indeterminate_drains.iter().map(start).min();
+        let Some(earliest) = dequeue_starts.iter().copied().chain(first_drain_start).min() else {
             return invalid(evidence);
         };
 
@@ -199,20 +200,32 @@ impl<'a> QueueHistory<'a> {
         }
 
         // Each dequeue removes only one item, so give the earliest dequeue to the item that is due first.
-        for (position, (deadline, item)) in self.due_items(&items, drained_from).into_iter().enumerate() {
-            match dequeuers.get(position) {
-                Some(&from) if from <= deadline => items[item] = items[item].taken_from(from),
-                _ => return invalid(self.describe_too_few_dequeues(evidence, position + 1, position)),
-            }
-        }
-        if let Some(from) = drained_from {
-            for item in items.iter_mut().filter(|item| item.out_from == u64::MAX) {
-                *item = item.taken_from(from);
+        let due_items = self.due_items(&items, first_drain_start);
+        for (dequeues_used, (deadline, index)) in due_items.into_iter().enumerate() {
+            match dequeue_starts.get(dequeues_used) {
+                Some(&start) if start <= deadline => items[index] = items[index].taken_from(start),
+                _ => {
+                    let dequeues_needed = dequeues_used + 1;
+                    return invalid(self.describe_too_few_dequeues(evidence, dequeues_needed, dequeues_used));
+                }
             }
         }
 
-        // If a contradiction remains, a different assignment of dequeues might avoid it.
-        self.find_contradiction(&items).is_none().then_some(ModelVerdict::Valid)
+        // A drain removes all items that remain.
+        if let Some(start) = first_drain_start {
+            for item in &mut items {
+                let never_leaves = item.earliest_exit == u64::MAX;
+                if never_leaves {
+                    *item = item.taken_from(start);
+                }
+            }
+        }
+
+        if self.find_contradiction(&items).is_some() {
+            // A different assignment of dequeues might avoid it.
+            return None;
+        }
+        Some(ModelVerdict::Valid)
     }
 
     /// Returns the items that have no known dequeue, but must leave the queue before a drain can start at
@@ -229,8 +242,8 @@ impl<'a> QueueHistory<'a> {
     fn deadlines(&self, items: &[QueueItem]) -> Vec<u64> {
         // Earlier items must leave before a later item does, and before the queue is found empty.
         let of_items = items.iter().map(|item| Limit {
-            start: item.in_from,
-            deadline: item.out_by,
+            start: item.earliest_entry,
+            deadline: item.latest_exit,
         });
         let of_empty = self.ops.empty.iter().map(|dequeue| Limit {
             start: self.timeline.start(dequeue.at),
@@ -240,12 +253,14 @@ impl<'a> QueueHistory<'a> {
 
         // An item that is subject to one limit is also subject to those that start later.
         limits.sort();
-        for at in (1..limits.len()).rev() {
-            limits[at - 1].deadline = limits[at - 1].deadline.min(limits[at].deadline);
+        let mut earliest_deadline = u64::MAX;
+        for limit in limits.iter_mut().rev() {
+            earliest_deadline = earliest_deadline.min(limit.deadline);
+            limit.deadline = earliest_deadline;
         }
 
         let deadline = |item: &QueueItem| {
-            let first_later = limits.partition_point(|limit| limit.start <= item.in_by);
+            let first_later = limits.partition_point(|limit| limit.start <= item.latest_entry);
             limits.get(first_later).map_or(u64::MAX, |limit| limit.deadline)
         };
         items.iter().map(deadline).collect()
@@ -261,21 +276,22 @@ impl<'a> QueueHistory<'a> {
     /// Finds an item that was enqueued before another, but was still in the queue after the other was dequeued.
     fn find_overtaken(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
         let mut by_end: Vec<&QueueItem> = items.iter().collect();
-        by_end.sort_by_key(|item| item.in_by);
+        by_end.sort_by_key(|item| item.latest_entry);
         let mut by_start: Vec<&QueueItem> = items.iter().collect();
-        by_start.sort_by_key(|item| item.in_from);
+        by_start.sort_by_key(|item| item.earliest_entry);
 
-        let mut before = by_end.into_iter().peekable();
+        let mut enqueued = by_end.into_iter().peekable();
+        // Among the items that certainly entered the queue before `later`, the one that stayed until the latest time.
         let mut last_out: Option<&QueueItem> = None;
         for later in by_start {
-            while let Some(item) = before.next_if(|item| item.in_by < later.in_from) {
-                if last_out.is_none_or(|known| known.out_from < item.out_from) {
+            while let Some(item) = enqueued.next_if(|item| item.latest_entry < later.earliest_entry) {
+                if last_out.is_none_or(|known| known.earliest_exit < item.earliest_exit) {
                     last_out = Some(item);
                 }
             }
 
             if let Some(first) = last_out
-                && first.out_from > later.out_by
+                && first.earliest_exit > later.latest_exit
             {
                 return Some(self.describe_overtaking(first, later));
             }
@@ -283,22 +299,23 @@ impl<'a> QueueHistory<'a> {
         None
     }
 
-    /// Finds an overtaken item within a single drain.
+    /// Finds two items that a single drain returned in the opposite order to that of their enqueues.
     fn find_overtaken_in_drain(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
         let mut dequeued: Vec<(Dequeue, &QueueItem)> =
             items.iter().filter_map(|item| Some((item.dequeue?, item))).collect();
         dequeued.sort_by_key(|(dequeue, _)| *dequeue);
 
+        // Each chunk holds the items that one operation returned, in the order in which it returned them.
         for drain in dequeued.chunk_by(|(left, _), (right, _)| left.at == right.at) {
             // Among the items that the drain returned later, the one that was enqueued first.
             let mut earliest: Option<&QueueItem> = None;
             for &(_, item) in drain.iter().rev() {
                 if let Some(first) = earliest
-                    && first.in_by < item.in_from
+                    && first.latest_entry < item.earliest_entry
                 {
                     return Some(self.describe_overtaking(first, item));
                 }
-                if earliest.is_none_or(|known| item.in_by < known.in_by) {
+                if earliest.is_none_or(|known| item.latest_entry < known.latest_entry) {
                     earliest = Some(item);
                 }
             }
@@ -308,27 +325,33 @@ impl<'a> QueueHistory<'a> {
 
     /// Finds an operation that found the queue empty although the queue held a value throughout that operation.
     fn find_false_empty(&self, items: &[QueueItem]) -> Option<ViolationEvidence> {
-        let mut present: Vec<&QueueItem> = items.iter().filter(|item| item.in_by < item.out_from).collect();
-        present.sort_by_key(|item| item.in_by);
+        // An item is certainly in the queue from its latest possible entry until its earliest possible exit.
+        let mut present: Vec<&QueueItem> = items
+            .iter()
+            .filter(|item| item.latest_entry < item.earliest_exit)
+            .collect();
+        present.sort_by_key(|item| item.latest_entry);
 
+        // Merge overlapping intervals.
         let mut spans: Vec<NonEmptySpan> = Vec::new();
         for (position, item) in present.iter().enumerate() {
             match spans.last_mut() {
-                Some(span) if item.in_by < span.end => span.end = span.end.max(item.out_from),
+                Some(span) if item.latest_entry < span.end => span.end = span.end.max(item.earliest_exit),
                 _ => spans.push(NonEmptySpan {
                     first_item: position,
-                    start: item.in_by,
-                    end: item.out_from,
+                    start: item.latest_entry,
+                    end: item.earliest_exit,
                 }),
             }
         }
 
-        for &Dequeue { at, .. } in &self.ops.empty {
-            let started = spans.partition_point(|span| span.start < self.timeline.start(at));
-            if let Some(span) = spans[..started].last()
-                && self.timeline.end(at) < span.end
+        // Look for an operation that lies entirely within one span.
+        for &Dequeue { at: operation, .. } in &self.ops.empty {
+            let started_spans = spans.partition_point(|span| span.start < self.timeline.start(operation));
+            if let Some(span) = spans[..started_spans].last()
+                && self.timeline.end(operation) < span.end
             {
-                return Some(self.describe_false_empty(at, &present[span.first_item..]));
+                return Some(self.describe_false_empty(operation, &present[span.first_item..]));
             }
         }
         None
@@ -357,7 +380,9 @@ impl<'a> QueueHistory<'a> {
             .flat_map(|value| &value.enqueues)
             .filter(|enqueue| timeline.end(**enqueue) < last_empty)
             .count();
-        if ops.indeterminate_drains.is_empty() && missing > ops.indeterminate_dequeues.len() {
+        // An indeterminate dequeue may have removed one of the missing values, and an indeterminate drain all of them.
+        let has_lost_value = ops.indeterminate_drains.is_empty() && missing > ops.indeterminate_dequeues.len();
+        if has_lost_value {
             return None;
         }
 
@@ -385,49 +410,59 @@ impl<'a> QueueHistory<'a> {
         self.ops.drained.binary_search(&at).is_ok()
     }
 
-    /// Returns the operations for the search.
+    /// Returns the operations for the search. A response is the value that the operation removed, if any.
     fn calls(&self) -> Vec<IndexedCall<Op, Option<u32>>> {
-        let ops = self.ops;
-        let enqueues = ops.enqueues.iter().map(|&(at, value)| IndexedCall {
-            at,
-            op: Op::Enqueue(value),
-            ret: self.timeline.is_ok(at).then_some(None),
-        });
+        const NO_VALUE: Option<u32> = None;
 
-        let call = |dequeue: Dequeue, ret| IndexedCall {
+        let mut calls = Vec::new();
+        for &(operation, value) in &self.ops.enqueues {
+            let has_response = self.timeline.is_ok(operation);
+            calls.push(IndexedCall {
+                at: operation,
+                op: Op::Enqueue(value),
+                ret: has_response.then_some(NO_VALUE),
+            });
+        }
+
+        for &(dequeue, value) in &self.ops.dequeues {
+            let response = Some(value);
+            calls.push(self.dequeue_call(dequeue, Some(response)));
+        }
+        for &dequeue in &self.ops.empty {
+            calls.push(self.dequeue_call(dequeue, Some(NO_VALUE)));
+        }
+        for &operation in &self.ops.indeterminate_dequeues {
+            calls.push(self.dequeue_call(Dequeue::first(operation), None));
+        }
+        calls
+    }
+
+    /// Converts a dequeue for the search. `ret` is `None` if it is indeterminate.
+    fn dequeue_call(&self, dequeue: Dequeue, ret: Option<Option<u32>>) -> IndexedCall<Op, Option<u32>> {
+        let part_of_drain = self.is_drain(dequeue.at).then_some(dequeue);
+        IndexedCall {
             at: dequeue.at,
-            op: Op::Dequeue(self.is_drain(dequeue.at).then_some(dequeue)),
+            op: Op::Dequeue(part_of_drain),
             ret,
-        };
-        let with_value = ops
-            .dequeues
-            .iter()
-            .map(|&(dequeue, value)| call(dequeue, Some(Some(value))));
-        let empty = ops.empty.iter().map(|&dequeue| call(dequeue, Some(None)));
-        let indeterminate = ops
-            .indeterminate_dequeues
-            .iter()
-            .map(|&at| call(Dequeue::first(at), None));
-
-        enqueues.chain(with_value).chain(empty).chain(indeterminate).collect()
+        }
     }
 }
 
 impl QueueItem {
     fn new(timeline: &OperationTimeline, value: u32, enqueue: usize, dequeue: Option<Dequeue>) -> QueueItem {
-        let in_from = timeline.start(enqueue);
-        let out_from = dequeue.map_or(u64::MAX, |dequeue| timeline.start(dequeue.at));
-        let out_by = dequeue.map_or(u64::MAX, |dequeue| timeline.end(dequeue.at));
+        let earliest_entry = timeline.start(enqueue);
+        let earliest_exit = dequeue.map_or(u64::MAX, |dequeue| timeline.start(dequeue.at));
+        let latest_exit = dequeue.map_or(u64::MAX, |dequeue| timeline.end(dequeue.at));
 
         // A value enters the queue before it leaves, so each interval also bounds the other.
         QueueItem {
             value,
             enqueue,
             dequeue,
-            in_from,
-            in_by: timeline.end(enqueue).min(out_by),
-            out_from: out_from.max(in_from),
-            out_by,
+            earliest_entry,
+            latest_entry: timeline.end(enqueue).min(latest_exit),
+            earliest_exit: earliest_exit.max(earliest_entry),
+            latest_exit,
         }
     }
 
@@ -438,7 +473,7 @@ impl QueueItem {
             return *self;
         }
         QueueItem {
-            out_from: instant.max(self.in_from),
+            earliest_exit: instant.max(self.earliest_entry),
             ..*self
         }
     }
@@ -450,6 +485,7 @@ impl QueueHistory<'_> {
         self.ops.values.name(value)
     }
 
+    /// Explains that `value` was dequeued more often than it was enqueued.
     fn describe_excess_dequeue(&self, value: u32, enqueues: &[usize], dequeues: &[Dequeue]) -> ViolationEvidence {
         let name = self.name(value);
         let client = |at: usize| self.timeline.describe(at);
@@ -491,6 +527,7 @@ impl QueueHistory<'_> {
         ViolationEvidence::new(message, &[dequeue, enqueue])
     }
 
+    /// Explains that `later` left the queue before `first`, although it was enqueued after it.
     fn describe_overtaking(&self, first: &QueueItem, later: &QueueItem) -> ViolationEvidence {
         let client = |at: usize| self.timeline.describe(at);
         let first_name = self.name(first.value);
@@ -530,23 +567,22 @@ impl QueueHistory<'_> {
         ViolationEvidence::new(message, &operations)
     }
 
-    /// Explains why the queue cannot have been empty during operation `at`. The first item in `present` must be the one
+    /// Explains why the queue cannot have been empty during `operation`. The first item in `present` must be the one
     /// that began the period in which the queue was non-empty.
-    fn describe_false_empty(&self, at: usize, present: &[&QueueItem]) -> ViolationEvidence {
-        let end = self.timeline.end(at);
-        let client = |at: usize| self.timeline.describe(at);
+    fn describe_false_empty(&self, operation: usize, present: &[&QueueItem]) -> ViolationEvidence {
+        let end = self.timeline.end(operation);
 
         // List as few items as possible to cover the operation's interval. At each step, choose the item that left the
         // queue last.
-        let mut instant = self.timeline.start(at);
-        let mut operations = vec![at];
+        let mut covered_until = self.timeline.start(operation);
+        let mut operations = vec![operation];
         let mut clauses = Vec::new();
-        while instant <= end && clauses.len() < MAX_LISTED_ITEMS {
-            let enqueued = present.iter().take_while(|item| item.in_by < instant);
+        while covered_until <= end && clauses.len() < MAX_LISTED_ITEMS {
+            let enqueued = present.iter().take_while(|item| item.latest_entry < covered_until);
             let item = enqueued
-                .max_by_key(|item| item.out_from)
+                .max_by_key(|item| item.earliest_exit)
                 .expect("the span should have no gap");
-            instant = item.out_from;
+            covered_until = item.earliest_exit;
 
             clauses.push(self.describe_presence(item));
             operations.push(item.enqueue);
@@ -555,17 +591,18 @@ impl QueueHistory<'_> {
             }
         }
 
-        let found = if self.is_drain(at) {
+        let found = if self.is_drain(operation) {
             "drained the queue until it was empty"
         } else {
             "found the queue empty"
         };
-        let more = if instant <= end {
+        let more = if covered_until <= end {
             "; and so on, so the queue was never empty"
         } else {
             ""
         };
-        let message = format!("{} {found}, but {}{more}", client(at), clauses.join("; and "));
+        let client = self.timeline.describe(operation);
+        let message = format!("{client} {found}, but {}{more}", clauses.join("; and "));
         ViolationEvidence::new(message, &operations)
     }
 
@@ -573,7 +610,7 @@ impl QueueHistory<'_> {
     fn describe_presence(&self, item: &QueueItem) -> String {
         let outcome = match item.dequeue {
             Some(dequeue) => format!("until {} started to dequeue it", self.timeline.describe(dequeue.at)),
-            None if item.out_from == u64::MAX => "and was never dequeued".to_owned(),
+            None if item.earliest_exit == u64::MAX => "and was never dequeued".to_owned(),
             None => "and can only have been removed later, by an indeterminate dequeue".to_owned(),
         };
 
@@ -648,13 +685,13 @@ impl Model for Fifo {
         }
 
         // The dequeues of a drain take effect in order, until one finds the queue empty.
-        if let Some(Dequeue { at, ordinal }) = part_of_drain {
-            let performed = after.drain_progress.remove(&at).unwrap_or(0);
-            if performed != ordinal {
+        if let Some(Dequeue { at: drain, ordinal }) = part_of_drain {
+            let next_ordinal = after.drain_progress.remove(&drain).unwrap_or(0);
+            if ordinal != next_ordinal {
                 return None;
             }
             if out.is_some() {
-                after.drain_progress.insert(at, ordinal + 1);
+                after.drain_progress.insert(drain, ordinal + 1);
             }
         }
         Some(after)

@@ -78,6 +78,7 @@ impl Model for Queue {
                 }
                 (QueueOp::Dequeue, Some(QueueResponse::Empty)) => ops.empty.push(Dequeue::first(at)),
                 (QueueOp::Dequeue, None) => ops.indeterminate_dequeues.push(at),
+                // The response does not match the request.
                 _ => return None,
             }
         }

@@ -15,29 +15,43 @@ fn is_valid(text: &str, consistency: ConsistencyModel) -> Option<bool> {
 
 #[test]
 fn eventual_consistency_depends_on_final_reads() {
-    // The results of a read of a set and of a counter: without adds, after an add of 1, and after adds of 1 and 2.
-    for (none, one, two) in [("[]", "[1]", "[1 2]"), ("0", "1", "3")] {
-        let read = |process: u32, value: &str| format!("invoke {process} read nil; ok {process} read {value}");
-        let stale = format!("invoke 0 add 1; ok 0 add 1; {}", read(1, none));
+    const VALID: Option<bool> = Some(true);
+    const INVALID: Option<bool> = Some(false);
+    const INCONCLUSIVE: Option<bool> = None;
+    const ALICE: u32 = 1;
+    const BOB: u32 = 2;
+    let read = |process: u32, value: &str| format!("invoke {process} read nil; ok {process} read {value}");
+    let second_add = |outcome: &str| format!("invoke 0 add 2; {outcome} 0 add 2");
 
-        for (rest, expected) in [
-            (format!("{}; {}", read(1, one), read(2, one)), Some(true)),
-            (
-                format!("invoke 0 add 2; info 0 add 2; {}; {}", read(1, two), read(2, one)),
-                Some(true),
-            ),
-            (format!("{}; {}", read(2, none), read(1, one)), Some(false)),
-            (format!("invoke 0 add 2; fail 0 add 2; {}", read(1, two)), Some(false)),
-            (
-                format!("{}; invoke 0 add 2; ok 0 add 2; {}", read(1, two), read(1, two)),
-                Some(false),
-            ),
-            (format!("{}; invoke 2 read nil; info 2 read nil", read(1, one)), None),
-            ("invoke 0 add 2; ok 0 add 2".to_owned(), None),
-        ] {
-            let text = format!("{stale}; {rest}");
+    let set_values = ("[]", "[1]", "[1 2]");
+    let counter_values = ("0", "1", "3");
+    for (no_adds, first_add, both_adds) in [set_values, counter_values] {
+        // Every history starts with a read that misses the first add, so none is linearizable.
+        let stale_start = format!("invoke 0 add 1; ok 0 add 1; {}", read(ALICE, no_adds));
+        let expect = |expected: Option<bool>, continuation: &[String]| {
+            let text = format!("{stale_start}; {}", continuation.join("; "));
             assert_eq!(is_valid(&text, ConsistencyModel::Eventual), expected, "{text}");
-            assert_eq!(is_valid(&text, ConsistencyModel::Linearizable), Some(false), "{text}");
-        }
+            assert_eq!(is_valid(&text, ConsistencyModel::Linearizable), INVALID, "{text}");
+        };
+
+        // Every final read must include an acknowledged add, and may include an indeterminate one.
+        expect(VALID, &[read(ALICE, first_add), read(BOB, first_add)]);
+        expect(
+            VALID,
+            &[second_add("info"), read(ALICE, both_adds), read(BOB, first_add)],
+        );
+        expect(INVALID, &[read(BOB, no_adds), read(ALICE, first_add)]);
+
+        // No read may include an add that failed or had not started.
+        expect(INVALID, &[second_add("fail"), read(ALICE, both_adds)]);
+        expect(
+            INVALID,
+            &[read(ALICE, both_adds), second_add("ok"), read(ALICE, both_adds)],
+        );
+
+        // A final read is unanswered or missing.
+        let unanswered_read = format!("invoke {BOB} read nil; info {BOB} read nil");
+        expect(INCONCLUSIVE, &[read(ALICE, first_add), unanswered_read]);
+        expect(INCONCLUSIVE, &[second_add("ok")]);
     }
 }

@@ -458,7 +458,8 @@ fn set_rejects_add_that_returns_another_element() {
 
 #[test]
 fn unsupported_workloads_suggest_another_checker() {
-    for (text, line, checker) in [
+    // Each event becomes one line of the file.
+    for (text, first_unsupported_line, checker) in [
         ("invoke 0 txn [[:append :x 1]]; ok 0 txn [[:append :x 1]]", 1, "Elle"),
         ("invoke 0 write 1; ok 0 write 1; invoke 0 txn [[:w :x 1]]", 3, "Elle"),
         (
@@ -478,10 +479,13 @@ fn unsupported_workloads_suggest_another_checker() {
         ),
     ] {
         let error = parse_history(to_edn(text).as_bytes(), None).unwrap_err();
-        assert_eq!(error.line, line, "{text}: {error}");
+        assert_eq!(error.line, first_unsupported_line, "{text}: {error}");
         assert!(error.reason.contains(checker), "{text}: {error}");
     }
+}
 
+#[test]
+fn transactions_in_other_notations_suggest_elle() {
     for text in [
         "{:process 3, :type :invoke, :value [[:r 1 nil] [:append 2 3]]}\n",
         "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :txn [[:append 1 2]]\n",

@@ -40,22 +40,24 @@ where
     let mut last_responses = [None, None, None];
     let mut history = Vec::new();
     let mut writes = Vec::new();
-    for at in 0..count {
+    for position in 0..count {
         let client = random.random_range(0..3u32);
         let is_write = random.random_range(0..3) > 0;
-        let last = &mut last_responses[client as usize];
-        let op = request(is_write.then_some(at + 1), last.as_ref());
+        let unique_value_to_write = is_write.then_some(position + 1);
+        let last_response = &mut last_responses[client as usize];
+        let op = request(unique_value_to_write, last_response.as_ref());
 
-        let instant = 10 * at + 100;
+        // Operations take effect 10 ns apart, so their intervals often overlap.
+        let instant = 10 * position + 100;
         let start = ScenarioTime::from_nanos(instant - random.random_range(0..30));
         let end = ScenarioTime::from_nanos(instant + random.random_range(0..30));
 
-        let is_known = random.random_range(0..12) > 0;
-        let takes_effect = is_known || random.random();
+        let has_response = random.random_range(0..12) > 0;
+        let takes_effect = has_response || random.random();
         let mut ret = None;
-        if is_known {
+        if has_response {
             ret = Some(execute(&mut state, &op));
-            last.clone_from(&ret);
+            last_response.clone_from(&ret);
         } else if takes_effect {
             execute(&mut state, &op);
         }
@@ -105,14 +107,15 @@ fn check_random_histories<M: Model<Op: Clone + Debug, Ret: Clone + Debug + Parti
     let budget = SearchBudget::default();
     let mut random = rng::stream(0, "models");
     let mut caught = 0;
-    let mut fast = 0;
+    let mut decided_without_search = 0;
     for seed in 0..400 {
         let responses = if seed % 2 == 1 {
             Responses::Corrupted
         } else {
             Responses::Correct
         };
-        let mut history = random_history(&model, request, execute, 5 + seed % 9, responses, &mut random);
+        let operation_count = 5 + seed % 9;
+        let mut history = random_history(&model, request, execute, operation_count, responses, &mut random);
 
         let verdict = check(&model, &history, budget);
         if verdict != ModelVerdict::Valid {
@@ -131,12 +134,12 @@ fn check_random_histories<M: Model<Op: Clone + Debug, Ret: Clone + Debug + Parti
         history.sort_by_key(|call| call.start);
         let decided = model.fast_check(&history.iter().map(Invocation::as_ref).collect::<Vec<_>>(), budget);
         if matches!(decided, Some(ModelVerdict::Valid | ModelVerdict::Invalid(_))) {
-            fast += 1;
+            decided_without_search += 1;
         }
     }
 
     assert!(caught > 10, "only {caught} of 200 corrupted histories were detected");
-    fast
+    decided_without_search
 }
 
 fn log_request(value: Option<u64>, last: Option<&LogResponse>) -> LogOp {
@@ -244,7 +247,8 @@ fn lock_is_checked_by_search() {
 
     // The implementation gives the first response that the model allows.
     check_random_histories(Lock::default(), request, |state, op| {
-        let token = 1 + state.max_token.unwrap_or(3);
+        let first_token = 4;
+        let token = state.max_token.map_or(first_token, |greatest| greatest + 1);
         let responses = [
             LockResponse::Granted { token },
             LockResponse::Busy,
@@ -266,30 +270,39 @@ fn lock_lease_is_honoured_and_expires() {
         lease: Some(Duration::from_nanos(100)),
     };
     let ns = ScenarioTime::from_nanos;
-    let granted = |token, start| {
-        Invocation::ok(
-            0,
-            ns(start)..ns(start + 10),
-            LockOp::Acquire,
-            LockResponse::Granted { token },
-        )
+    let client = 0;
+    let first_token = 1;
+    let next_token = 2;
+    let granted = |token, time| Invocation::ok(client, time, LockOp::Acquire, LockResponse::Granted { token });
+    let is_valid_after_grant = |second| {
+        let history = [granted(first_token, ns(0)..ns(10)), second];
+        check(&lock, &history, SearchBudget::default()) == ModelVerdict::Valid
     };
-    let is_valid = |second| check(&lock, &[granted(1, 0), second], SearchBudget::default()) == ModelVerdict::Valid;
 
     assert!(
-        is_valid(granted(2, 95)),
+        is_valid_after_grant(granted(next_token, ns(95)..ns(105))),
         "the lease may have expired before the second response"
     );
-    assert!(!is_valid(granted(2, 80)), "two clients held the lock at the same time");
-    assert!(!is_valid(granted(1, 200)), "a token must not be reused");
+    assert!(
+        !is_valid_after_grant(granted(next_token, ns(80)..ns(90))),
+        "two clients held the lock at the same time"
+    );
+    assert!(
+        !is_valid_after_grant(granted(first_token, ns(200)..ns(210))),
+        "a token must not be reused"
+    );
 
-    let late = |response, start| Invocation {
-        op: LockOp::Release { token: 1 },
-        ret: Some(response),
-        ..granted(0, start)
+    // The holder's release may be refused only after the lease has expired.
+    let refused_release = |time| {
+        Invocation::ok(
+            client,
+            time,
+            LockOp::Release { token: first_token },
+            LockResponse::NotHeld,
+        )
     };
-    assert!(is_valid(late(LockResponse::NotHeld, 200)));
-    assert!(!is_valid(late(LockResponse::NotHeld, 20)));
+    assert!(is_valid_after_grant(refused_release(ns(200)..ns(210))));
+    assert!(!is_valid_after_grant(refused_release(ns(20)..ns(30))));
 }
 
 #[test]
@@ -302,11 +315,12 @@ fn log_violation_names_the_conflicting_operations() {
     };
     assert_eq!(check(&Log, &history, no_search), ModelVerdict::Valid);
 
-    let long = history.iter_mut().rev().find_map(|call| match &mut call.ret {
+    // Remove the nine newest records from the response of a late read.
+    let last_long_read = history.iter_mut().rev().find_map(|call| match &mut call.ret {
         Some(LogResponse::Records(records)) if records.len() > 1_000 => Some(records),
         _ => None,
     });
-    let records = long.unwrap();
+    let records = last_long_read.unwrap();
     records.truncate(records.len() - 9);
 
     let ModelVerdict::Invalid(evidence) = check(&Log, &history, no_search) else {
@@ -322,11 +336,16 @@ fn log_violation_names_the_conflicting_operations() {
 #[test]
 fn search_evidence_uses_original_indices() {
     let ns = ScenarioTime::from_nanos;
-    let add = |client, time, key, total| Invocation::ok(client, time, (key, CounterOp::Add(1)), Some(total));
+    let [client_0, client_1, client_2] = [0, 1, 2];
+    let faulty_key = 7;
+    let other_key = 3;
+    let increment_to_one = |client, time, key| Invocation::ok(client, time, (key, CounterOp::Add(1)), Some(1));
+
+    // Client 1 should have got a total of 2. Its operation is the last in time, but has index 0.
     let history = [
-        add(1, ns(20)..ns(30), 7, 1),
-        add(2, ns(0)..ns(10), 3, 1),
-        add(0, ns(0)..ns(10), 7, 1),
+        increment_to_one(client_1, ns(20)..ns(30), faulty_key),
+        increment_to_one(client_2, ns(0)..ns(10), other_key),
+        increment_to_one(client_0, ns(0)..ns(10), faulty_key),
     ];
 
     let ModelVerdict::Invalid(evidence) = check(&PerKey(Counter), &history, SearchBudget::default()) else {

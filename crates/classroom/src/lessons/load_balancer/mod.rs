@@ -280,6 +280,7 @@ impl LoadBalancer {
     fn predict_timeouts(&self, name: &'static str, policy: BalancingPolicy, sent: f64, claims: &mut Predictions) {
         let window = self.slow_window();
         let per_s = sent * self.requests_per_s;
+        // The factors 0.9, 0.8 and 1.2 are margins that exclude borderline cases.
         let responds_in_time = self.response_s(self.slow_factor) + self.network_s() < 0.9 * self.timeout_s;
         let keeps_up = per_s < 0.8 * self.slow_server_capacity() && responds_in_time;
         let is_overloaded_before_window = SLOW_AT_S + 1.2 * self.time_to_overload_s(per_s) < window.from_s;
@@ -415,8 +416,12 @@ impl LoadBalancer {
             return;
         }
 
-        let max_wait_s = self.timeout_s - self.response_s(1.0) - self.network_s();
+        // The queue grows by the excess load. It is saturated once the wait leaves no time for a response.
+        let no_slowdown = 1.0;
+        let max_wait_s = self.timeout_s - self.response_s(no_slowdown) - self.network_s();
         let saturated_s = capacity * max_wait_s / (each_per_s - capacity);
+
+        // Predict only if that happens, with a margin of 20 %, before the measurement window at the end of the surge.
         let is_saturated_before_window = each_per_s > capacity && 1.2 * saturated_s + WINDOW_S <= self.surge_s;
         if is_saturated_before_window {
             let rationale = "the time until the load balancer's queue is too long for a response to arrive in time, \
@@ -435,29 +440,28 @@ impl LoadBalancer {
 impl LessonModel for LoadBalancer {
     fn bounds(&self) -> Vec<ParameterBound> {
         let servers = f64::from(self.servers);
-        let normal_capacity = f64::from(self.workers) / self.work_s;
-        let capacity = self.capacity_per_s(&variant_config("round-robin"));
+        let server_capacity = f64::from(self.workers) / self.work_s;
+        let balancer_capacity = self.capacity_per_s(&variant_config("round-robin"));
+        // Hashing may send one server 50 % more requests than another.
+        let max_load_without_one_server = 0.7 * server_capacity * (servers - 1.0);
+        let max_requests_per_s = (0.9 * balancer_capacity).min(max_load_without_one_server).min(500.0);
+        let max_surge_per_s = (0.8 * server_capacity * servers).min(1000.0);
+
+        let no_slowdown = 1.0;
+        let response_s = self.response_s(no_slowdown);
+        let min_timeout_s = response_s + 2.0 * self.network_s() + 0.1;
+        let max_connect_s = self.timeout_s - response_s - 2.0 * self.network_s();
 
         vec![
             ("tick_ms", 1.0..=self.latency_ms as f64),
-            // Hashing may send one server 50 % more requests than another.
-            (
-                "requests_per_s",
-                10.0..=(0.9 * capacity).min(0.7 * normal_capacity * (servers - 1.0)).min(500.0),
-            ),
-            ("timeout_s", self.response_s(1.0) + 2.0 * self.network_s() + 0.1..=10.0),
-            (
-                "connect_s",
-                self.network_s()..=self.timeout_s - self.response_s(1.0) - 2.0 * self.network_s(),
-            ),
+            ("requests_per_s", 10.0..=max_requests_per_s),
+            ("timeout_s", min_timeout_s..=10.0),
+            ("connect_s", self.network_s()..=max_connect_s),
             ("slow_s", 3.0 * self.timeout_s..=30.0),
             ("fails_in_s", 0.0..=self.work_s),
             ("failing_s", self.ejection_s() + self.timeout_s + 1.0..=30.0),
             ("down_s", self.timeout_s + 2.0..=30.0),
-            (
-                "surge_per_s",
-                self.requests_per_s..=(0.8 * normal_capacity * servers).min(1000.0),
-            ),
+            ("surge_per_s", self.requests_per_s..=max_surge_per_s),
             ("surge_s", WINDOW_S + 1.0..=60.0),
         ]
     }

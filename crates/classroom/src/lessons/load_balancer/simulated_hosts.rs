@@ -51,6 +51,7 @@ impl Sim {
     pub(super) async fn server(self: Rc<Self>, host: Host, index: usize) {
         let workers = Rc::new(Semaphore::new(self.params.workers as usize));
         serve(host, async move |host, path| {
+            // A failing server still passes the shallow health check, but not the deep one.
             if path == SHALLOW_CHECK_PATH {
                 return HttpResponse::ok();
             }
@@ -115,7 +116,12 @@ impl Sim {
     pub(super) async fn balancer(self: Rc<Self>, host: Host) {
         let config = variant_config(self.variant);
         let queue = FifoQueue::default();
-        let picker = Rc::new(ServerPicker::new(config.policy, self.params.servers as usize, 0));
+        let first_server = 0;
+        let picker = Rc::new(ServerPicker::new(
+            config.policy,
+            self.params.servers as usize,
+            first_server,
+        ));
 
         let path = if config.has_deep_checks {
             DEEP_CHECK_PATH
@@ -146,9 +152,10 @@ impl Sim {
 
             let timeout = Duration::from_secs_f64(self.params.timeout_s);
             let response = with_timeout(timeout, get(host, &server_name(picked), "/work")).await;
-            response
-                .and_then(Result::ok)
-                .unwrap_or(HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT))
+            match response {
+                Some(Ok(response)) => response,
+                Some(Err(_)) | None => HttpResponse::from_status(StatusCode::GATEWAY_TIMEOUT),
+            }
         })
         .await;
     }
@@ -184,6 +191,7 @@ impl Sim {
         None
     }
 
+    /// Measures each incident in its own window: the slow and the failing server, the balancer's crash and the surge.
     pub(super) fn measure(&self) -> Vec<Measurement> {
         let params = &self.params;
         let requests = self.requests();

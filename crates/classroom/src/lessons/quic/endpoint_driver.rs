@@ -119,6 +119,7 @@ impl QuicEndpoint {
             let connected = state.proto.connect(now(), config, to, name).map_err(io::Error::other)?;
             state.add(connected)
         };
+        // Wake the driver task, which sends the first packet.
         self.0.changed.notify_one();
 
         let connection = QuicConnection {
@@ -188,7 +189,13 @@ impl SharedEndpoint {
         let from = socket_address(datagram.from);
         let bytes = BytesMut::from(&datagram.bytes[..]);
 
-        match state.proto.handle(now(), from, None, None, bytes, &mut buffer) {
+        let local_ip = None;
+        let ecn_codepoint = None;
+        // quinn writes any immediate response to `buffer`.
+        match state
+            .proto
+            .handle(now(), from, local_ip, ecn_codepoint, bytes, &mut buffer)
+        {
             Some(DatagramEvent::ConnectionEvent(handle, event)) => {
                 if let Some(connection_state) = state.connections.get(&handle.0) {
                     connection_state.borrow_mut().proto.handle_event(event);
@@ -255,18 +262,24 @@ impl SharedEndpoint {
         endpoint: &mut quinn_proto::Endpoint,
         connection_state: &mut ConnectionState,
     ) {
+        const DATAGRAMS_PER_TRANSMIT: usize = 1;
+
         let mut packet = Vec::new();
         let mut made_progress = true;
         while made_progress {
             made_progress = false;
 
-            while let Some(transmit) = connection_state.proto.poll_transmit(now(), 1, &mut packet) {
+            while let Some(transmit) = connection_state
+                .proto
+                .poll_transmit(now(), DATAGRAMS_PER_TRANSMIT, &mut packet)
+            {
                 self.send(&transmit, &packet);
                 packet.clear();
             }
 
             while let Some(event) = connection_state.proto.poll_endpoint_events() {
                 if let Some(reply) = endpoint.handle_event(handle, event) {
+                    // The endpoint's reply may give the connection more to send.
                     connection_state.proto.handle_event(reply);
                     made_progress = true;
                 }

@@ -40,11 +40,15 @@ impl RaftElection {
 
 impl LessonModel for RaftElection {
     fn add_predictions(&self, claims: &mut Predictions) {
+        const NO_LEADER: u64 = 0;
+        const N2: u64 = 2;
+
         for variant in [SIMULTANEOUS, STAGGERED] {
             let is_split = self.is_split(variant);
+            // Either n2 wins term 2 with three votes, or the vote is split and that term has no leader.
             let votes = if is_split { 2 } else { 3 };
-            let leader = if is_split { 0 } else { 2 };
-            let term = if is_split { 3 } else { 2 };
+            let leader = if is_split { NO_LEADER } else { N2 };
+            let next_leader_term = if is_split { 3 } else { 2 };
 
             claims.add_exact(
                 VOTES,
@@ -56,7 +60,7 @@ impl LessonModel for RaftElection {
             claims.add_exact(
                 NEXT_TERM,
                 variant,
-                term,
+                next_leader_term,
                 "after a split vote, the next timeout starts a new term",
             );
         }

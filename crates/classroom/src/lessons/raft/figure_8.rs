@@ -22,6 +22,10 @@ const N5_ELECTED: &str = "n5 wins term 5 (1: yes)";
 const LOST: &str = "acknowledged writes lost";
 
 const NODES: u16 = 5;
+const N1: u16 = 1;
+const N2: u16 = 2;
+const N3: u16 = 3;
+const N5: u16 = 5;
 /// The time at which `n1` starts the election of term 4.
 const TERM_4_MS: u64 = 3500;
 /// The time at which `n1` crashes. The client has given up by then, so it does not repeat its write at another node.
@@ -52,35 +56,41 @@ impl RaftFigure8 {
 impl LessonModel for RaftFigure8 {
     fn add_predictions(&self, claims: &mut Predictions) {
         for variant in [COUNTING, CORRECT, CURRENT_TERM] {
-            let is_committed = self.is_term_4_committed(variant);
-            let is_counting = variant == COUNTING;
+            let is_term_4_committed = self.is_term_4_committed(variant);
+            let commits_by_counting_copies = variant == COUNTING;
 
-            let (commit_index, rationale) = match (is_committed, is_counting) {
-                (true, _) => (
+            let (commit_index, rationale) = if is_term_4_committed {
+                (
                     3,
                     "an entry of the current term is on a majority, which commits the earlier ones too",
-                ),
-                (false, true) => (2, "entry 2 is on a majority, and the leader does not check its term"),
-                (false, false) => (1, "entry 2 is on a majority, but it is not from the current term"),
+                )
+            } else if commits_by_counting_copies {
+                (2, "entry 2 is on a majority, and the leader does not check its term")
+            } else {
+                (1, "entry 2 is on a majority, but it is not from the current term")
             };
             claims.add_exact(COMMIT_INDEX, variant, commit_index, rationale);
 
+            let is_n5_elected = !is_term_4_committed;
             claims.add_exact(
                 N5_ELECTED,
                 variant,
-                (!is_committed).into(),
+                is_n5_elected.into(),
                 "only nodes with the entry of term 4 refuse n5",
             );
+
+            let lost_writes = if commits_by_counting_copies { 1 } else { 0 };
             claims.add_exact(
                 LOST,
                 variant,
-                is_counting.into(),
+                lost_writes,
                 "n5 overwrites entry 2 if it wins, even if n1 acknowledged it",
             );
         }
     }
 
-    /// Reproduces panels (a) to (e) of figure 8 in the Raft paper.
+    /// Reproduces panels (a) to (e) of figure 8 in the Raft paper. Times are in milliseconds. A crash or partition has
+    /// a start and an end, and a partition separates the listed nodes from the others.
     fn raft_script(&self, variant: &str) -> Option<RaftScript> {
         let mut script = RaftScript::new(&[("cluster", NODES)]);
         if variant == COUNTING {
@@ -88,35 +98,39 @@ impl LessonModel for RaftFigure8 {
         }
 
         // The election of term 1 fails, so that the terms of the disputed entries are those of the paper.
-        script.partition(0, 300, [1]);
-        script.time_out(START_MS, 1);
-        script.time_out(500, 1);
+        script.partition(0, 300, [N1]);
+        script.time_out(START_MS, N1);
+        script.time_out(500, N1);
 
         // (a) The write reaches only n2.
-        script.partition(1800, 2500, [1, 2]);
-        script.write(1900, 1);
+        script.partition(1800, 2500, [N1, N2]);
+        script.write(1900, N1);
+        // The client keeps waiting until shortly before n1 crashes.
         script.client_timeout_ms = CRASH_MS - 2000;
 
         // (b) n5 wins term 3, and its entry reaches no other node.
-        script.time_out(2500, 5);
-        script.partition(2500 + ELECTED_MS, 2800, [5]);
-        script.crash(2800, 3200, 5);
+        script.time_out(2500, N5);
+        script.partition(2500 + ELECTED_MS, 2800, [N5]);
+        script.crash(2800, 3200, N5);
 
         // (c) n1 wins term 4. n3 rejects the first AppendEntries, and accepts the write one round trip later.
-        script.time_out(TERM_4_MS, 1);
+        script.time_out(TERM_4_MS, N1);
         let reply_in_flight_ms = TERM_4_MS + ELECTED_MS + 3 * LOCAL_MS;
-        let copies = self.copies(variant);
         let entry_3_in_flight_ms = reply_in_flight_ms + LOCAL_MS;
-        script.partition(TERM_4_MS + ELECTED_MS, entry_3_in_flight_ms, 1..=copies.max(3));
-        script.partition(entry_3_in_flight_ms, CRASH_MS, 1..=copies);
 
-        // (d) or (e)
-        script.crash(CRASH_MS, 6200, 1);
-        script.time_out(4800, 5);
+        // The write (entry 2) reaches at least n3. The entry of term 4 (entry 3) reaches as far as the variant says.
+        let last_with_entry_3 = self.copies(variant);
+        let last_with_entry_2 = last_with_entry_3.max(N3);
+        script.partition(TERM_4_MS + ELECTED_MS, entry_3_in_flight_ms, N1..=last_with_entry_2);
+        script.partition(entry_3_in_flight_ms, CRASH_MS, N1..=last_with_entry_3);
+
+        // (d) n1 crashes and n5 wins, or (e) n5 loses because entry 3 is committed, and n2 takes over.
+        script.crash(CRASH_MS, 6200, N1);
+        script.time_out(4800, N5);
         if self.is_term_4_committed(variant) {
-            script.time_out(5500, 2);
+            script.time_out(5500, N2);
         }
-        script.read(7200, 5);
+        script.read(7200, N5);
 
         script.question_ms = reply_in_flight_ms;
         script.end_ms = 8200;

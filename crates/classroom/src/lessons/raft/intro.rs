@@ -17,6 +17,9 @@ const IS_ELECTED: &str = "n2 becomes leader (1: yes)";
 const HAS_WRITE: &str = "n2 keeps the write (1: yes)";
 
 const NODES: u16 = 3;
+const N1: u16 = 1;
+const N2: u16 = 2;
+const N3: u16 = 3;
 const WRITE_MS: u64 = 7500;
 const CRASH_MS: u64 = 8500;
 const END_MS: u64 = 13_000;
@@ -48,28 +51,31 @@ impl LessonModel for RaftIntro {
         }
     }
 
+    /// n1 becomes leader, stores a write and crashes, perhaps together with n3. Then n2 starts an election.
     fn raft_script(&self, variant: &str) -> Option<RaftScript> {
         let mut script = RaftScript::new(&[("cluster", NODES)]);
-        script.write(WRITE_MS, 1);
-        for node in [1, 3].into_iter().take(self.crashed_nodes(variant).into()) {
+        script.write(WRITE_MS, N1);
+        for node in [N1, N3].into_iter().take(self.crashed_nodes(variant).into()) {
             script.crash(CRASH_MS, END_MS, node);
         }
-        script.time_out(10_000, 2);
-        script.write(11_000, 2);
+        script.time_out(10_000, N2);
+        script.write(11_000, N2);
 
         script.question_ms = CRASH_MS + LOCAL_MS;
         script.end_ms = END_MS;
 
+        // The moment that each paragraph of the lesson's text describes. The first two describe the initial state.
         let candidate_ms = ELECTION_MIN_MS + LOCAL_MS / 2;
         let leader_ms = ELECTION_MIN_MS + ELECTED_MS;
         let stored_ms = WRITE_MS + 3 * LOCAL_MS + LOCAL_MS / 2;
+        let committed_ms = stored_ms + 2 * LOCAL_MS;
         script.paragraph_ms = vec![
             0,
             0,
             candidate_ms,
             leader_ms,
             stored_ms,
-            stored_ms + 2 * LOCAL_MS,
+            committed_ms,
             script.question_ms,
         ];
         Some(script)

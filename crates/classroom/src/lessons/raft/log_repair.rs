@@ -132,6 +132,7 @@ impl RaftLogRepair {
         let mut script = RaftScript::new(&[("cluster", NODES)]);
         let mut now_ms = 0;
 
+        // Each leader is elected, receives writes while it reaches only the `connected` nodes, and crashes briefly.
         for Term { leader, phases } in TERMS {
             script.time_out(now_ms.max(START_MS), leader);
             now_ms += ELECTED_MS;
@@ -169,8 +170,10 @@ fn divergent_entries(log: &[u64], other: &[u64]) -> u64 {
 
 impl LessonModel for RaftLogRepair {
     fn add_predictions(&self, claims: &mut Predictions) {
+        let log_of = |node_number: usize| FIGURE_7[node_number - 1];
+        let candidate = log_of(self.candidate.into());
+
         // Logs are compared by their last term, and then by their length (Raft paper, section 5.4.1).
-        let candidate = FIGURE_7[usize::from(self.candidate) - 1];
         let votes = FIGURE_7
             .iter()
             .filter(|log| (log.last(), log.len()) <= (candidate.last(), candidate.len()))
@@ -179,7 +182,7 @@ impl LessonModel for RaftLogRepair {
         claims.add_exact(
             IS_FIGURE_7,
             VARIANT,
-            1,
+            u64::from(true),
             "a node has the entries that leaders sent while they could reach it",
         );
         claims.add_exact(
@@ -192,7 +195,7 @@ impl LessonModel for RaftLogRepair {
         let is_elected = votes >= majority(NODES).into();
         for (claim, node) in DELETED {
             let deleted = if is_elected {
-                divergent_entries(FIGURE_7[node - 1], candidate)
+                divergent_entries(log_of(node), candidate)
             } else {
                 0
             };

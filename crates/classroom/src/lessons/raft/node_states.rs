@@ -23,7 +23,10 @@ pub(super) fn states_at(trace: &Trace, time: ScenarioTime) -> Vec<NodeState> {
     let mut states = vec![NodeState::default(); trace.nodes];
     for event in trace.events.iter().take_while(|event| event.time <= time) {
         // Skip the events of the world, which is host 0, and of the clients.
-        let Some(state) = states.get_mut(event.host.index().wrapping_sub(1)) else {
+        let Some(node_index) = event.host.index().checked_sub(1) else {
+            continue;
+        };
+        let Some(state) = states.get_mut(node_index) else {
             continue;
         };
 
@@ -33,8 +36,12 @@ pub(super) fn states_at(trace: &Trace, time: ScenarioTime) -> Vec<NodeState> {
                 state.term = term;
             }
             EventKind::Crash => state.role = None,
-            EventKind::Vote { candidate, .. } => state.voted_for = (candidate != HostId::WORLD).then_some(candidate),
-            EventKind::Append { at, .. } => state.log.push(at.term),
+            EventKind::Vote { candidate, .. } => {
+                let is_cleared = candidate == HostId::WORLD;
+                state.voted_for = if is_cleared { None } else { Some(candidate) };
+            }
+            EventKind::Append { at: entry, .. } => state.log.push(entry.term),
+            // Log indices start at 1.
             EventKind::Truncate { from } => state.log.truncate(from as usize - 1),
             EventKind::Commit { upto } => state.commit_index = upto.index,
             _ => {}

@@ -37,6 +37,7 @@ fn state_table(trace: &Trace, time: ScenarioTime) -> EvidenceTable {
     );
     let mut table = EvidenceTable::new(title, &["node", "role", "term", "vote", "commit"]);
 
+    // One column per log index, headed "log 1", "2", "3" and so on.
     let length = states.iter().map(|state| state.log.len()).max().unwrap_or(0);
     for index in 1..=length {
         let column = if index == 1 { "log 1".into() } else { index.to_string() };

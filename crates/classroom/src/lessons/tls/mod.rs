@@ -148,6 +148,7 @@ pub(crate) fn server_config(tickets: Option<Arc<TicketKey>>) -> ServerConfig {
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
 
+    // The server stores no sessions, so only a ticket can resume one.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     match tickets {
         Some(tickets) => {
@@ -274,32 +275,44 @@ impl HandshakeTraffic {
         Some(u16::from_be_bytes(*bytes))
     }
 
-    /// Returns whether the server resumed a session, or `None` if the `ServerHello` is incomplete.
-    pub(crate) fn is_resumed(&self) -> Option<bool> {
+    /// Returns the position of the extensions in the `ServerHello`, or `None` if no such message has arrived that far.
+    fn extensions_range(&self) -> Option<std::ops::Range<usize>> {
         // Layout: record header (5 bytes), message header (4), version (2), random (32), length-prefixed session ID.
+        const MESSAGE_OFFSET: usize = 5;
+        const SESSION_ID_LEN_OFFSET: usize = MESSAGE_OFFSET + 4 + 2 + 32;
+
         let record_type = *self.hello.first()?;
-        let message_type = *self.hello.get(5)?;
+        let message_type = *self.hello.get(MESSAGE_OFFSET)?;
         if record_type != HANDSHAKE_RECORD || message_type != SERVER_HELLO {
             return None;
         }
-        let session_id_len = usize::from(*self.hello.get(43)?);
 
-        // Skip the cipher suite (2 bytes) and the compression method (1).
-        let mut offset = 44 + session_id_len + 3;
-        let extensions_len = usize::from(self.read_u16(offset)?);
-        offset += 2;
+        let session_id_len = usize::from(*self.hello.get(SESSION_ID_LEN_OFFSET)?);
+        let session_id_end = SESSION_ID_LEN_OFFSET + 1 + session_id_len;
+
+        // Then follow the cipher suite (2 bytes), the compression method (1), and the length of the extensions (2).
+        let length_offset = session_id_end + 2 + 1;
+        let length = usize::from(self.read_u16(length_offset)?);
+        let start = length_offset + 2;
+        Some(start..start + length)
+    }
+
+    /// Returns whether the server resumed a session, or `None` if the `ServerHello` is incomplete.
+    pub(crate) fn is_resumed(&self) -> Option<bool> {
+        let extensions = self.extensions_range()?;
 
         // Each extension starts with its type (2 bytes) and its length (2).
-        let end = offset + extensions_len;
-        while offset < end {
+        let mut offset = extensions.start;
+        while offset < extensions.end {
             if self.read_u16(offset)? == PRE_SHARED_KEY {
                 return Some(true);
             }
-            offset += 4 + usize::from(self.read_u16(offset + 2)?);
+            let length = usize::from(self.read_u16(offset + 2)?);
+            offset += 4 + length;
         }
 
-        let is_complete = self.hello.len() >= end;
-        is_complete.then_some(false)
+        let is_complete = self.hello.len() >= extensions.end;
+        if is_complete { Some(false) } else { None }
     }
 }
 
@@ -400,6 +413,7 @@ mod tests {
         }
     }
 
+    /// Connects to the two servers in turn, and logs each handshake.
     async fn client(host: Host, connections: usize, log: SharedValue<Vec<Handshake>>) {
         let connector = TlsConnector::from(Arc::new(resuming_client_config()));
         for number in 0..connections {
@@ -408,7 +422,7 @@ mod tests {
                 .connect(server_name(), TappedStream::new(stream))
                 .await
                 .unwrap();
-            let mut response = vec![0; 7];
+            let mut response = vec![0; b"welcome".len()];
             stream.read_exact(&mut response).await.unwrap();
 
             let (tapped, connection) = stream.into_inner();
@@ -444,13 +458,19 @@ mod tests {
 
     #[test]
     fn session_resumes_only_with_a_matching_ticket_key() {
+        // One client connects four times, alternating between two servers. These are the servers' ticket keys.
+        let seed = 3;
+        let shared_key = [Some(1), Some(1)];
+        let different_keys = [Some(1), Some(2)];
+        let no_tickets = [None, None];
+
         for (keys, resumed) in [
-            ([Some(1), Some(1)], [false, true, true, true]),
+            (shared_key, [false, true, true, true]),
             // Neither server can decrypt the other's tickets.
-            ([Some(1), Some(2)], [false; 4]),
-            ([None, None], [false; 4]),
+            (different_keys, [false; 4]),
+            (no_tickets, [false; 4]),
         ] {
-            let (_, handshakes) = run_handshakes(3, keys, 4);
+            let (_, handshakes) = run_handshakes(seed, keys, resumed.len());
 
             let observed: Vec<_> = handshakes
                 .iter()
@@ -473,11 +493,10 @@ mod tests {
             }
 
             // A resumed handshake omits the certificate and the signature.
-            if keys == [Some(1), Some(1)] {
-                assert!(
-                    handshakes[1].traffic.bytes_received + 300 < handshakes[0].traffic.bytes_received,
-                    "{handshakes:?}"
-                );
+            if keys == shared_key {
+                let full_bytes = handshakes[0].traffic.bytes_received;
+                let resumed_bytes = handshakes[1].traffic.bytes_received;
+                assert!(resumed_bytes + 300 < full_bytes, "{handshakes:?}");
             }
         }
     }

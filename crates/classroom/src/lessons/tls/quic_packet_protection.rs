@@ -86,7 +86,8 @@ enum Direction {
 }
 
 impl HeaderCipher {
-    /// Masks or unmasks a header (RFC 9001, section 5.4.1).
+    /// Masks or unmasks the `first` byte and the packet `number` of a header (RFC 9001, section 5.4.1). The mask is the
+    /// encrypted `sample`.
     fn mask(&self, sample: &[u8], first: &mut u8, number: &mut [u8], direction: Direction) -> Result<(), Error> {
         let mut mask: [u8; SAMPLE_LEN] = sample
             .try_into()
@@ -141,9 +142,13 @@ mod tests {
     /// Uses the server Initial packet from RFC 9001, appendix A.3.
     #[test]
     fn packet_matches_rfc_9001_test_vector() {
+        const PACKET_NUMBER: u64 = 1;
+        const PACKET_NUMBER_LEN: usize = 2;
+
         let suite = provider().cipher_suites[0].tls13().unwrap();
         let suite = suite.quic_suite().unwrap();
-        let keys = |side| Keys::initial(Version::V1, suite.suite, suite.quic, &hex("8394c8f03e515708"), side);
+        let connection_id = hex("8394c8f03e515708");
+        let keys = |side| Keys::initial(Version::V1, suite.suite, suite.quic, &connection_id, side);
         let header = hex("c1000000010008f067a5502a4262b50040750001");
         let plain = hex(concat!(
             "02000000000600405a020000560303eefce7f7b37ba1d1632e96677825ddf73988cfc79825df566dc5430b9a04",
@@ -151,40 +156,40 @@ mod tests {
             "b9da1a002b00020304"
         ));
 
+        // The server encrypts the payload.
         let mut payload = plain.clone();
-        let server = keys(Side::Server);
-        let tag = server.local.packet.encrypt_in_place(1, &header, &mut payload).unwrap();
-        payload.extend_from_slice(tag.as_ref());
-
-        // The packet number is the header's last two bytes, and the sample starts four bytes after its start.
-        let mut sent = header.clone();
-        let (first, rest) = sent.split_at_mut(1);
-        server
-            .local
-            .header
-            .encrypt_in_place(&payload[2..18], &mut first[0], &mut rest[17..19])
+        let server = keys(Side::Server).local;
+        let tag = server
+            .packet
+            .encrypt_in_place(PACKET_NUMBER, &header, &mut payload)
             .unwrap();
-        assert_eq!(sent, hex("cf000000010008f067a5502a4262b5004075c0d9"));
+        payload.extend_from_slice(tag.as_ref());
         assert!(payload.starts_with(&hex("5a482cd0991cd25b0aac406a5816b6394100f37a1c69797554780bb38cc5a99f")));
 
-        let client = keys(Side::Client);
-        let (first, rest) = sent.split_at_mut(1);
-        client
-            .remote
-            .header
-            .decrypt_in_place(&payload[2..18], &mut first[0], &mut rest[17..19])
-            .unwrap();
-        assert_eq!(sent, header);
-        assert_eq!(
-            client
-                .remote
-                .packet
-                .decrypt_in_place(1, &header, &mut payload.clone())
-                .unwrap(),
-            plain
-        );
+        // It masks the header, which ends with the packet number. The sample is at that offset plus four.
+        let number_offset = header.len() - PACKET_NUMBER_LEN;
+        let sample = &payload[4 - PACKET_NUMBER_LEN..][..16];
+        let mut sent = header.clone();
+        let (front, number) = sent.split_at_mut(number_offset);
+        server.header.encrypt_in_place(sample, &mut front[0], number).unwrap();
+        assert_eq!(sent, hex("cf000000010008f067a5502a4262b5004075c0d9"));
 
+        // The client reverses both steps.
+        let client = keys(Side::Client).remote;
+        let (front, number) = sent.split_at_mut(number_offset);
+        client.header.decrypt_in_place(sample, &mut front[0], number).unwrap();
+        assert_eq!(sent, header);
+        let mut received = payload.clone();
+        let decrypted = client.packet.decrypt_in_place(PACKET_NUMBER, &header, &mut received);
+        assert_eq!(decrypted.unwrap(), plain);
+
+        // It rejects a corrupted payload.
         payload[0] ^= 1;
-        assert!(client.remote.packet.decrypt_in_place(1, &header, &mut payload).is_err());
+        assert!(
+            client
+                .packet
+                .decrypt_in_place(PACKET_NUMBER, &header, &mut payload)
+                .is_err()
+        );
     }
 }

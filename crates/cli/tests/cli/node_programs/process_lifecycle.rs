@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "the tests use real processes")]
 
 use super::{PARTITION, THREE_NODES, example_path};
+use crate::exit;
 use rustix::process::{Pid, Signal, kill_process};
 use schism::check::CheckName;
 use schism::run::{CompletedRun, RunOptions, Verdict, run};
@@ -86,7 +87,7 @@ fn looping_program_aborts_the_run_and_is_killed() {
     let output = schism.output().expect("cannot start the command");
 
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(70), "{stderr}");
+    assert_eq!(output.status.code(), Some(exit::HARNESS), "{stderr}");
     assert!(stderr.contains("n1: did not respond within 1 s"), "{stderr}");
     assert!(output.stdout.is_empty(), "{stderr}");
 
@@ -190,6 +191,7 @@ fn nodes_outlive_a_killed_simulator_without_the_guard() {
 
 #[test]
 fn children_of_a_crashed_program_are_killed() {
+    // The program starts a looping child, and then raises an exception instead of looping itself.
     let (dir, command) =
         write_python_program(&LOOPING_PROGRAM.replace("while True:\n        pass\n", "raise RuntimeError('enough')\n"));
     let short = ONE_NODE.replace("duration_ms = 3000", "duration_ms = 900");
@@ -244,9 +246,11 @@ fn pause_randomly(program: &str, stop: &AtomicBool) {
 /// `SCHISM_NODES_TIMEOUT=3600`.
 #[test]
 fn digest_does_not_depend_on_machine_speed() {
-    let runs = std::env::var("SCHISM_NODES_RUNS")
+    let requested_runs = std::env::var("SCHISM_NODES_RUNS")
         .ok()
         .and_then(|text| text.parse::<u32>().ok());
+    let busy_threads = if requested_runs.is_some() { 2 } else { 0 };
+    let runs = requested_runs.unwrap_or(1);
 
     // Use a copy so that the processes of other tests are not disturbed.
     let dir = tempfile::tempdir().expect("cannot create the directory");
@@ -255,19 +259,19 @@ fn digest_does_not_depend_on_machine_speed() {
     }
     let program = dir.path().join("dual_primary.py").display().to_string();
 
-    let text = format!("{THREE_NODES}{PARTITION}");
-    let digest = |prefix: &str| {
-        let run = run_program(&text, &format!("{prefix}python3 '{program}'"), 5);
+    let scenario = format!("{THREE_NODES}{PARTITION}");
+    let seed = 5;
+    let digest = |interpreter: &str| {
+        let run = run_program(&scenario, &format!("{interpreter} '{program}'"), seed);
         assert_eq!(run.outcome.verdict, Verdict::Violation);
         // The digest does not cover the name of the system.
         run.outcome.digest
     };
-    let idle = digest("");
+    let undisturbed = digest("python3");
 
     let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let _guard = SetOnDrop(&stop);
-        let busy_threads = if runs.is_some() { 2 } else { 0 };
         for _ in 0..busy_threads {
             scope.spawn(|| {
                 while !stop.load(Ordering::Relaxed) {
@@ -277,9 +281,13 @@ fn digest_does_not_depend_on_machine_speed() {
         }
         scope.spawn(|| pause_randomly(&program, &stop));
 
-        for number in 0..runs.unwrap_or(1) {
-            assert_eq!(digest(""), idle, "run {number}, with stops");
-            assert_eq!(digest("nice -n 19 "), idle, "run {number}, nice, with stops");
+        for number in 0..runs {
+            assert_eq!(digest("python3"), undisturbed, "run {number}, with stops");
+            assert_eq!(
+                digest("nice -n 19 python3"),
+                undisturbed,
+                "run {number}, nice, with stops"
+            );
         }
     });
 }

@@ -1,6 +1,7 @@
 //! End-to-end tests of the adapter protocol, using the store and adapter in `fake_store.py`.
 
 use super::{assert_fails, command, process_tree, stderr_text};
+use crate::exit;
 use crate::fake_store::write_store;
 use serde_json::Value;
 use std::process::{Command, Output, Stdio};
@@ -91,7 +92,7 @@ fn failed_adapter_ends_the_run_without_a_verdict() {
 
     for (bug, prelude, message) in cases {
         let output = run(bug, prelude, SCENARIO);
-        assert_fails(&output, 70, message);
+        assert_fails(&output, exit::HARNESS, message);
         assert!(!String::from_utf8_lossy(&output.stdout).contains("verdict"), "{bug}");
     }
 }
@@ -103,7 +104,7 @@ fn node_that_cannot_start_is_reported_with_its_error() {
     let error = "`python3` ended with exit status: 1; its last output: the log is corrupt";
     for verb in ["start", "restart"] {
         let output = run(&format!("cannot-{verb}"), "", &scenario);
-        assert_fails(&output, 70, &format!("n1 could not {verb}: {error}"));
+        assert_fails(&output, exit::HARNESS, &format!("n1 could not {verb}: {error}"));
     }
 }
 
@@ -119,6 +120,7 @@ fn missed_recovery_deadline_is_a_violation_unless_the_run_was_suspended() {
         std::thread::sleep(Duration::from_millis(10));
     }
 
+    // Once the store is serving, suspend the whole run for longer than the deadline of 4 s.
     let ids: Vec<String> = process_tree(child.id())
         .iter()
         .map(|process| process.id.to_string())
@@ -130,6 +132,6 @@ fn missed_recovery_deadline_is_a_violation_unless_the_run_was_suspended() {
 
     let output = child.wait_with_output().unwrap();
     let outcome = parse_outcome(&output);
-    assert_eq!(output.status.code(), Some(2), "{outcome}");
+    assert_eq!(output.status.code(), Some(exit::INCONCLUSIVE), "{outcome}");
     assert_eq!(outcome["overloaded"], true, "{outcome}");
 }

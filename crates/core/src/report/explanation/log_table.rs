@@ -33,20 +33,7 @@ impl LogTable {
             return None;
         }
 
-        // A crash clears a node's memory, so a panic is shown with the state that caused it.
-        let events = context.earlier_events;
-        let panic = events
-            .iter()
-            .position(|event| event.kind == EventKind::Panic && event.time == context.at);
-        let summaries = summarize_nodes(&events[..panic.unwrap_or(events.len())], trace.node_ids().collect());
-
-        // The nodes that the violation concerns have priority, and then leaders.
-        let mut nodes: Vec<_> = summaries.into_iter().collect();
-        nodes.sort_by_key(|(id, node)| (!context.nodes.contains(*id), node.role != Some(Role::Leader)));
-        nodes.truncate(MAX_NODES);
-        nodes.sort_by_key(|(id, _)| *id);
-
-        let columns = NodeColumns { context, nodes };
+        let columns = NodeColumns::select(context);
         let shown = if trace.nodes > MAX_NODES {
             format!(" of {MAX_NODES} of {} nodes", trace.nodes)
         } else {
@@ -67,7 +54,26 @@ struct NodeColumns<'a> {
     nodes: Vec<(HostId, NodeSummary)>,
 }
 
-impl NodeColumns<'_> {
+impl<'a> NodeColumns<'a> {
+    /// Selects the nodes to show, with their state just before the violation.
+    fn select(context: &'a ViolationContext<'a>) -> NodeColumns<'a> {
+        // A crash clears a node's memory, so a panic is shown with the state that caused it.
+        let events = context.earlier_events;
+        let panic_index = events
+            .iter()
+            .position(|event| event.kind == EventKind::Panic && event.time == context.at);
+        let before_panic = &events[..panic_index.unwrap_or(events.len())];
+        let summaries = summarize_nodes(before_panic, context.run.trace.node_ids().collect());
+
+        // The nodes that the violation concerns have priority, and then leaders.
+        let mut nodes: Vec<_> = summaries.into_iter().collect();
+        nodes.sort_by_key(|(id, node)| (!context.nodes.contains(*id), node.role != Some(Role::Leader)));
+        nodes.truncate(MAX_NODES);
+        nodes.sort_by_key(|(id, _)| *id);
+
+        NodeColumns { context, nodes }
+    }
+
     /// Returns a row, with a dash for each node that has no value.
     fn row(&self, heading: &str, cell: impl Fn(&NodeSummary) -> Option<String>) -> Vec<String> {
         let mut row = vec![heading.to_owned()];
@@ -75,6 +81,7 @@ impl NodeColumns<'_> {
         row
     }
 
+    /// Returns the rows of roles, votes and commit indices, and a row of voters if not all nodes are voters everywhere.
     fn state_rows(&self) -> Vec<Vec<String>> {
         let mut names = vec!["node".to_owned()];
         names.extend(
@@ -113,8 +120,9 @@ impl NodeColumns<'_> {
             .chunk_by(|left, right| is_long && self.are_similar(*left, *right))
             .collect();
 
+        let omitted_groups = groups.len().saturating_sub(MAX_ENTRY_ROWS);
         let mut rows = Vec::new();
-        for group in &groups[groups.len().saturating_sub(MAX_ENTRY_ROWS)..] {
+        for group in &groups[omitted_groups..] {
             let heading = match group {
                 [first, .., last] => format!("log {first}-{last}"),
                 _ => format!("log {}", group[0]),

@@ -9,7 +9,7 @@ mod steps;
 pub use log_table::LogTable;
 pub use steps::Step;
 
-use crate::check::Violation;
+use crate::check::{Certificate, Violation};
 use crate::history::Operation;
 use crate::kv::RequestId;
 use crate::run::CompletedRun;
@@ -66,36 +66,42 @@ struct ViolationContext<'a> {
     operations: BTreeMap<RequestId, &'a Operation>,
 }
 
+/// Returns the nodes that `certificate` names or that acknowledged a `cited` operation, or all if there are none.
+fn concerned_nodes(run: &CompletedRun, certificate: &Certificate, cited: &[&Operation]) -> HostSet {
+    let all_nodes: HostSet = run.trace.node_ids().collect();
+    let acknowledgers = cited
+        .iter()
+        .filter_map(|operation| Some(operation.acknowledger()?.node));
+    let hosts: HostSet = certificate.nodes.iter().copied().chain(acknowledgers).collect();
+
+    let nodes = hosts.intersection(all_nodes);
+    if nodes.is_empty() { all_nodes } else { nodes }
+}
+
 impl<'a> ViolationContext<'a> {
     fn new(run: &'a CompletedRun, Violation { certificate, .. }: &Violation) -> ViolationContext<'a> {
         let events = &run.trace.events;
-        let at = certificate
-            .at
-            .or(events.last().map(|event| event.time))
-            .unwrap_or(ScenarioTime::ZERO);
-        let position = events.iter().position(|event| Some(event.id()) == certificate.event);
-        let end = position.unwrap_or_else(|| events.partition_point(|event| event.time <= at));
+        let end_of_run = events.last().map_or(ScenarioTime::ZERO, |event| event.time);
+        let at = certificate.at.unwrap_or(end_of_run);
+
+        // If the certificate names no event, all events up to the time of the violation count as earlier.
+        let violating_index = events.iter().position(|event| Some(event.id()) == certificate.event);
+        let earlier_count = violating_index.unwrap_or_else(|| events.partition_point(|event| event.time <= at));
 
         let history = &run.history.operations;
         let cited: Vec<_> = history
             .iter()
             .filter(|operation| certificate.operations.contains(&operation.id))
             .collect();
-
-        let all_nodes: HostSet = run.trace.node_ids().collect();
-        let acknowledgers = cited
-            .iter()
-            .filter_map(|operation| Some(operation.acknowledger()?.node));
-        let named: HostSet = certificate.nodes.iter().copied().chain(acknowledgers).collect();
-        let named = named.intersection(all_nodes);
+        let nodes = concerned_nodes(run, certificate, &cited);
 
         ViolationContext {
             run,
             at,
-            earlier_events: &events[..end],
-            violating_event: position.map(|position| &events[position]),
+            earlier_events: &events[..earlier_count],
+            violating_event: violating_index.map(|index| &events[index]),
             cited,
-            nodes: if named.is_empty() { all_nodes } else { named },
+            nodes,
             operations: history
                 .iter()
                 .map(|operation| (operation.request_id, operation))

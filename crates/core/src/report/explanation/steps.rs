@@ -65,7 +65,8 @@ pub(super) fn select(context: &ViolationContext) -> (Vec<Step>, Option<String>) 
         context.received_messages(),
     ];
 
-    for _ in 0..MAX_STEPS {
+    // The lists take turns to contribute their latest remaining step. `move_latest` does nothing once `steps` is full.
+    for _round in 0..MAX_STEPS {
         // Faults and elections get a double share, because everything else follows from them.
         for _ in 0..2 {
             move_latest(&mut faults, &mut steps);
@@ -78,7 +79,8 @@ pub(super) fn select(context: &ViolationContext) -> (Vec<Step>, Option<String>) 
 
     steps.sort_by_key(|step| (step.time, step.order));
     let omitted_operations = context.cited.len().saturating_sub(MAX_CITED_OPERATIONS);
-    (steps, describe_omitted(faults.len(), omitted_operations))
+    let omitted_faults = faults.len();
+    (steps, describe_omitted(omitted_faults, omitted_operations))
 }
 
 fn describe_omitted(faults: usize, operations: usize) -> Option<String> {
@@ -124,7 +126,8 @@ impl ViolationContext<'_> {
         steps
     }
 
-    /// Returns the faults in the order in which they end, so that the active ones are selected first.
+    /// Returns the faults that started by the time of the violation, in the order in which they end. Steps are selected
+    /// from the back of the list, so the faults that are still active have priority.
     fn faults(&self) -> Vec<Step> {
         let mut spans: Vec<_> = fault_spans(&self.run.trace).into_iter().collect();
         spans.retain(|(_, span)| span.from <= self.at);
@@ -408,16 +411,17 @@ impl ViolationContext<'_> {
         }
     }
 
+    /// Describes the result of `operation`, with the node that acknowledged it or else received its last attempt.
     fn describe_result(&self, operation: &Operation) -> String {
         let last_attempt = self
             .run
             .attempts
             .iter()
             .rfind(|attempt| attempt.operation == operation.id);
-        let node = operation
-            .acknowledger()
-            .map(|by| by.node)
-            .or(last_attempt.map(|attempt| attempt.node));
+        let node = match operation.acknowledger() {
+            Some(by) => Some(by.node),
+            None => last_attempt.map(|attempt| attempt.node),
+        };
 
         let result = match operation.status {
             OperationStatus::Ok { outcome, .. } => self

@@ -9,6 +9,9 @@ use crate::run::{CompletedRun, RunOutcome, SystemComparison, Verdict};
 use schism_viewer::html_page::escape_html;
 use schism_viewer::terminal_style::pluralize;
 
+/// The number of leading digits of a digest that are shown.
+const SHORT_DIGEST_LENGTH: usize = 12;
+
 /// Renders the header and one card per run.
 pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemComparison>, command: &str) -> String {
     let Some(first) = runs.first() else {
@@ -31,16 +34,16 @@ pub(crate) fn render_summary(runs: &[CompletedRun], comparison: Option<&SystemCo
     let cards: String = runs.iter().map(render_card).collect();
 
     format!(
-        "<header><p class=\"where\"><b>{}</b> <span>seed {}</span> \
-         <span>schedule <code title=\"{schedule}\">{}</code></span></p><h1>{}</h1>{description}\
-         <p class=\"again\"><span>Reproduce</span> <code id=\"command\">{}</code> \
+        "<header><p class=\"where\"><b>{scenario}</b> <span>seed {seed}</span> \
+         <span>schedule <code title=\"{schedule}\">{short_schedule}</code></span></p><h1>{title}</h1>{description}\
+         <p class=\"again\"><span>Reproduce</span> <code id=\"command\">{command}</code> \
          <button type=\"button\" id=\"copy\">Copy</button></p></header>{notes}\
          <div class=\"cards\">{cards}</div>",
-        escape_html(&outcome.scenario),
-        outcome.seed,
-        &outcome.schedule_digest.to_string()[..12],
-        escape_html(title),
-        escape_html(command),
+        scenario = escape_html(&outcome.scenario),
+        seed = outcome.seed,
+        short_schedule = &outcome.schedule_digest.to_string()[..SHORT_DIGEST_LENGTH],
+        title = escape_html(title),
+        command = escape_html(command),
         schedule = outcome.schedule_digest,
     )
 }
@@ -77,11 +80,12 @@ fn render_card(run: &CompletedRun) -> String {
         Verdict::Violation => "\u{2717}",
         Verdict::Inconclusive => "?",
     };
-    let expected = match outcome.verdict {
-        Verdict::Inconclusive => "",
-        _ if !has_expectation(run) => "",
-        _ if unmet_expectations(&run.spec.settings, outcome).is_empty() => ", as expected",
-        _ => ", not as expected",
+    let expected = if outcome.verdict == Verdict::Inconclusive || !has_expectation(run) {
+        ""
+    } else if unmet_expectations(&run.spec.settings, outcome).is_empty() {
+        ", as expected"
+    } else {
+        ", not as expected"
     };
 
     let because = match run.spec.settings.expect.get(&outcome.system) {
@@ -106,7 +110,7 @@ fn render_card(run: &CompletedRun) -> String {
         more = render_other_certificates(run),
         properties = render_properties(outcome),
         digest = outcome.digest,
-        short = &outcome.digest.to_string()[..12],
+        short = &outcome.digest.to_string()[..SHORT_DIGEST_LENGTH],
     )
 }
 

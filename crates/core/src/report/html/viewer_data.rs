@@ -120,6 +120,10 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
             TransitionKind::FlapDown => Some(json!([edge.time, 1])),
             TransitionKind::Start | TransitionKind::End => None,
         });
+        let target = match fault.kind.target() {
+            Some(target) => Some(target.0.as_str()),
+            None => fault.kind.role().map(|role| role.name()),
+        };
 
         faults.push(json!({
             "name": fault.kind.descriptor().title,
@@ -129,7 +133,7 @@ fn faults_to_json(plan: &RunPlan) -> Vec<Value> {
             "until_ns": fault.end(),
             "is_partition": fault.kind.is_partition(),
             "flaps": flaps.collect::<Vec<_>>(),
-            "target": fault.kind.target().map(|target| target.0.as_str()).or(fault.kind.role().map(|role| role.name())),
+            "target": target,
             "links": blocked_links(&fault.kind, &plan.spec.topology, RoleHolders::default()),
         }));
     }
@@ -145,18 +149,23 @@ fn blocked_links(kind: &FaultKind, topology: &Topology, role_holders: RoleHolder
     }
 }
 
+/// Returns the host and the blocked links of each fault that targets a role. They are known only after it has started.
+fn resolved_faults_to_json(run: &CompletedRun) -> Vec<Value> {
+    let mut resolved = Vec::new();
+    for (index, span) in fault_spans(&run.trace) {
+        if let Some(fault) = run.plan.faults().get(index)
+            && let Some(role) = fault.kind.role()
+            && let Some(host) = span.role_holders.get(role)
+        {
+            let links = blocked_links(&fault.kind, &run.plan.spec.topology, span.role_holders);
+            resolved.push(json!({ "fault": index, "host": host, "links": links }));
+        }
+    }
+    resolved
+}
+
 fn run_to_json(run: &CompletedRun) -> Value {
     let mut hashes = HashInterner::default();
-    let faults = run.plan.faults();
-    let topology = &run.plan.spec.topology;
-
-    // If a fault targets a role, its links are known only after it has started.
-    let resolved = fault_spans(&run.trace).into_iter().filter_map(|(fault, span)| {
-        let kind = &faults.get(fault)?.kind;
-        let host = span.role_holders.get(kind.role()?)?;
-        Some(json!({ "fault": fault, "host": host, "links": blocked_links(kind, topology, span.role_holders) }))
-    });
-
     json!({
         "outcome": run.outcome,
         "because": run.spec.settings.expect.get(&run.outcome.system).map(|expected| &expected.because),
@@ -164,7 +173,7 @@ fn run_to_json(run: &CompletedRun) -> Value {
         "safety_checks": run.outcome.violations.iter().map(|violation| violation.check.is_safety()).collect::<Vec<_>>(),
         "names": run.trace.names,
         "nodes": run.trace.nodes,
-        "resolved": resolved.collect::<Vec<_>>(),
+        "resolved": resolved_faults_to_json(run),
         "events": events_to_json(run, &mut hashes),
         "operations": operations_to_json(run, &mut hashes),
         // In the order of the operations.
@@ -208,7 +217,9 @@ fn refers_to(certificate: &Certificate, overlap: &LeaderOverlap, history: &Histo
 /// table per event name. Two events have the same kind only if they have the same name and the same template.
 fn events_to_json(run: &CompletedRun, hashes: &mut HashInterner) -> Value {
     let events = &run.trace.events;
+    // Times are stored as multiples of their greatest common divisor, which keeps the numbers small.
     let unit_ns = events.iter().map(|event| event.time.as_nanos()).fold(0, gcd).max(1);
+
     let mut kinds: Vec<(String, &str)> = Vec::new();
     let mut tables: BTreeMap<String, ColumnTable> = BTreeMap::new();
     let mut kind_indices = Vec::with_capacity(events.len());

@@ -18,30 +18,20 @@ const NO_FAULT_MESSAGE: &str =
 
 /// Returns a reason for each way in which `faults` miss the `requirements`.
 pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirements) -> Vec<InconclusiveReason> {
-    // The weaker rules ignore the faults that are untested only because of their timing.
-    let is_relevant = |fault: &&FaultResult| {
-        requirements.faults == FaultRule::Exercised || fault.cause().is_none_or(Cause::is_lack_of_support)
-    };
-    let faults: Vec<&FaultResult> = faults.iter().filter(is_relevant).collect();
+    let faults: Vec<&FaultResult> = faults.iter().filter(|fault| is_relevant(fault, requirements)).collect();
     let is_any_tested = faults
         .iter()
         .any(|fault| fault.origin != Origin::Background && fault.is_tested());
 
-    let mut unmet = faults.clone();
-    unmet.retain(|fault| is_required(fault, requirements, is_any_tested));
-
-    // A generator cannot know which of its faults will matter, so one is enough.
-    let mut generated = faults.clone();
-    generated.retain(|fault| fault.origin == Origin::Generated);
-    if let Some(first) = generated.first()
-        && !generated.iter().any(|fault| fault.is_tested())
-        && !is_left_to_other_seeds(&faults, requirements)
-    {
-        unmet.push(first);
+    let mut required = faults.clone();
+    required.retain(|fault| is_required(fault, requirements, is_any_tested));
+    if let Some(fault) = required_generated_fault(&faults, requirements) {
+        required.push(fault);
     }
 
+    // Each required fault that is untested gives a reason.
     let mut reasons = Vec::new();
-    for reason in unmet.into_iter().filter_map(to_reason) {
+    for reason in required.into_iter().filter_map(untested_reason) {
         if !reasons.contains(&reason) {
             reasons.push(reason);
         }
@@ -54,6 +44,23 @@ pub(super) fn unmet_requirements(faults: &[FaultResult], requirements: &Requirem
         ));
     }
     reasons
+}
+
+/// Returns `false` if `fault` is untested only because of its timing, and the rule requires no more than support.
+fn is_relevant(fault: &FaultResult, requirements: &Requirements) -> bool {
+    requirements.faults == FaultRule::Exercised || fault.cause().is_none_or(Cause::is_lack_of_support)
+}
+
+/// Returns the first generated fault if none was tested although one had to be. A generator cannot know which of its
+/// faults will matter, so one is enough.
+fn required_generated_fault<'a>(faults: &[&'a FaultResult], requirements: &Requirements) -> Option<&'a FaultResult> {
+    let mut generated = faults.to_vec();
+    generated.retain(|fault| fault.origin == Origin::Generated);
+
+    if generated.iter().any(|fault| fault.is_tested()) || is_left_to_other_seeds(faults, requirements) {
+        return None;
+    }
+    generated.first().copied()
 }
 
 /// Returns `true` if no other fault can stand in for `fault`.
@@ -85,7 +92,7 @@ fn is_left_to_other_seeds(faults: &[&FaultResult], requirements: &Requirements) 
     !requirements.needs_fault && has_drawn_unsupported && !faults.iter().all(is_unsupported)
 }
 
-fn to_reason(fault: &FaultResult) -> Option<InconclusiveReason> {
+fn untested_reason(fault: &FaultResult) -> Option<InconclusiveReason> {
     let FaultStatus::Untested(cause, message) = &fault.status else {
         return None;
     };
@@ -134,18 +141,22 @@ mod tests {
 
     #[test]
     fn each_listed_fault_and_one_generated_fault_must_be_exercised() {
+        // A row has the faults, each with its origin and the cause if it is untested, and then the unmet requirements.
         let rows: &[Row<'_>] = &[
             (&[], &[]),
             (&[(Listed, TESTED)], &[]),
+            // No other fault can stand in for a listed one.
             (&[(Listed, TESTED), (Listed, Some(NeverStarted))], &[FaultExercised]),
             (&[(Listed, TESTED), (Listed, Some(NoEffect))], &[FaultExercised]),
             (&[(Generated, TESTED), (Listed, Some(TooShort))], &[FaultExercised]),
             (&[(Generated, TESTED), (Listed, Some(Unobserved))], &[FaultExercised]),
             (&[(Generated, TESTED), (Listed, Some(Unsupported))], &[FaultEffective]),
             (&[(Generated, TESTED), (Listed, Some(Leaderless))], &[RoleReported]),
+            // One tested generated fault stands in for the others.
             (&[(Generated, TESTED), (Generated, Some(NeverStarted))], &[]),
             (&[(Generated, TESTED), (Generated, Some(Unsupported))], &[]),
             (&[(Generated, TESTED), (Generated, Some(Leaderless))], &[]),
+            // Without one, the first generated fault is reported, even if a fault of another origin was tested.
             (
                 &[(Generated, Some(TooShort)), (Generated, Some(NoEffect))],
                 &[FaultExercised],
@@ -153,6 +164,7 @@ mod tests {
             (&[(Listed, TESTED), (Generated, Some(NeverStarted))], &[FaultExercised]),
             (&[(Background, TESTED), (Generated, Some(TooShort))], &[FaultExercised]),
             (&[(Generated, Some(Unsupported))], &[FaultEffective]),
+            // Background and enumerated faults need not be tested.
             (&[(Background, Some(UnusedDisk)), (Enumerated, Some(NoEffect))], &[]),
         ];
         assert_rows(&Requirements::for_listed_faults(), rows);

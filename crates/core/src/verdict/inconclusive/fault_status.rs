@@ -118,8 +118,9 @@ impl FaultEvidence<'_> {
             });
         }
 
+        // The message faults that apply to the whole run get a result only if the system does not support them.
         if let Some(status) = features.unsupported_chaos_status(&self.spec.settings.messages) {
-            // The message faults of the whole run are only a background if other faults are generated.
+            // Beside generated faults they are a background, which need not be tested. Otherwise they count as listed.
             let has_generated =
                 self.spec.requirements.needs_fault || results.iter().any(|result| result.origin == Origin::Generated);
             let origin = if has_generated {
@@ -136,6 +137,8 @@ impl FaultEvidence<'_> {
         results
     }
 
+    /// Returns the result of each fault in the schedule. The first problem found determines its status: a report of the
+    /// simulation, lack of support, lack of effect, or lack of operations that could observe it.
     fn scheduled_results(&self, features: &ObservedFeatures<'_>) -> Vec<FaultResult> {
         let exercise = ExerciseCheck::new(self);
 
@@ -153,10 +156,12 @@ impl FaultEvidence<'_> {
                 reported
             } else if let Some(unsupported) = features.unsupported_status(&fault.kind) {
                 unsupported
-            } else if examines_effects {
-                without_effect.remove(&index).unwrap_or_else(|| exercise.status(fault))
-            } else {
+            } else if !examines_effects {
                 FaultStatus::Supported
+            } else if let Some(no_effect) = without_effect.remove(&index) {
+                no_effect
+            } else {
+                exercise.status(fault)
             };
 
             results.push(FaultResult {

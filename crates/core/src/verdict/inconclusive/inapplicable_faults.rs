@@ -61,6 +61,7 @@ impl<'a> ObservedFeatures<'a> {
                     features.has_roles = true;
                     features.has_leader |= role == Role::Leader;
                 }
+                // A fault that found a node for `@leader` also shows that there is a leader.
                 EventKind::FaultStart {
                     fault,
                     resolved: Some(_),
@@ -96,16 +97,19 @@ impl<'a> ObservedFeatures<'a> {
         is_unsupported.then(|| FaultStatus::Untested(Cause::Unsupported, DUPLICATION_ON_STREAMS.into()))
     }
 
+    /// Returns the status of `fault` if it targets a role, and no leader was seen in the whole run.
     fn missing_role(&self, fault: &FaultKind) -> Option<FaultStatus> {
         let role = fault.role()?;
         if self.has_leader {
             return None;
         }
 
-        // Without roles, the last writer is the leader. The fault may just have started while there was none.
+        // A system without roles need not report its leader, because the last node to acknowledge a write counts as
+        // one.
         let operations = &self.evidence.history.operations;
         let infers_leader = !self.has_roles && operations.iter().any(Operation::is_acknowledged_write);
-        let cause = if self.evidence.capabilities.leader && !infers_leader {
+        let should_have_reported = self.evidence.capabilities.leader && !infers_leader;
+        let cause = if should_have_reported {
             Cause::UnreportedLeader
         } else {
             Cause::Leaderless
@@ -123,6 +127,7 @@ impl<'a> ObservedFeatures<'a> {
         Some(FaultStatus::Untested(cause, message))
     }
 
+    /// Returns the status of `fault` if it affects disks, and no node has used its disk.
     fn missing_disk(&self, fault: &FaultKind) -> Option<FaultStatus> {
         // The trace does not show data that a program has not synced, such as writes to a mapped file.
         let discards_data = matches!(fault.id(), FaultKindId::PowerLoss | FaultKindId::Wipe);

@@ -78,30 +78,37 @@ impl CheckInput<'_> {
         applies && self.properties.must_fail_over
     }
 
-    /// Returns a reason for each way in which the responses to the clients are too few.
-    fn find_missing_responses(&self) -> Vec<InconclusiveReason> {
-        let RunSpec {
-            script,
-            faults,
-            requirements,
-            ..
-        } = self.spec;
-        let required = match requirements.acknowledgements {
-            AckScope::None => return Vec::new(),
-            AckScope::SentOnly => 0,
+    /// Returns the number of operations, from the start of the script, that the clients are expected to send.
+    fn planned_operation_count(&self) -> usize {
+        let RunSpec { script, faults, .. } = self.spec;
+        match self.spec.requirements.acknowledgements {
+            AckScope::None | AckScope::SentOnly => 0,
             AckScope::WholeScript => script.len(),
             AckScope::BeforeFirstFault => {
                 script.partition_point(|op| faults.first().is_none_or(|fault| op.at() < fault.start()))
             }
-        };
+        }
+    }
 
-        let params = too_few_acks::AckRequirements {
-            planned: required,
-            last_planned: script[..required].last().map_or(u32::MAX, |op| op.id),
+    fn ack_requirements(&self) -> too_few_acks::AckRequirements {
+        let planned = &self.spec.script[..self.planned_operation_count()];
+        too_few_acks::AckRequirements {
+            planned: planned.len(),
+            // Without planned operations, every operation that was sent counts.
+            last_planned: planned.last().map_or(u32::MAX, |op| op.id),
             last_fault_end: self.plan.spec.timeline().last_end().unwrap_or(ScenarioTime::ZERO),
             needs_two_leaders: self.must_fail_over(),
-        };
-        let mut reasons = too_few_acks::check(self.history, &params);
+        }
+    }
+
+    /// Returns a reason for each way in which the responses to the clients are too few.
+    fn find_missing_responses(&self) -> Vec<InconclusiveReason> {
+        let requirements = &self.spec.requirements;
+        if requirements.acknowledgements == AckScope::None {
+            return Vec::new();
+        }
+
+        let mut reasons = too_few_acks::check(self.history, &self.ack_requirements());
 
         let is_eventual = self.properties.consistency != PromisedConsistency::Linearizable;
         if is_eventual && !self.plan.spec.schedule.all_faults_end() {

@@ -47,7 +47,8 @@ pub(super) fn find(evidence: &FaultEvidence<'_>) -> BTreeMap<usize, FaultStatus>
     statuses
 }
 
-/// Returns `false` if `fault` waits for a disk operation or acts on random messages, and never did so.
+/// Returns whether a fault that waits for a disk operation, or that acts on random messages, has ever done so. Any
+/// other fault counts as having fired.
 fn has_fired(evidence: &FaultEvidence<'_>, fault: &Fault, span: &FaultSpan) -> bool {
     let output = evidence.output;
     let resolver = TargetResolver {
@@ -62,24 +63,23 @@ fn has_fired(evidence: &FaultEvidence<'_>, fault: &Fault, span: &FaultSpan) -> b
         return true;
     }
 
-    let is_affected =
+    let is_within_fault =
         |time: ScenarioTime, host: HostId| (span.from..=span.until).contains(&time) && nodes.contains(host);
-    let has_disk_failed = || {
-        output
-            .disk_failures
-            .iter()
-            .any(|(time, host)| is_affected(*time, *host))
-    };
+    let mut disk_failures = output.disk_failures.iter();
+    let has_disk_failed = disk_failures.any(|(time, host)| is_within_fault(*time, *host));
+
     match effect {
         FaultEffect::PowerLoss {
             at_operation: Some(_), ..
         } => {
             let mut events = output.trace.events.iter();
-            events.any(|event| matches!(event.kind, EventKind::PowerOff { .. }) && is_affected(event.time, event.host))
+            events.any(|event| {
+                matches!(event.kind, EventKind::PowerOff { .. }) && is_within_fault(event.time, event.host)
+            })
         }
-        FaultEffect::DiskError(..) => has_disk_failed(),
-        FaultEffect::Disk(_, disk) if disk.fails || disk.full || disk.corrupt_ppm > 0 => has_disk_failed(),
-        // Jitter is not recorded in the message faults.
+        FaultEffect::DiskError(..) => has_disk_failed,
+        FaultEffect::Disk(_, disk) if disk.fails || disk.full || disk.corrupt_ppm > 0 => has_disk_failed,
+        // Jitter leaves no record, so a fault with jitter is assumed to have fired.
         FaultEffect::Messages { chaos, .. } if chaos.jitter_ms == 0 => has_message_fault_fired(evidence, &effect),
         _ => true,
     }
@@ -116,17 +116,13 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
         return BTreeSet::new();
     };
 
-    // A fault that acts once changes no state. The simulator reports if it has no effect on its node.
-    let has_acted_once = |fault: usize| {
-        let kind = &spec.schedule.faults[fault].kind;
-        kind.id().timing() == FaultTiming::Once
-            && (kind.role().is_none() || started[&fault].role_holders != RoleHolders::default())
-    };
-    let mut redundant: BTreeSet<usize> = started
-        .keys()
-        .copied()
-        .filter(|fault| !has_acted_once(*fault))
-        .collect();
+    // Presume that each fault is redundant, until a replay of the schedule shows that it changes the state.
+    let mut redundant = BTreeSet::new();
+    for (&index, span) in started {
+        if !has_acted_once(&spec.schedule.faults[index], span) {
+            redundant.insert(index);
+        }
+    }
 
     // No host observes the states between the transitions of one instant.
     for transitions in spec.timeline().transitions.chunk_by(|a, b| a.time == b.time) {
@@ -136,6 +132,13 @@ fn redundant_faults(spec: &SimulationSpec, started: &BTreeMap<usize, FaultSpan>)
         remove_effective_faults(&active, &mut redundant);
     }
     redundant
+}
+
+/// Returns `true` if `fault` acts at a single instant and has found its target. Such a fault changes no state, so the
+/// simulator itself reports if it has no effect.
+fn has_acted_once(fault: &Fault, span: &FaultSpan) -> bool {
+    let has_target = fault.kind.role().is_none() || span.role_holders != RoleHolders::default();
+    fault.kind.id().timing() == FaultTiming::Once && has_target
 }
 
 /// Removes from `redundant` each active fault that adds to the effects of the active faults before it.

@@ -16,12 +16,12 @@ pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
         return None;
     }
 
-    let at = fault_spans(&input.output.trace).values().map(|span| span.from).min()?;
+    let first_fault_start = fault_spans(&input.output.trace).values().map(|span| span.from).min()?;
     let resolver = TargetResolver {
         topology: &input.plan.spec.topology,
         role_holders: Default::default(),
     };
-    let leaders = leaders_at(input, at);
+    let leaders = leaders_at(input, first_fault_start);
     let is_met = !leaders.intersection(resolver.resolve(required)).is_empty();
     if is_met {
         return None;
@@ -34,7 +34,7 @@ pub(super) fn check(input: &CheckInput<'_>) -> Option<InconclusiveReason> {
     let message = format!(
         "the scenario requires the leader to be {}, but {actual} was the leader when the first fault started at {}",
         required.0,
-        format_seconds(at)
+        format_seconds(first_fault_start)
     );
     Some(InconclusiveReason::new(UnmetRequirement::RequiredLeader, message))
 }
@@ -49,19 +49,19 @@ pub(super) fn check_replay(input: &CheckInput<'_>) -> Option<InconclusiveReason>
         return None;
     }
 
-    let leaders = reported_leaders(faults, &input.output.trace, ScenarioTime::NEVER);
-    let mut pairs = recorded.nodes.iter().zip(&leaders);
-    let index = pairs.position(|(recorded, actual)| !recorded.is_empty() && recorded != actual)?;
+    // Both lists have a name for each fault, which is empty if no leader is known for it.
+    let actual_leaders = reported_leaders(faults, &input.output.trace, ScenarioTime::NEVER);
+    let mut pairs = recorded.nodes.iter().zip(&actual_leaders);
+    let first_mismatch = pairs.position(|(expected, actual)| !expected.is_empty() && expected != actual)?;
 
-    let fault = &faults[index];
-    let recorded = &recorded.nodes[index];
-    let actual = if leaders[index].is_empty() {
-        "no node"
-    } else {
-        &leaders[index]
+    let fault = &faults[first_mismatch];
+    let expected = &recorded.nodes[first_mismatch];
+    let actual = match actual_leaders[first_mismatch].as_str() {
+        "" => "no node",
+        name => name,
     };
     let message = format!(
-        "the replay did not reach the recorded situation: {actual} instead of {recorded} was the leader at the start \
+        "the replay did not reach the recorded situation: {actual} instead of {expected} was the leader at the start \
          of {fault}; run more seeds to test a fix"
     );
     Some(InconclusiveReason::new(UnmetRequirement::RequiredLeader, message))

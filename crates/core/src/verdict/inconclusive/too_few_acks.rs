@@ -101,7 +101,9 @@ fn describe_untested_recovery(history: &History, last_fault_end: ScenarioTime) -
         }
     }
 
-    let key = keys.difference(&served_keys).next()?;
+    let mut unserved_keys = keys.difference(&served_keys);
+    let key = unserved_keys.next()?;
+
     // A workload without keys records all its operations on one key.
     if keys.len() == 1 {
         return Some("recovery was not tested: no operation was acknowledged after the last fault".to_owned());
@@ -120,9 +122,8 @@ struct KindSummary<'a> {
     is_any_acked: bool,
 }
 
-/// Describes each kind of operation that was sent but never acknowledged. The checkers see only acknowledged results,
-/// so a system that refuses or ignores one kind would otherwise pass.
-pub(super) fn find_unacknowledged_kinds(history: &History, name: &dyn Fn(&Operation) -> String) -> Vec<String> {
+/// Summarizes each kind of operation, in the order of first occurrence.
+fn summarize_kinds(history: &History) -> Vec<KindSummary<'_>> {
     let mut kinds: Vec<KindSummary> = Vec::new();
     for operation in &history.operations {
         let is_acked = operation.outcome().is_some();
@@ -139,6 +140,13 @@ pub(super) fn find_unacknowledged_kinds(history: &History, name: &dyn Fn(&Operat
             }),
         }
     }
+    kinds
+}
+
+/// Describes each kind of operation that was sent but never acknowledged. The checkers see only acknowledged results,
+/// so a system that refuses or ignores one kind would otherwise pass.
+pub(super) fn find_unacknowledged_kinds(history: &History, name: &dyn Fn(&Operation) -> String) -> Vec<String> {
+    let kinds = summarize_kinds(history);
 
     // `check` already reports a run without any acknowledgement.
     if !kinds.iter().any(|kind| kind.is_any_acked) {
@@ -271,40 +279,41 @@ mod tests {
         assert_eq!(check(&history(&two_unserved), &requirements(3)), [expected]);
     }
 
+    /// Describes the unacknowledged kinds in the concatenation of `parts`.
+    fn unacknowledged_kinds(parts: &[&[Operation]]) -> Vec<String> {
+        // `get`, `put` and `cas` all have three letters.
+        let name = |operation: &Operation| operation.op.to_string()[..3].to_owned();
+        find_unacknowledged_kinds(&history(&parts.concat()), &name)
+    }
+
     #[test]
     fn each_kind_of_operation_must_be_acknowledged() {
-        let name = |operation: &Operation| operation.op.to_string()[..3].to_owned();
-        let find = |parts: &[&[Operation]]| find_unacknowledged_kinds(&history(&parts.concat()), &name);
-
-        let acked = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
-        let failed = failed_get(1, ScenarioTime::ZERO);
-        let put = Operation {
-            op: Op::Put { key: Key(1), value: 1 },
-            ..acked
+        let put = Op::Put { key: Key(1), value: 1 };
+        let cas = Op::Cas {
+            key: Key(1),
+            expected: None,
+            new: 2,
         };
-        let cas = |operation| Operation {
-            op: Op::Cas {
-                key: Key(1),
-                expected: None,
-                new: 2,
-            },
-            ..operation
-        };
+        let acked_get = served_get(1, ScenarioTime::ZERO, FIRST_LEADER);
+        let acked_put = Operation { op: put, ..acked_get };
+        let acked_cas = Operation { op: cas, ..acked_get };
+        let unacked_get = failed_get(1, ScenarioTime::ZERO);
+        let unacked_cas = Operation { op: cas, ..unacked_get };
 
+        // A single unacknowledged read is reported, but faults can explain up to four unacknowledged writes.
         assert_eq!(
-            find(&[&[put, failed]]),
+            unacknowledged_kinds(&[&[acked_put, unacked_get]]),
             ["no `get` of the workload was acknowledged (1 sent)"]
         );
         assert_eq!(
-            find(&[&[acked], &[cas(failed); 5]]),
+            unacknowledged_kinds(&[&[acked_get], &[unacked_cas; 5]]),
             ["no `cas` of the workload was acknowledged (5 sent)"]
         );
+        assert!(unacknowledged_kinds(&[&[acked_get], &[unacked_cas; 4]]).is_empty());
 
-        assert!(find(&[&[put, failed, acked, cas(acked)], &[cas(failed); 5]]).is_empty());
-        assert!(
-            find(&[&[acked], &[cas(failed); 4]]).is_empty(),
-            "faults can explain a few failures"
-        );
+        // One acknowledgement of each kind is enough.
+        let each_kind_acked = [acked_put, unacked_get, acked_get, acked_cas];
+        assert!(unacknowledged_kinds(&[&each_kind_acked, &[unacked_cas; 5]]).is_empty());
     }
 
     /// Returns the reasons for a run in which eight probes succeed after the `scripted` operations.

@@ -49,6 +49,27 @@ struct KeyActivity {
     overwritten_at: Option<ScenarioTime>,
 }
 
+impl KeyActivity {
+    /// Records an operation that observes the key, unless the key has been overwritten since the fault.
+    fn record_read(&mut self, read: &Operation, may_hold_value: bool) {
+        if self.overwritten_at.is_some_and(|at| read.start >= at) {
+            return;
+        }
+
+        self.is_read |= may_hold_value;
+        if self.is_changed {
+            self.is_change_read = true;
+            self.clients.insert(read.client);
+        }
+    }
+
+    /// Records a write after the fault that completed at `end`. The earliest one counts.
+    fn record_overwrite(&mut self, end: ScenarioTime) {
+        let earlier = self.overwritten_at.unwrap_or(ScenarioTime::NEVER);
+        self.overwritten_at = Some(earlier.min(end));
+    }
+}
+
 impl<'a> ExerciseCheck<'a> {
     pub(super) fn new(evidence: &FaultEvidence<'a>) -> ExerciseCheck<'a> {
         let FaultEvidence {
@@ -113,6 +134,7 @@ impl<'a> ExerciseCheck<'a> {
         let mut overlapping = 0;
         let mut has_read_value = false;
 
+        // Operations after the fault count too, because they can read what was written during it.
         let operations = self.history.operations.iter();
         for operation in operations.filter(|operation| operation.end > from) {
             let activity = keys.entry(operation.key()).or_default();
@@ -122,8 +144,8 @@ impl<'a> ExerciseCheck<'a> {
             }
             has_read_value |= activity.is_read;
 
-            // A link fault is exposed only if responses from different nodes contradict each other. A node fault can be
-            // exposed by any operation.
+            // A link fault is exposed only if responses on one key contradict each other. For a node fault, it is
+            // enough that two operations overlap it and, in a key-value store, that some value is read.
             let is_exercised = if affects_links {
                 self.may_contradict(activity)
             } else {
@@ -140,36 +162,33 @@ impl<'a> ExerciseCheck<'a> {
     /// Adds an operation to the activity of its key. Operations must be added in order of start time. The fault's
     /// effects end at `until`.
     fn record_operation(&self, activity: &mut KeyActivity, operation: &Operation, until: ScenarioTime) {
-        let Operation {
-            op, start, end, client, ..
-        } = *operation;
-
-        // An operation cannot observe its own write.
-        let observed_at = if op.is_write() { start } else { end };
-        let may_hold_value = self
-            .first_write
-            .get(&op.key())
-            .is_some_and(|written_at| *written_at < observed_at);
-
-        let is_read = matches!(op, Op::Get { .. } | Op::Cas { .. });
-        let is_overwritten = activity.overwritten_at.is_some_and(|at| start >= at);
-        if is_read && !is_overwritten {
-            activity.is_read |= may_hold_value;
-            if activity.is_changed {
-                activity.is_change_read = true;
-                activity.clients.insert(client);
-            }
+        let op = operation.op;
+        let may_hold_value = self.may_find_value(operation);
+        if matches!(op, Op::Get { .. } | Op::Cas { .. }) {
+            activity.record_read(operation, may_hold_value);
         }
 
-        if start < until {
+        let is_during_fault = operation.start < until;
+        if is_during_fault {
             activity.count += 1;
-            activity.clients.insert(client);
+            activity.clients.insert(operation.client);
             // A delete changes the key only if there is a value to remove.
             activity.is_changed |= op.written_value().is_some() || (op.is_write() && may_hold_value);
         } else if operation.is_acknowledged_write() {
-            let earlier = activity.overwritten_at.unwrap_or(ScenarioTime::NEVER);
-            activity.overwritten_at = Some(earlier.min(end));
+            activity.record_overwrite(operation.end);
         }
+    }
+
+    /// Returns `true` if a value may have been written to the key of `operation` before it observes that key.
+    fn may_find_value(&self, operation: &Operation) -> bool {
+        // An operation cannot observe its own write.
+        let observed_at = if operation.op.is_write() {
+            operation.start
+        } else {
+            operation.end
+        };
+        let first_write = self.first_write.get(&operation.op.key());
+        first_write.is_some_and(|written_at| *written_at < observed_at)
     }
 
     /// Returns `true` if one operation on the key could reveal that another's response was wrong.
@@ -203,6 +222,9 @@ mod tests {
     use crate::verdict::inconclusive::fault_status::FaultResult;
     use crate::verdict::inconclusive::fault_status::tests::HandwrittenRun;
 
+    const CLIENT_A: u32 = 0;
+    const CLIENT_B: u32 = 1;
+
     const KEY: Key = Key(1);
     const OTHER_KEY: Key = Key(2);
 
@@ -234,7 +256,9 @@ mod tests {
             .join("; ")
     }
 
-    fn partition(at_ms: u64, for_ms: u64) -> String {
+    fn partition(span_ms: std::ops::Range<u64>) -> String {
+        let at_ms = span_ms.start;
+        let for_ms = span_ms.end - span_ms.start;
         format!(
             "faults = [{{ at_ms = {at_ms}, for_ms = {for_ms}, fault = \"partition\", groups = [[\"n1\"], [\"n2\"]] }}]"
         )
@@ -243,20 +267,24 @@ mod tests {
     #[test]
     fn partition_needs_two_operations_that_could_conflict() {
         // Each operation is given as (client, operation, start in seconds).
-        let reasons_for = |operations: &[(u32, Op, u64)]| reasons(&partition(5000, 12_000), operations);
-        assert_eq!(reasons_for(&[(0, PUT, 6), (1, GET, 9)]), "");
+        let reasons_for = |operations: &[(u32, Op, u64)]| reasons(&partition(5000..17_000), operations);
+        assert_eq!(reasons_for(&[(CLIENT_A, PUT, 6), (CLIENT_B, GET, 9)]), "");
         assert_eq!(
-            reasons_for(&[(0, PUT, 6)]),
+            reasons_for(&[(CLIENT_A, PUT, 6)]),
             "not exercised: partition n1 | n2, from 5.000 s to 17.000 s: the fault overlapped 1 operation, of which \
              none could contradict another"
         );
 
         let too_little: [&[(u32, Op, u64)]; 5] = [
             &[],
-            &[(0, PUT, 6), (1, GET.with_key(OTHER_KEY), 9)],
-            &[(0, PUT, 6), (0, GET, 9)],
-            &[(0, GET, 6), (1, GET, 9)],
-            &[(0, PUT, 4), (1, GET, 9)],
+            // The keys differ.
+            &[(CLIENT_A, PUT, 6), (CLIENT_B, GET.with_key(OTHER_KEY), 9)],
+            // There is only one client.
+            &[(CLIENT_A, PUT, 6), (CLIENT_A, GET, 9)],
+            // Nothing is written.
+            &[(CLIENT_A, GET, 6), (CLIENT_B, GET, 9)],
+            // The write precedes the partition.
+            &[(CLIENT_A, PUT, 4), (CLIENT_B, GET, 9)],
         ];
         for operations in too_little {
             assert!(
@@ -268,15 +296,19 @@ mod tests {
 
     #[test]
     fn fault_is_not_exercised_unless_a_write_is_read() {
-        let partition = partition(5000, 12_000);
+        // Both faults last from 5 s to 17 s.
+        let partition = partition(5000..17_000);
         let crash = r#"faults = [{ at_ms = 5000, for_ms = 12000, fault = "crash", target = "n1" }]"#;
 
         // Each operation is given as (client, operation, start in seconds).
         let exercised: [&[(u32, Op, u64)]; 4] = [
-            &[(0, PUT, 6), (1, PUT, 7), (0, GET, 20)],
-            &[(0, PUT, 1), (0, DELETE, 6), (1, GET, 7)],
-            &[(0, CAS, 6), (1, CAS, 7)],
-            &[(0, PUT, 6), (1, CAS, 7)],
+            // The read may follow the fault.
+            &[(CLIENT_A, PUT, 6), (CLIENT_B, PUT, 7), (CLIENT_A, GET, 20)],
+            // Deleting a value counts as a write.
+            &[(CLIENT_A, PUT, 1), (CLIENT_A, DELETE, 6), (CLIENT_B, GET, 7)],
+            // A CAS both reads and writes.
+            &[(CLIENT_A, CAS, 6), (CLIENT_B, CAS, 7)],
+            &[(CLIENT_A, PUT, 6), (CLIENT_B, CAS, 7)],
         ];
         for operations in exercised {
             assert_eq!(reasons(&partition, operations), "", "{operations:?}");
@@ -284,9 +316,22 @@ mod tests {
         }
 
         let unexercised: [&[(u32, Op, u64)]; 3] = [
-            &[(0, PUT, 6), (1, PUT, 7)],
-            &[(0, PUT, 6), (1, PUT, 7), (0, PUT, 20), (0, GET, 21)],
-            &[(0, DELETE, 6), (1, GET, 7), (0, PUT, 20), (0, GET, 21)],
+            // Nothing is read.
+            &[(CLIENT_A, PUT, 6), (CLIENT_B, PUT, 7)],
+            // The key is overwritten after the fault, before it is read.
+            &[
+                (CLIENT_A, PUT, 6),
+                (CLIENT_B, PUT, 7),
+                (CLIENT_A, PUT, 20),
+                (CLIENT_A, GET, 21),
+            ],
+            // The key has no value to delete or read until after the fault.
+            &[
+                (CLIENT_A, DELETE, 6),
+                (CLIENT_B, GET, 7),
+                (CLIENT_A, PUT, 20),
+                (CLIENT_A, GET, 21),
+            ],
         ];
         for operations in unexercised {
             let partitioned = reasons(&partition, operations);
@@ -295,10 +340,10 @@ mod tests {
                 "{operations:?}: {partitioned}"
             );
 
-            let crash = reasons(crash, operations);
+            let crashed = reasons(crash, operations);
             assert!(
-                crash.ends_with("2 operations, but no written value was read"),
-                "{operations:?}: {crash}"
+                crashed.ends_with("2 operations, but no written value was read"),
+                "{operations:?}: {crashed}"
             );
         }
     }
@@ -310,25 +355,30 @@ mod tests {
 
     #[test]
     fn partition_needs_a_minimum_duration() {
+        // The minimum election timeout is 600 ms.
         let busy = busy_history();
-        assert_eq!(reasons(&partition(5000, 600), &busy), "");
+        assert_eq!(reasons(&partition(5000..5600), &busy), "");
         assert!(
-            reasons(&partition(5000, 599), &busy)
+            reasons(&partition(5000..5599), &busy)
                 .starts_with("too short to be detected: partition n1 | n2, from 5.000 s to 5.599 s")
         );
-        assert!(reasons(&partition(29_900, 100), &busy).starts_with("too short to be detected"));
+        assert!(reasons(&partition(29_900..30_000), &busy).starts_with("too short to be detected"));
+    }
 
-        let flaps = |down_ms: u64, up_ms: u64| {
-            let flaps = format!(r#"fault = "flapping", down_ms = {down_ms}, up_ms = {up_ms}, groups"#);
-            reasons(
-                &partition(5000, 12_000).replace(r#"fault = "partition", groups"#, &flaps),
-                &busy,
-            )
+    #[test]
+    fn flapping_link_must_be_down_for_a_minimum_duration() {
+        let reasons_for = |intervals: &str| {
+            let flapping = format!(r#"fault = "flapping", {intervals}"#);
+            let faults = partition(5000..17_000).replace(r#"fault = "partition""#, &flapping);
+            reasons(&faults, &busy_history())
         };
 
-        assert!(flaps(599, 1000).starts_with("too short to be detected"));
-        assert_eq!(flaps(600, 1000), "");
-        assert_eq!(flaps(599, 199), "");
+        // The minimum election timeout is 600 ms.
+        assert!(reasons_for("down_ms = 599, up_ms = 1000").starts_with("too short to be detected"));
+        assert_eq!(reasons_for("down_ms = 600, up_ms = 1000"), "");
+
+        // A link that is up for less than a heartbeat interval counts as down throughout.
+        assert_eq!(reasons_for("down_ms = 599, up_ms = 199"), "");
     }
 
     #[test]

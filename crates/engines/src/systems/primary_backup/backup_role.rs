@@ -225,18 +225,20 @@ impl PrimaryBackupNode {
         self.record_state(replica);
     }
 
-    /// Applies those of the `updates` after `previous` that this node lacks. The node is in sync with `epoch` once it
-    /// has the `start` updates with which that epoch began.
-    fn append(&self, epoch: Epoch, start: u64, previous: UpdatePosition, updates: &[Update]) {
+    /// Applies those `updates` that this node lacks. In the primary's sequence, they follow the position `previous`.
+    /// The node is in sync with `epoch` once it has reached `start_index`, at which that epoch began.
+    fn append(&self, epoch: Epoch, start_index: u64, previous: UpdatePosition, updates: &[Update]) {
         let mut replica = self.replica.borrow_mut();
         let current = replica.progress.position;
 
+        // The rules decide whether an update that this node has already passed has any effect.
         for late in updates.iter().filter(|update| update.position.index <= current.index) {
             if let Some(row) = self.config.rules.apply_late(&mut replica, late) {
                 self.queue.push(row);
             }
         }
 
+        // The new updates are those after this node's position.
         let new_updates = if previous == current {
             updates
         } else if let Some(index) = updates.iter().position(|update| update.position == current) {
@@ -249,7 +251,7 @@ impl PrimaryBackupNode {
             self.apply_update(&mut replica, update);
         }
 
-        if replica.progress.synced_epoch < epoch && replica.progress.position.index >= start {
+        if replica.progress.synced_epoch < epoch && replica.progress.position.index >= start_index {
             replica.progress.synced_epoch = epoch;
             self.queue.push(replica.progress_change());
         }

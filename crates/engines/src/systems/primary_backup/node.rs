@@ -80,9 +80,10 @@ impl PrimaryBackupNode {
         } else {
             config.rules.first_grant_after_restart(now, lease)
         };
+        let unknown_holder = HostId::WORLD;
         if !is_blank && config.policy == ReplicationPolicy::Lease {
             host.record(EventKind::Lease {
-                to: HostId::WORLD,
+                to: unknown_holder,
                 term: 0,
                 requested: false,
                 local_time: now,
@@ -94,7 +95,7 @@ impl PrimaryBackupNode {
             last_heard: now,
             primary: None,
             granted_until,
-            recorded_lease: (HostId::WORLD, LocalTime::ZERO),
+            recorded_lease: (unknown_holder, LocalTime::ZERO),
             primary_state: None,
             highest_round: 0,
             is_serving: false,

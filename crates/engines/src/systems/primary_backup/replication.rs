@@ -32,7 +32,8 @@ impl PrimaryBackupNode {
             heartbeat_due = now + self.config.heartbeat;
             let accepted = self.send_to_backup(peer, epoch, &message).await;
             if accepted.is_none() {
-                self.host.sleep(self.config.heartbeat / 4).await;
+                let retry_delay = self.config.heartbeat / 4;
+                self.host.sleep(retry_delay).await;
             }
         }
     }

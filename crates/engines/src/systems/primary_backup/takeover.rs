@@ -68,6 +68,7 @@ impl PrimaryBackupNode {
                     ReplicationPolicy::Synchronous | ReplicationPolicy::Asynchronous => self.take_over().await,
                     ReplicationPolicy::Lease => self.acquire_lease().await,
                 }
+                // The time that the takeover took must not count as a pause.
                 last_check = self.host.local_time();
             }
 

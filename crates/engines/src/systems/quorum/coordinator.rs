@@ -19,14 +19,17 @@ struct QuorumRead {
 }
 
 impl QuorumNode {
-    /// Serves a client's request.
+    /// Serves a client's request in two phases: queries a majority, and then stores any new value on a majority. The
+    /// query also claims a write for this attempt, so that a retry does not execute it again.
     pub(crate) async fn serve(self: &Rc<Self>, request: ClientRequest) -> ClientReply {
         let command = request.command;
         let Some(read) = self.query(&command).await else {
             // Nothing has taken effect yet, because a claim alone changes no value.
             return ClientReply::Refused { hint: None };
         };
-        if !read.is_claimed {
+        let is_claimed_by_this_attempt = read.is_claimed;
+        if !is_claimed_by_this_attempt {
+            // An earlier attempt may have written already.
             return self.complete_claimed(&command, read.newest).await;
         }
 
@@ -44,7 +47,8 @@ impl QuorumNode {
                 .await;
         }
 
-        // Write back, so that a later read cannot return an older value.
+        // The command writes nothing. Store what it has read on a majority, so that no later read returns an older
+        // value.
         let needs_repair = !read.is_stored && self.config.rules.awaits_repair;
         if needs_repair && let Some(newest) = read.newest {
             let is_stored = self.store_at_majority(command.op.key(), newest).await;

@@ -65,6 +65,7 @@ impl QuorumNode {
             ReplicaRequest::Query { key, claim } => {
                 let is_claimed = match claim {
                     Some((session, claim)) => self.claim(session, claim),
+                    // A read needs no claim.
                     None => true,
                 };
                 let record = self.replica.borrow().record(key);

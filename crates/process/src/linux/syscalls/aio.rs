@@ -134,6 +134,7 @@ impl Thread {
         }
     }
 
+    /// Waits for `min` events or the timeout, and moves up to `max` events to `result`. See io_getevents(2).
     async fn io_getevents(&mut self, call: Call) -> SyscallResult {
         decode!(call, id: u64, min: usize, max: usize, result: Ptr, timeout: Ptr);
         let context = self.aio_context(id)?;
@@ -142,11 +143,11 @@ impl Thread {
         // MariaDB ends the thread that waits here by destroying the context.
         let process = self.process.clone();
         let is_destroyed = || !process.aio_contexts.borrow().contains_key(&id);
-        let has_enough = |waker: &_| {
+        let can_return = |waker: &_| {
             context.waiters.register(waker);
             (context.events.borrow().len() >= min || is_destroyed()).then_some(())
         };
-        self.block(wait, has_enough).await?;
+        self.block(wait, can_return).await?;
         if is_destroyed() {
             return Err(Errno::EINVAL.into());
         }
@@ -171,10 +172,12 @@ impl Thread {
             return Err(Errno::EBADF.into());
         }
 
+        // A request that fails still completes, with the negated error number as its result.
         let result = match self.perform_request(call).await {
             Err(SyscallError::Errno(errno)) => -(errno as i64) as u64,
             result => result?,
         };
+        // A `struct io_event`, whose secondary result is unused.
         let event = [request.data, address, result, 0];
         context.events.borrow_mut().push_back(event);
         context.waiters.notify();

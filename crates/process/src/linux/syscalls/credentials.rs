@@ -19,8 +19,10 @@ fn requested_ids(call: Call, current: Ids, is_privileged: bool) -> Option<Ids> {
     let [real, effective, saved] = match_call!(call, {
         setuid(id: u32) | setgid(id: u32) => if is_privileged { [id; 3] } else { [UNCHANGED, id, UNCHANGED] },
         setreuid(real: u32, effective: u32) | setregid(real: u32, effective: u32) => {
-            let leaves_real_id = effective != UNCHANGED && effective != current.real;
-            let saves_effective = real != UNCHANGED || leaves_real_id;
+            // As in setreuid(2), the saved ID follows the effective one if the real ID is set, or if the effective
+            // ID is set to something other than the real one.
+            let differs_from_real = effective != UNCHANGED && effective != current.real;
+            let saves_effective = real != UNCHANGED || differs_from_real;
             let saved = if saves_effective { or_current(effective, current.effective) } else { UNCHANGED };
             [real, effective, saved]
         },
@@ -45,8 +47,8 @@ fn uses_only_current_ids(requested: Ids, current: Ids) -> bool {
 impl Thread {
     /// Handles the calls that get or set user or group IDs. The kernel answers until the process has set any.
     pub(super) fn credentials(&self, call: Call) -> SyscallResult {
-        let taken = self.process.credentials.get();
-        let mut credentials = taken.unwrap_or_default();
+        let simulated = self.process.credentials.get();
+        let mut credentials = simulated.unwrap_or_default();
         let is_privileged = credentials.user.effective == 0;
         if call.number == Sysno::setgroups {
             return if is_privileged {
@@ -62,7 +64,8 @@ impl Thread {
             &mut credentials.group
         };
         let Some(requested) = requested_ids(call, *ids, is_privileged) else {
-            return match taken {
+            // The call only reads IDs.
+            return match simulated {
                 Some(_) => self.read_ids(call, *ids),
                 None => Ok(Outcome::Passthrough),
             };
@@ -72,7 +75,7 @@ impl Thread {
             return Err(Errno::EPERM.into());
         }
         // A process in a user namespace of its own has IDs that the kernel knows.
-        if taken.is_none() && self.user_in_namespace() != 0 {
+        if simulated.is_none() && self.user_in_namespace() != 0 {
             return Ok(Outcome::Passthrough);
         }
 

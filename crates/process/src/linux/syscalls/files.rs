@@ -72,6 +72,7 @@ fn is_random_device(file: &Metadata) -> bool {
 }
 
 impl Thread {
+    /// Handles the calls that open a file. The kernel does so alone only if the file needs no simulation or tracking.
     pub(super) fn open(&self, call: Call) -> SyscallResult {
         let (dir_fd, path, flags) = match_call!(call, {
             open(path: Ptr, flags: i32) => (libc::AT_FDCWD, path, flags),
@@ -91,6 +92,7 @@ impl Thread {
             }
         }
 
+        // A path such as `/dev/stdout` may name a simulated descriptor.
         if let Some(fd) = named_descriptor(&path)
             && self.process.file(fd).is_some()
         {
@@ -203,12 +205,14 @@ impl Thread {
         Ok(Outcome::Passthrough)
     }
 
+    /// Handles a write to a file of the kernel. It passes through, unless it reports assertions, violates the alignment
+    /// of `O_DIRECT`, or must be synced.
     pub(super) async fn write_file(&mut self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, _buffer: Ptr, length: u64, offset: u64, _offset_high: u64, flags: i32);
         let is_synced = call.number == Sysno::pwritev2 && flags & (libc::RWF_DSYNC | libc::RWF_SYNC) != 0;
         let is_unaligned = match call.number {
             Sysno::write => !length.is_multiple_of(SECTOR_BYTES),
-            Sysno::pwrite64 => !(length | offset).is_multiple_of(SECTOR_BYTES),
+            Sysno::pwrite64 => !length.is_multiple_of(SECTOR_BYTES) || !offset.is_multiple_of(SECTOR_BYTES),
             _ => false,
         };
 
@@ -337,6 +341,8 @@ impl Thread {
         }
     }
 
+    /// Handles the `stat` calls. A simulated descriptor appears as a socket or a pipe. For any other file, the kernel's
+    /// answer is made the same in every run.
     pub(super) fn stat(&self, call: Call) -> SyscallResult {
         let (fd, address) = match_call!(call, {
             stat(_path: Ptr, status: Ptr) | lstat(_path: Ptr, status: Ptr) => (None, status),

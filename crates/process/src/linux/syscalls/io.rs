@@ -144,6 +144,7 @@ impl Thread {
     fn decode_message(&self, call: Call, header: Ptr, flags: i32) -> Result<Transfer, Errno> {
         let [name, name_bytes, iov, count, control, control_bytes, _] = self.tracee.read::<[u64; 7]>(header)?;
         let is_sent = matches!(call.number, Sysno::sendmsg | Sysno::sendmmsg);
+        // As in `sendto` and `recvfrom`, a sender passes the name's length, and a receiver the address of that length.
         let name_length = if is_sent {
             name_bytes
         } else {
@@ -204,7 +205,8 @@ impl Thread {
         self.retry_with_waker(file, timeout_option, flags, |_| attempt()).await
     }
 
-    /// Like [`Thread::retry`], but passes the waker of a blocking call to `attempt`.
+    /// Repeats `attempt` while it fails with `EAGAIN`, until the timeout in the socket option `timeout_option`. A
+    /// non-blocking call makes one attempt. Unlike [`Thread::retry`], passes the waker of a blocking call to `attempt`.
     pub(super) async fn retry_with_waker<T>(
         &mut self,
         file: &OpenFile,
@@ -236,7 +238,9 @@ impl Thread {
         }
     }
 
+    /// Handles the calls that read or receive. The kernel serves them unless the descriptor is simulated.
     pub(super) async fn read(&mut self, call: Call) -> SyscallResult {
+        // These are the arguments of `preadv2`. The other calls share only `fd`.
         decode!(call, fd: Fd, _iov: Ptr, _count: usize, _offset: i64, _offset_high: u64, flags: i32);
         let file = match self.process.descriptor(fd) {
             Some(Descriptor::Simulated(file)) => file,
@@ -275,6 +279,7 @@ impl Thread {
             let capacity = transfer.length();
             let read = || file.object.read(capacity, mode);
             let message = match self.retry(file, SO_RCVTIMEO, transfer.flags, read).await {
+                // After a partial read, the call returns the data instead of the error.
                 Err(error) if error.is_reported_to_program() && received.length > 0 => break,
                 result => result?,
             };
@@ -285,7 +290,9 @@ impl Thread {
                 break;
             }
 
-            if !waits_for_all || length == 0 || length == capacity {
+            let is_end_of_stream = length == 0;
+            let are_buffers_full = length == capacity;
+            if !waits_for_all || is_end_of_stream || are_buffers_full {
                 break;
             }
             transfer.advance(length);
@@ -330,10 +337,12 @@ impl Thread {
     fn packet_info(&self, file: &OpenFile, sender: &[u8]) -> Option<Vec<u8>> {
         let Object::Udp(_) = file.object else { return None };
         let option = file.option((libc::SOL_IP, libc::IP_PKTINFO))?;
-        if option.iter().all(|byte| *byte == 0) {
+        let is_disabled = option.iter().all(|byte| *byte == 0);
+        if is_disabled {
             return None;
         }
 
+        // The IP address follows two bytes each of family and port.
         let sender_ip = Ipv4Addr::new(sender[4], sender[5], sender[6], sender[7]);
         let (index, address) = interfaces::receiving_interface(self.machine.host.id(), sender_ip);
 
@@ -350,7 +359,7 @@ impl Thread {
         Some(bytes)
     }
 
-    /// Waits for a signal, and has the kernel read it from the placeholder.
+    /// Reads a signalfd. Waits in simulated time until a signal is pending, and then lets the kernel execute the read.
     async fn read_signals(&mut self, file: &OpenFile, call: Call) -> SyscallResult {
         /// The size of `struct signalfd_siginfo`, and the offset of a child's CPU times in it.
         const SIGINFO_BYTES: usize = 128;
@@ -365,7 +374,8 @@ impl Thread {
                 Ok(())
             }
         };
-        self.retry(file, SO_RCVTIMEO, 0, is_pending).await?;
+        let no_flags = 0;
+        self.retry(file, SO_RCVTIMEO, no_flags, is_pending).await?;
         let length = self.execute_call(call)?;
 
         // The real CPU times vary between runs.
@@ -455,8 +465,9 @@ impl Thread {
                 let Some(response) = interfaces::respond(self.machine.host.id(), bytes) else {
                     return self.refuse("netlink", Errno::EOPNOTSUPP);
                 };
+                let kernel_port = 0;
                 socket.deliver(Message {
-                    sender: interfaces::netlink_address(0),
+                    sender: interfaces::netlink_address(kernel_port),
                     ..response.into()
                 });
                 Ok(bytes.len())

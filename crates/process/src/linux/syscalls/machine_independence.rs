@@ -55,6 +55,7 @@ impl Thread {
             openat(dir_fd: Fd, name: Ptr) => is_on_machine(dir_fd, name),
             stat(name: Ptr) | lstat(name: Ptr) => is_outside_data_dir(libc::AT_FDCWD, name),
             newfstatat(dir_fd: Fd, name: Ptr) | statx(dir_fd: Fd, name: Ptr) => {
+                // With an empty name, the call concerns `dir_fd` itself.
                 let has_name = self.tracee.read::<u8>(name).is_ok_and(|first| first != 0);
                 if has_name { is_outside_data_dir(dir_fd, name) } else { is_machine_file(dir_fd) }
             },
@@ -138,7 +139,8 @@ impl Thread {
             Some([soft, hard]) if soft > hard => return Err(Errno::EINVAL.into()),
             Some([_, hard]) if hard > previous_hard => return Err(Errno::EPERM.into()),
             Some(requested) => match self.execute(Sysno::setrlimit, &[resource.into(), new]) {
-                // The kernel refuses if the user's hard limit is lower, which then stays in force.
+                // The kernel refuses if the real user's hard limit is lower. That stays in force, but the program sees
+                // the limit that it requested on every machine.
                 Ok(_) | Err(SyscallError::Errno(_)) => *limit = requested,
                 Err(error) => return Err(error),
             },

@@ -92,10 +92,12 @@ impl Thread {
 
     /// Runs the thread until it or its process exits.
     async fn run(&mut self) -> Result<(), SyscallError> {
-        let mut pending_signal = 0;
+        const NO_SIGNAL: i32 = 0;
+
+        let mut pending_signal = NO_SIGNAL;
         loop {
             let stop = self.resume(pending_signal).await?;
-            pending_signal = 0;
+            pending_signal = NO_SIGNAL;
 
             match stop {
                 Stop::Syscall => {
@@ -158,6 +160,7 @@ impl Thread {
             None => Err(Errno::ENOSYS.into()),
         };
 
+        // Count the consecutive polls that return at once without an event.
         let is_empty_poll = syscall.is_some_and(|syscall| polling::POLLS.contains(&syscall))
             && matches!(result, Ok(Outcome::Return(0)))
             && self.machine.host.now() == started_at;
@@ -166,11 +169,11 @@ impl Thread {
         if matches!(result, Ok(Outcome::ThreadExited)) {
             return Ok(false);
         }
-        let changed = self.prepare_return(registers, result)?;
+        let new_registers = self.prepare_return(registers, result)?;
         if output::logs_syscalls() {
-            self.log_syscall(syscall, args, changed.map(|registers| registers.rax as i64));
+            self.log_syscall(syscall, args, new_registers.map(|registers| registers.rax as i64));
         }
-        if let Some(registers) = changed {
+        if let Some(registers) = new_registers {
             self.tracee.set_registers(registers)?;
         }
         Ok(true)
@@ -183,6 +186,7 @@ impl Thread {
         registers: user_regs_struct,
         result: SyscallResult,
     ) -> Result<Option<user_regs_struct>, SyscallError> {
+        // `NO_SYSCALL` makes the kernel skip the call, so the program sees `rax` as its result.
         let returning = |value: i64| user_regs_struct {
             rax: value as u64,
             orig_rax: NO_SYSCALL,
@@ -198,7 +202,8 @@ impl Thread {
                 ..returning(registers.orig_rax as i64)
             },
             Err(SyscallError::Errno(errno)) => returning(-(errno as i64)),
-            // The kernel restarts or fails the call when it delivers the signal. Only the call must be skipped first.
+            // Skip the call, but keep its number. When the kernel delivers the signal, it sees `ERESTARTSYS`, and
+            // restarts or fails the call.
             Err(SyscallError::Restartable) => {
                 self.skip_syscall()?;
                 user_regs_struct {
@@ -276,7 +281,11 @@ impl Thread {
         sim_state.with_limits(|limits| limits.add_refused_call(call));
     }
 
+    /// Handles the calls on descriptors, files and sockets, and passes the others on.
     async fn dispatch(&mut self, call: Call) -> SyscallResult {
+        const NULL: Ptr = 0;
+        const NO_FLAGS: i32 = 0;
+
         match_call!(call, {
             read() | readv() | preadv2() | recvfrom() | recvmsg() | recvmmsg() => self.read(call).await,
             write() | writev() | pwrite64() | pwritev() | pwritev2() | sendto() | sendmsg() | sendmmsg() =>
@@ -295,7 +304,7 @@ impl Thread {
             getdents64() => self.list_directory(call),
             fsync() | fdatasync() | msync() | sync() | syncfs() => self.sync(call).await,
             ftruncate() | fallocate() => self.resize(call),
-            flock(_fd: Fd, operation: i32) => self.lock_file(call, operation | libc::LOCK_NB, 0).await,
+            flock(_fd: Fd, operation: i32) => self.lock_file(call, operation | libc::LOCK_NB, NULL).await,
             io_setup() | io_destroy() | io_submit() | io_cancel() | io_getevents() => self.asynchronous_io(call).await,
             chown() | fchown() | lchown() | fchownat() => self.change_owner(call),
             rename() | renameat() | renameat2() => self.rename(),
@@ -306,7 +315,7 @@ impl Thread {
             dup(fd: Fd) | dup2(fd: Fd) | dup3(fd: Fd) => self.finish_duplicate(fd, self.execute_call(call)?),
             fcntl(fd: Fd, command: i32, value: u64) => self.fcntl(call, fd, command, value).await,
             ioctl(fd: Fd, request: u32, value: Ptr) => self.ioctl(fd, request, value),
-            pipe(fds: Ptr) => self.pipe(fds, 0),
+            pipe(fds: Ptr) => self.pipe(fds, NO_FLAGS),
             pipe2(fds: Ptr, flags: i32) => self.pipe(fds, flags),
             epoll_create() | epoll_create1() | eventfd() | eventfd2() | timerfd_create() =>
                 self.create_event_file(call),
@@ -317,7 +326,7 @@ impl Thread {
             setsockopt() => self.set_option(call),
             getsockopt() => self.get_option(call),
             connect(fd: Fd, name: Ptr, length: u32) => self.connect(fd, name, length).await,
-            accept(fd: Fd, name: Ptr, length: Ptr) => self.accept(fd, name, length, 0).await,
+            accept(fd: Fd, name: Ptr, length: Ptr) => self.accept(fd, name, length, NO_FLAGS).await,
             accept4(fd: Fd, name: Ptr, length: Ptr, flags: i32) => self.accept(fd, name, length, flags).await,
             _ => self.dispatch_process_call(call).await,
         })
@@ -325,13 +334,17 @@ impl Thread {
 
     /// Handles the calls that concern time, processes, signals and the machine.
     async fn dispatch_process_call(&mut self, call: Call) -> SyscallResult {
+        const NULL: Ptr = 0;
+        const NO_FLAGS: i32 = 0;
+
         match_call!(call, {
             clock_gettime() | gettimeofday() | time() | times() => self.read_clock(call),
-            nanosleep(duration: Ptr, remaining: Ptr) => self.sleep(libc::CLOCK_MONOTONIC, 0, duration, remaining).await,
+            nanosleep(duration: Ptr, remaining: Ptr) =>
+                self.sleep(libc::CLOCK_MONOTONIC, NO_FLAGS, duration, remaining).await,
             clock_nanosleep(clock_id: ClockId, flags: i32, time: Ptr, remaining: Ptr) =>
                 self.sleep(clock_id, flags, time, remaining).await,
             timerfd_settime(fd: Fd, flags: i32, new: Ptr, old: Ptr) => self.timerfd(fd, flags, new, old),
-            timerfd_gettime(fd: Fd, current: Ptr) => self.timerfd(fd, 0, 0, current),
+            timerfd_gettime(fd: Fd, current: Ptr) => self.timerfd(fd, NO_FLAGS, NULL, current),
             timer_create(clock_id: ClockId, event: Ptr, id: Ptr) => self.create_timer(clock_id, event, id),
             timer_settime() | timer_gettime() | timer_getoverrun() | timer_delete() => self.control_timer(call),
             adjtimex(status: Ptr) | clock_adjtime(_clock_id: ClockId, status: Ptr) => self.read_clock_status(status),
@@ -349,9 +362,9 @@ impl Thread {
             | tgkill(_pid: i32, _tid: i32, signal: i32) | rt_tgsigqueueinfo(_pid: i32, _tid: i32, signal: i32) =>
                 self.send_signal(call, signal),
             rt_sigaction(_signal: i32, action: Ptr) => self.set_fault_action(action),
-            signalfd(fd: Fd, mask: Ptr, mask_bytes: u64) => self.signalfd(fd, mask, mask_bytes, 0),
+            signalfd(fd: Fd, mask: Ptr, mask_bytes: u64) => self.signalfd(fd, mask, mask_bytes, NO_FLAGS),
             signalfd4(fd: Fd, mask: Ptr, mask_bytes: u64, flags: i32) => self.signalfd(fd, mask, mask_bytes, flags),
-            pause() => self.suspend(0).await,
+            pause() => self.suspend(NULL).await,
             rt_sigsuspend(mask: Ptr) => self.suspend(mask).await,
             rt_sigtimedwait(set: Ptr, _info: Ptr, timeout: Ptr) => self.wait_for_signal(set, timeout).await,
 
@@ -362,8 +375,8 @@ impl Thread {
             sched_getaffinity() | getcpu() | getrusage() | sysinfo() | getpriority() | sched_getparam() =>
                 self.describe_machine(call),
             uname(name: Ptr) => self.uname(name),
-            getrlimit(resource: u32, old: Ptr) => self.resource_limit(resource, 0, old),
-            setrlimit(resource: u32, new: Ptr) => self.resource_limit(resource, new, 0),
+            getrlimit(resource: u32, old: Ptr) => self.resource_limit(resource, NULL, old),
+            setrlimit(resource: u32, new: Ptr) => self.resource_limit(resource, new, NULL),
             prlimit64(pid: u32, resource: u32, new: Ptr, old: Ptr) => {
                 let is_own = pid == 0 || Some(pid) == self.process.sandbox_id();
                 if is_own { self.resource_limit(resource, new, old) } else { Ok(Outcome::Passthrough) }

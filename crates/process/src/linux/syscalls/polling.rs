@@ -122,7 +122,8 @@ impl Thread {
             return Err(Errno::EINVAL.into());
         }
 
-        // The second word of a `struct pollfd` holds the requested and the returned events.
+        // The second word of a `struct pollfd` holds the requested events in its lower half, and the returned ones
+        // above.
         let mut entries = self.tracee.read_slice::<[i32; 2]>(array, count as usize)?;
         let interests: Vec<_> = entries
             .iter()
@@ -143,11 +144,15 @@ impl Thread {
         Ok(Outcome::Return(ready_count as u64))
     }
 
+    /// Handles `select` and `pselect6`. Leaves only the ready descriptors in the sets, and the time left in `timeout`.
     pub(super) async fn select(&mut self, call: Call) -> SyscallResult {
+        const NO_MASK: Ptr = 0;
+
         decode!(call, count: u32, read_set: Ptr, write_set: Ptr, except_set: Ptr, timeout: Ptr, mask: Ptr);
         let (unit, mask_address) = match call.number {
-            Sysno::select => (Unit::Micros, 0),
-            _ => (Unit::Nanos, self.tracee.read_optional(mask)?.unwrap_or(0)),
+            Sysno::select => (Unit::Micros, NO_MASK),
+            // The argument of `pselect6` points to a structure that starts with the address of the signal mask.
+            _ => (Unit::Nanos, self.tracee.read_optional(mask)?.unwrap_or(NO_MASK)),
         };
         let wait = Wait {
             mask_address,
@@ -216,6 +221,7 @@ impl Thread {
             return Err(Errno::EINVAL.into());
         }
 
+        // `timeout` is the address of a `timespec` for `epoll_pwait2`, and otherwise a number of milliseconds.
         let deadline = match call.number {
             Sysno::epoll_pwait2 => self.read_timeout(timeout, Unit::Nanos)?,
             _ => self.deadline_after_ms(timeout as i32),
@@ -236,6 +242,7 @@ impl Thread {
         Ok(Outcome::Return(events.len() as u64))
     }
 
+    /// Handles futex(2). `value` is the number of threads to wake or, for a wait, the value expected at `address`.
     pub(super) async fn futex(&mut self, call: Call) -> SyscallResult {
         decode!(call, address: Ptr, flags: i32, value: u32, timeout: Ptr, _address2: Ptr, bitset: u32);
         let operation = flags & libc::FUTEX_CMD_MASK;
@@ -247,6 +254,7 @@ impl Thread {
             is_shared: flags & libc::FUTEX_PRIVATE_FLAG == 0,
         };
 
+        // The operations that wake threads return at once. Those that wait differ only in their deadline.
         let deadline = match operation {
             libc::FUTEX_WAKE | libc::FUTEX_WAKE_BITSET => {
                 let woken = self.machine.futexes.wake(futex, value.into());

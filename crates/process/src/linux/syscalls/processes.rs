@@ -30,6 +30,7 @@ impl Thread {
     /// Starts the task of a thread or process that this thread has created.
     pub(super) async fn on_clone(&mut self, child: Tracee) -> Result<(), SyscallError> {
         let registers = self.registers.expect("the thread should be in a system call");
+        // The flags are the first argument of `clone`. `fork` has none that matter here.
         let flags = match registers.orig_rax as i64 {
             libc::SYS_clone => registers.rdi as i32,
             libc::SYS_vfork => libc::CLONE_VFORK,
@@ -99,7 +100,8 @@ impl Thread {
         decode!(call, _pid: i32, _status: Ptr, wait4_options: i32, wait4_usage: Ptr);
         let exits = self.machine.exit_count.get();
 
-        // Servers poll for children often. Unless one has ended since the last call, this saves a second stop.
+        // Servers poll for children often. If no process has ended since the last poll, there is no result to adjust,
+        // so the kernel can answer without stopping the thread a second time.
         let is_plain_poll = call.number == Sysno::wait4 && wait4_options & libc::WNOHANG != 0 && wait4_usage == 0;
         if is_plain_poll {
             if self.seen_exits == exits {
@@ -188,17 +190,24 @@ impl Thread {
         const MASK: u64 = signal_bit(libc::SIGSEGV);
         let action = self.process.fault_action.get().unwrap_or_default();
         let [handler, ..] = action;
+        // `SIG_DFL` is 0 and `SIG_IGN` is 1. Anything greater is the address of a function.
         let had_handler = handler > libc::SIG_IGN as u64;
-        if !had_handler || self.tracee.signals()?.caught & MASK != 0 {
+        if !had_handler {
+            return Ok(());
+        }
+        let still_has_handler = self.tracee.signals()?.caught & MASK != 0;
+        if still_has_handler {
             return Ok(());
         }
 
         let injector = Injector::new(self.tracee)?;
-        let call = |syscall, first: i32, second: &[u64]| {
+        // Both calls take a selector, the new value, an address for the old value, and the size of a signal set.
+        let call = |syscall, selector: i32, new_value: &[u64]| {
+            let no_old_value = Int(0);
             let args = [
-                Int(first.into()),
-                Bytes(bytemuck::cast_slice(second)),
-                Int(0),
+                Int(selector.into()),
+                Bytes(bytemuck::cast_slice(new_value)),
+                no_old_value,
                 Int(SIGNAL_SET_BYTES),
             ];
             injector.call("restore a signal handler", syscall, &args)

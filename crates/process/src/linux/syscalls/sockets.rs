@@ -85,7 +85,7 @@ impl Thread {
                 Object::Tcp(socket) => socket.bind(self.read_address(name)?)?,
                 Object::Udp(socket) => self.bind_udp(&file, self.read_address(name)?, socket)?,
                 Object::Unix(socket) => socket.set_address(self.bind_unix(&file, fd, name, length)?),
-                // The interfaces never change, so there is nothing to subscribe to.
+                // A netlink socket binds to subscribe to changes of the interfaces, which never change.
                 _ => {}
             },
             listen(_fd: Fd, backlog: u32) => match &file.object {
@@ -133,6 +133,7 @@ impl Thread {
         })
     }
 
+    /// Handles setsockopt(2): validates the option, applies it to the socket, and stores its value for `getsockopt`.
     pub(super) fn set_option(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: u32);
         let file = self.socket_file(fd)?;
@@ -148,6 +149,7 @@ impl Thread {
             _ => {}
         }
 
+        // Set the option on a copy first. Other kinds of socket use default TCP options to validate and parse it.
         let integers = leading_integers(&value);
         let mut options = match &file.object {
             Object::Tcp(socket) => socket.options(),
@@ -159,8 +161,9 @@ impl Thread {
             return self.refuse(&description, Errno::ENOPROTOOPT);
         }
 
+        let is_enabled = integers[0] != 0;
         match (key, &file.object) {
-            ((libc::SOL_TCP, libc::TCP_QUICKACK), Object::Tcp(socket)) if integers[0] != 0 => {
+            ((libc::SOL_TCP, libc::TCP_QUICKACK), Object::Tcp(socket)) if is_enabled => {
                 // There is nothing to acknowledge before the socket is connected.
                 let _ = socket.with_stream(|stream| stream.acknowledge_promptly());
             }
@@ -175,6 +178,7 @@ impl Thread {
         SUCCESS
     }
 
+    /// Handles getsockopt(2). An option that the socket's state does not determine has the value last set, or zeros.
     pub(super) fn get_option(&self, call: Call) -> SyscallResult {
         decode!(call, fd: Fd, level: i32, name: i32, value: Ptr, length: Ptr);
         let file = self.socket_file(fd)?;
@@ -189,7 +193,8 @@ impl Thread {
                     None => self.user_in_namespace(),
                 };
                 let process = socket.peer_process().unwrap_or(0);
-                [process, user, user].map(u32::to_ne_bytes).concat()
+                let group = user;
+                [process, user, group].map(u32::to_ne_bytes).concat()
             }
             ((libc::SOL_TCP, libc::TCP_INFO), Object::Tcp(socket)) => {
                 // Only the state is reported.
@@ -237,12 +242,14 @@ impl Thread {
             return Ok(first_attempt?);
         }
 
+        // Connecting again reports the progress. `retry` waits for as long as it gets `EAGAIN`.
         let attempt = || match socket.connect(&host, peer) {
             Err(Errno::EALREADY) => Err(Errno::EAGAIN),
             Err(Errno::EISCONN) => Ok(()),
             result => result,
         };
-        match self.retry(file, libc::SO_SNDTIMEO, 0, attempt).await {
+        let no_flags = 0;
+        match self.retry(file, libc::SO_SNDTIMEO, no_flags, attempt).await {
             // The timeout has expired.
             Err(SyscallError::Errno(Errno::EAGAIN)) => Err(Errno::EINPROGRESS.into()),
             result => result,
@@ -262,7 +269,8 @@ impl Thread {
             }
             _ => Err(Errno::EOPNOTSUPP),
         };
-        let (peer, object) = self.retry(&file, libc::SO_RCVTIMEO, 0, attempt).await?;
+        let no_message_flags = 0;
+        let (peer, object) = self.retry(&file, libc::SO_RCVTIMEO, no_message_flags, attempt).await?;
 
         self.write_sized(address, length, &peer)?;
         let outcome = self.open_object(object, flags)?;

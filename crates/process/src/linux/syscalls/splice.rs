@@ -107,6 +107,8 @@ impl Thread {
         }
     }
 
+    /// Copies bytes between two descriptors, as for splice(2) or sendfile(2). The kernel executes the call if neither
+    /// descriptor is simulated.
     pub(super) async fn splice(&mut self, call: Call) -> SyscallResult {
         let request = CopyRequest::decode(call);
         let out_fd = request.out_fd;

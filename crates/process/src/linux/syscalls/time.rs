@@ -168,6 +168,7 @@ impl Thread {
         SUCCESS
     }
 
+    /// Like [`Self::set_timer`], for the timer of the timerfd `fd`. A new setting discards the unread expiries.
     pub(super) fn timerfd(&self, fd: Fd, flags: i32, new: Ptr, old: Ptr) -> SyscallResult {
         let file = self.process.file(fd).ok_or(Errno::EBADF)?;
         let Object::TimerFd {
@@ -179,14 +180,16 @@ impl Thread {
             return Err(Errno::EINVAL.into());
         };
 
-        if new != 0 {
+        let has_new_setting = new != 0;
+        if has_new_setting {
             expiries.clear();
         }
         let counter = expiries.clone();
         self.set_timer(timer, *clock_id, flags, new, old, move |count| counter.add(count))?;
 
-        const CANCELS: i32 = libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET;
-        let is_cancelled_by_steps = flags & CANCELS == CANCELS && is_wall_clock(*clock_id);
+        // With both flags, a step of the wall clock cancels the timer.
+        const CANCEL_FLAGS: i32 = libc::TFD_TIMER_ABSTIME | libc::TFD_TIMER_CANCEL_ON_SET;
+        let is_cancelled_by_steps = flags & CANCEL_FLAGS == CANCEL_FLAGS && is_wall_clock(*clock_id);
         if is_cancelled_by_steps && let Some(timer) = timer.borrow_mut().as_mut() {
             let counter = expiries.clone();
             timer.watch_steps(&self.machine.clock, move || counter.cancel());
@@ -204,7 +207,10 @@ impl Thread {
             .ok_or(Errno::EINVAL)
     }
 
+    /// Creates a disarmed timer that signals as the `struct sigevent` at `event` says. See timer_create(2).
     pub(super) fn create_timer(&self, clock_id: ClockId, event: Ptr, id_address: Ptr) -> SyscallResult {
+        const NO_SIGNAL: i32 = 0;
+
         // A negative ID stands for the CPU time of a given process or thread.
         let measures_cpu_time =
             clock_id < 0 || matches!(clock_id, libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID);
@@ -217,13 +223,14 @@ impl Thread {
             .timers
             .borrow()
             .last_key_value()
-            .map_or(0, |(id, _)| id + 1);
+            .map_or(0, |(highest_id, _)| highest_id + 1);
 
-        // These are the first fields of `struct sigevent`.
+        // The struct starts with a value of two words, the signal, the method and a thread ID. If `event` is null, the
+        // process gets `SIGALRM`, with the timer's ID as the value.
         let default_event = [id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0];
         let [value @ .., signal, method, thread_id] = self.tracee.read_optional(event)?.unwrap_or(default_event);
         let (signal, thread) = match method {
-            libc::SIGEV_NONE => (0, None),
+            libc::SIGEV_NONE => (NO_SIGNAL, None),
             _ if !(1..=MAX_SIGNAL).contains(&signal) => return Err(Errno::EINVAL.into()),
             libc::SIGEV_THREAD_ID => (signal, Some(self.find_thread(thread_id)?)),
             _ => (signal, None),
@@ -244,7 +251,11 @@ impl Thread {
         SUCCESS
     }
 
+    /// Sets, queries or deletes the timer whose ID is the first argument of `call`.
     pub(super) fn control_timer(&self, call: Call) -> SyscallResult {
+        const NO_FLAGS: i32 = 0;
+        const KEEP_SETTING: Ptr = 0;
+
         decode!(call, id: i32);
         let timer = self.process.timers.borrow().get(&id).cloned().ok_or(Errno::EINVAL)?;
 
@@ -259,7 +270,8 @@ impl Thread {
         match_call!(call, {
             timer_settime(_id: i32, flags: i32, new: Ptr, old: Ptr) =>
                 self.set_timer(&timer.timer, timer.clock_id, flags, new, old, on_expiry),
-            timer_gettime(_id: i32, old: Ptr) => self.set_timer(&timer.timer, timer.clock_id, 0, 0, old, on_expiry),
+            timer_gettime(_id: i32, old: Ptr) =>
+                self.set_timer(&timer.timer, timer.clock_id, NO_FLAGS, KEEP_SETTING, old, on_expiry),
             timer_getoverrun() => Ok(Outcome::Return(timer.overruns.get())),
             timer_delete() => {
                 self.process.timers.borrow_mut().remove(&id);

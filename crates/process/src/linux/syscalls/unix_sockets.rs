@@ -67,10 +67,12 @@ impl Thread {
     ) -> Result<Vec<u8>, SyscallError> {
         let mut name = self.read_unix_address(address, length)?;
         if name.len() <= FAMILY_BYTES {
-            // The socket has asked for any name, and the kernel would choose a random one.
+            // The socket has asked for any name. The kernel would choose a random one, so derive an abstract name
+            // instead.
             name.extend(format!("\0{:03x}{fd:02x}", self.tracee.sandbox_id()?).bytes());
         } else {
             self.execute(Sysno::bind, &[fd as u64, address, length.into()])?;
+            // Give a path the form in which `find_unix_socket` looks it up.
             if let Some(path) = path_of(&name) {
                 name = with_path(&name, path.as_bytes());
             }
@@ -91,13 +93,14 @@ impl Thread {
                 return Err(Errno::ENOENT.into());
             }
 
-            // Only the kernel can resolve a path. It connects the placeholders, and reports the name that was bound.
+            // Only the kernel can resolve a path. Briefly connect the placeholder, which is the real socket behind
+            // `fd`, to learn the path under which its peer was bound.
             self.execute(Sysno::connect, &[fd as u64, address, length.into()])?;
             let placeholder = self.process.leader.copy_descriptor(fd)?;
-            let peer = net::getpeername(&placeholder)
-                .ok()
-                .flatten()
-                .and_then(|peer| SocketAddrUnix::try_from(peer).ok());
+            let peer = match net::getpeername(&placeholder) {
+                Ok(Some(peer)) => SocketAddrUnix::try_from(peer).ok(),
+                Ok(None) | Err(_) => None,
+            };
             net::connect_unspec(&placeholder).map_err(cannot("disconnect a socket"))?;
 
             let bound_path = peer.as_ref().and_then(SocketAddrUnix::path_bytes);
@@ -136,8 +139,10 @@ impl Thread {
         let mut files = Vec::new();
 
         while end.saturating_sub(address) >= CONTROL_HEADER_BYTES {
-            let [bytes, _, level, kind] = self.tracee.read::<[i32; 4]>(address)?;
-            let data_bytes = (bytes as u64).checked_sub(CONTROL_HEADER_BYTES).ok_or(Errno::EINVAL)?;
+            // Each control message is a `struct cmsghdr`, followed by its data and by padding to whole words.
+            let [message_bytes, _, level, kind] = self.tracee.read::<[i32; 4]>(address)?;
+            let message_bytes = message_bytes as u64;
+            let data_bytes = message_bytes.checked_sub(CONTROL_HEADER_BYTES).ok_or(Errno::EINVAL)?;
             let count = data_bytes as usize / size_of::<Fd>();
             if level != libc::SOL_SOCKET || kind != libc::SCM_RIGHTS {
                 return Err(unsupported("passing credentials over a Unix socket"));
@@ -150,7 +155,7 @@ impl Thread {
                 let file = self.process.leader.copy_descriptor(fd)?;
                 files.push((Rc::new(file), self.process.descriptor(fd)));
             }
-            address += (bytes as u64).next_multiple_of(8);
+            address += message_bytes.next_multiple_of(8);
         }
         Ok(files)
     }
@@ -178,8 +183,8 @@ impl Thread {
         let new_fds = self
             .tracee
             .read_slice::<Fd>(control.address + CONTROL_HEADER_BYTES, count)?;
-        for (fd, (_, descriptor)) in new_fds.into_iter().zip(files) {
-            self.process.set_descriptor(fd, descriptor);
+        for (new_fd, (_, descriptor)) in new_fds.into_iter().zip(files) {
+            self.process.set_descriptor(new_fd, descriptor);
         }
         Ok(received)
     }

@@ -223,6 +223,7 @@ fn needs_random_elements(seed: u64) -> impl Fn(&RunSpec) -> Option<Evidence> + S
 
 #[test]
 fn candidate_sequence_matches_snapshot() {
+    // Each case has a name, a budget in simulated seconds, and the condition under which a run fails.
     let unbounded = u64::MAX / 1000;
     let mut actual = [
         summarize_case("evidence", unbounded, needs_reported_operations),

@@ -53,6 +53,8 @@ impl Service for Instrumented {
         Counter
     }
 
+    /// Holds a token for a fixed period: n1 until the handover, and the other node afterwards. With a bug, the other
+    /// node takes the token too early or never releases it. n1 also records when its fault point fires.
     async fn run_node(self: Arc<Self>, host: Host) {
         let handover = ScenarioTime::from_millis(100);
         let held = match (host.name(), self.bug) {
@@ -178,11 +180,13 @@ fn failed_invariant_and_final_state_are_violations() {
         outcome.violations[0].certificate.to_string()
     };
 
+    // The second node takes the token at 98 ms, while the first still holds it.
     let shared = explanation_of(Bug::SharesToken);
     let start = "0.099 s: `check_invariants` panicked at crates/schism/tests";
     assert!(shared.starts_with(start), "{shared}");
     assert!(shared.ends_with("two nodes hold the token"), "{shared}");
 
+    // The second node never releases the token, which shows at the end of the run.
     let kept = explanation_of(Bug::KeepsToken);
     let start = "2.000 s: `check_final_state` panicked at crates/schism/tests";
     assert!(kept.starts_with(start), "{kept}");

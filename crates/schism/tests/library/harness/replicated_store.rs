@@ -368,6 +368,8 @@ impl Process {
                 _ => self.host.sleep(HEARTBEAT_INTERVAL / 4).await,
             }
 
+            // Continue at once if the follower still lacks entries. Otherwise, wait for the next heartbeat or
+            // notification.
             let is_behind = self
                 .node()
                 .followers
@@ -379,6 +381,8 @@ impl Process {
         }
     }
 
+    /// Updates the progress of `peer`, and commits what a majority has. `matched` is the length of the matching log or,
+    /// if the peer has rejected the entries, the index from which to retry.
     fn handle_append_response(
         &self,
         peer: &str,
@@ -393,6 +397,7 @@ impl Process {
             return;
         }
 
+        // A lease must count from the request. Counting from the response is the injected bug.
         let confirmed_at = if self.variant == Variant::LeasesTooLong {
             self.host.local_time()
         } else {
@@ -409,10 +414,10 @@ impl Process {
         }
 
         let own_length = node.persistent.log.len();
-        let upto = node.majority_value(own_length, |follower| follower.match_index);
+        let majority_length = node.majority_value(own_length, |follower| follower.match_index);
         // An entry from an earlier term can still be overwritten even if a majority has it.
-        if upto > 0 && node.persistent.log[upto - 1].term == term {
-            node.commit(upto);
+        if majority_length > 0 && node.persistent.log[majority_length - 1].term == term {
+            node.commit(majority_length);
         }
 
         drop(node);
@@ -425,13 +430,14 @@ impl Process {
 
         // While a leader may hold a lease from this node, the request is ignored.
         let has_recent_contact = now < node.last_contact + ELECTION_TIMEOUT;
-        let is_promised = self.uses_leases() && (node.is_leader || has_recent_contact);
-        if !is_promised {
+        let may_have_granted_lease = self.uses_leases() && (node.is_leader || has_recent_contact);
+        if !may_have_granted_lease {
             node.observe_term(term);
         }
 
-        let is_free = node.persistent.vote.as_ref().is_none_or(|vote| *vote == candidate);
-        let is_granted = !is_promised && term == node.persistent.term && is_free && last >= node.log_end();
+        let is_vote_available = node.persistent.vote.as_ref().is_none_or(|vote| *vote == candidate);
+        let is_up_to_date = last >= node.log_end();
+        let is_granted = !may_have_granted_lease && term == node.persistent.term && is_vote_available && is_up_to_date;
         if is_granted {
             node.persistent.vote = Some(candidate);
             node.last_contact = now;

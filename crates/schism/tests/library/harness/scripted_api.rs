@@ -219,6 +219,7 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
     cluster.resume("n1");
     assert!(is_reachable().await);
 
+    // The leader is n1.
     cluster.isolate("@leader");
     assert!(!is_reachable().await);
     cluster.repair();
@@ -239,6 +240,7 @@ async fn every_fault_starts_and_ends(cluster: Cluster<Log>) -> Result<(), Box<dy
         down_ms: 1000,
         up_ms: 1000,
     });
+    // The link is down in the first and the third second. The failed call also takes time, until it times out.
     assert!(!is_reachable().await);
     cluster.sleep(Duration::from_millis(600)).await;
     assert!(is_reachable().await);
@@ -333,28 +335,32 @@ async fn scenario_provides_sites(cluster: Cluster<Log>) {
 #[test]
 fn failed_assertion_reports_location_and_seed() {
     let first = failure_output("scripted_api::unreplicated_leader", &[("SCHISM_HTML", "1")]);
+    let headline = &first[0];
+    let assertion = &first[1];
+    let table_row = &first[4];
     assert!(
-        first[0].ends_with("unreplicated_leader failed with seed 0 (1 of 5): assertion"),
+        headline.ends_with("unreplicated_leader failed with seed 0 (1 of 5): assertion"),
         "{first:#?}"
     );
     assert!(
-        first[1].contains(" s: crates/schism/tests/library/harness/scripted_api.rs:"),
+        assertion.contains(" s: crates/schism/tests/library/harness/scripted_api.rs:"),
         "{first:#?}"
     );
-    assert!(first[1].contains("left == right"), "{first:#?}");
+    assert!(assertion.contains("left == right"), "{first:#?}");
     assert!(
-        first[4].starts_with("> client 0  Append(2)  [1, 2]  n1  0."),
+        table_row.starts_with("> client 0  Append(2)  [1, 2]  n1  0."),
         "{first:#?}"
     );
 
-    // The printed command gives the same evidence, but no HTML report.
-    let (name, value) = env_assignment(&first, "reproduce:");
-    let replayed = failure_output("scripted_api::unreplicated_leader", &[(&name, &value)]);
+    // After the headline, the printed command gives the same lines, except for the last, which names the HTML report.
+    let (seed_var, seed) = env_assignment(&first, "reproduce:");
+    let replayed = failure_output("scripted_api::unreplicated_leader", &[(&seed_var, &seed)]);
     let (without_report, report_line) = first.split_at(first.len() - 1);
     assert_eq!(replayed[1..], without_report[1..]);
 
-    let other = failure_output("scripted_api::unreplicated_leader", &[(&name, "1")]);
-    assert_ne!(first[1], other[1], "another seed should have different latencies");
+    // The line of the assertion includes its time.
+    let other = failure_output("scripted_api::unreplicated_leader", &[(&seed_var, "1")]);
+    assert_ne!(assertion, &other[1], "another seed should have different latencies");
 
     let path = text_after(report_line, "report:    ");
     let html = std::fs::read_to_string(path).unwrap();

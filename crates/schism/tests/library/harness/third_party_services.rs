@@ -393,7 +393,9 @@ impl Service for Locks {
                 LockOp::Release { .. } => LockResponse::NotHeld,
             }
         };
-        serve(&host, 7, respond).await;
+
+        let port = 7;
+        serve(&host, port, respond).await;
     }
 
     async fn call(&self, client: &Host, call: CallRequest<'_, (u64, LockOp)>) -> CallResult<LockResponse> {

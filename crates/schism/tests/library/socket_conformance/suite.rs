@@ -337,6 +337,7 @@ fn both_ends_agree_on_the_addresses() {
 #[test]
 fn halves_of_a_stream_are_independent() {
     run(async || {
+        // Dropping the write half ends the server's input, but the read half still receives the echo.
         let (client, mut server) = pair().await;
         let (mut reader, mut writer): (OwnedReadHalf, OwnedWriteHalf) = client.into_split();
         assert_eq!(reader.peer_addr().unwrap(), server.local_addr().unwrap());
@@ -397,19 +398,22 @@ fn concurrent_receives_each_get_a_datagram() {
 
 #[test]
 fn datagrams_keep_their_boundaries() {
+    const MAX_PAYLOAD_BYTES: usize = 65_507;
+
     run(async || {
         let sender = udp().await;
         let receiver = udp().await;
         sender.connect(receiver.local_addr().unwrap()).await.unwrap();
         assert!(
-            sender.send(&vec![0; 65_508]).await.is_err(),
+            sender.send(&vec![0; MAX_PAYLOAD_BYTES + 1]).await.is_err(),
             "the datagram should be too long"
         );
 
+        // Each `recv` takes one datagram, and discards what exceeds its buffer of four bytes.
         for (sent, received) in [
             (&b"truncated"[..], &b"trun"[..]),
             (b"", b""),
-            (&vec![7; 65_507], &[7; 4]),
+            (&vec![7; MAX_PAYLOAD_BYTES], &[7; 4]),
         ] {
             assert_eq!(sender.send(sent).await.unwrap(), sent.len());
             let mut buffer = [0; 4];

@@ -221,7 +221,7 @@ impl DataDir {
 
         let counts = mount.disk.file_system().counts();
         let syncs = counts.syncs - mount.last_counts.syncs;
-        let synced = counts.synced_changes - mount.last_counts.synced_changes;
+        let writes = counts.synced_changes - mount.last_counts.synced_changes;
         let failures = counts.failures - mount.last_counts.failures;
         mount.last_counts = counts;
 
@@ -230,7 +230,7 @@ impl DataDir {
         if syncs > 0 {
             self.context
                 .recorder()
-                .record(self.host, EventKind::Sync { writes: synced as u32 });
+                .record(self.host, EventKind::Sync { writes: writes as u32 });
         }
         if failures > 0 {
             self.context.report_disk_failure(self.host);

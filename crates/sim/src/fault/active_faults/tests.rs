@@ -9,6 +9,10 @@ use proptest::prelude::*;
 use schism_trace::time::ScenarioTime;
 use std::time::Duration;
 
+/// Arguments of [`ActiveFaults::flap`].
+const LINKS_DOWN: bool = true;
+const LINKS_UP: bool = false;
+
 fn active(kinds: Vec<FaultKind>) -> ActiveFaults {
     let faults = kinds.into_iter().map(|kind| Fault::new(0, None, kind)).collect();
     ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, MessageChaos::default(), 1000).unwrap()
@@ -36,34 +40,28 @@ fn partition_overrides_hold_and_hold_overrides_delay() {
         hold.into(),
         partition_n1_from_n2(),
     ]);
+    let [long_delay_id, short_delay_id, hold_id, partition_id] = [0, 1, 2, 3];
     let status = |active: &ActiveFaults| active.link_state(HostId(2), HostId(1)).status();
+    let delayed_by_ms = |ms| LinkStatus::Open {
+        extra: Duration::from_millis(ms),
+    };
 
-    for fault in 0..4 {
+    for fault in [long_delay_id, short_delay_id, hold_id, partition_id] {
         active.start(fault, None);
     }
     assert_eq!(status(&active), LinkStatus::Partitioned);
 
-    active.end(3);
+    active.end(partition_id);
     assert_eq!(status(&active), LinkStatus::Held);
 
-    active.end(2);
-    assert_eq!(
-        status(&active),
-        LinkStatus::Open {
-            extra: Duration::from_millis(7)
-        }
-    );
+    active.end(hold_id);
+    assert_eq!(status(&active), delayed_by_ms(7));
 
-    active.end(0);
-    assert_eq!(
-        status(&active),
-        LinkStatus::Open {
-            extra: Duration::from_millis(5)
-        }
-    );
+    active.end(long_delay_id);
+    assert_eq!(status(&active), delayed_by_ms(5));
 
-    active.end(1);
-    assert_eq!(status(&active), LinkStatus::Open { extra: Duration::ZERO });
+    active.end(short_delay_id);
+    assert_eq!(status(&active), delayed_by_ms(0));
 }
 
 #[test]
@@ -77,22 +75,28 @@ fn process_stays_down_until_all_crash_faults_end() {
         Pause { target: target("n4") }.into(),
         crash("@leader"),
     ]);
-    let states = |active: &ActiveFaults| [1, 4, 5].map(|host| active.process_state(HostId(host)));
+    let [crash_n4, crash_west, pause_n4, crash_leader] = [0, 1, 2, 3];
 
-    for fault in 0..3 {
+    // The nodes of west are n4 and n5.
+    let leader = HostId(1);
+    let n4 = HostId(4);
+    let n5 = HostId(5);
+    let states = |active: &ActiveFaults| [leader, n4, n5].map(|host| active.process_state(host));
+
+    for fault in [crash_n4, crash_west, pause_n4] {
         active.start(fault, None);
     }
-    active.start(3, Some(HostId(1)));
+    active.start(crash_leader, Some(leader));
     assert_eq!(states(&active), [Crashed, Crashed, Crashed]);
 
-    active.end(0);
+    active.end(crash_n4);
     assert_eq!(states(&active), [Crashed, Crashed, Crashed]);
 
-    active.end(1);
+    active.end(crash_west);
     assert_eq!(states(&active), [Crashed, Paused, Running]);
 
-    active.end(3);
-    active.end(2);
+    active.end(crash_leader);
+    active.end(pause_n4);
     assert_eq!(states(&active), [Running; 3]);
 }
 
@@ -123,6 +127,7 @@ fn transitions_start_and_end_faults() {
         up_ms: 10,
     };
     let mut active = active(vec![crash.into(), flapping.into()]);
+    let [crash_id, flapping_id] = [0, 1];
     let transition = |kind, fault| FaultTransition {
         time: ScenarioTime::ZERO,
         kind,
@@ -130,23 +135,23 @@ fn transitions_start_and_end_faults() {
     };
     let leader = HostId(3);
 
-    active.apply(&transition(TransitionKind::Start, 0), Some(leader));
+    active.apply(&transition(TransitionKind::Start, crash_id), Some(leader));
     assert_eq!(active.process_state(leader), ProcessState::Crashed);
     assert_eq!(partitioned_links(&active), []);
 
-    active.apply(&transition(TransitionKind::Start, 1), None);
+    active.apply(&transition(TransitionKind::Start, flapping_id), None);
     assert_eq!(active.process_state(leader), ProcessState::Crashed);
     assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
 
-    active.apply(&transition(TransitionKind::FlapUp, 1), None);
+    active.apply(&transition(TransitionKind::FlapUp, flapping_id), None);
     assert_eq!(active.process_state(leader), ProcessState::Crashed);
     assert_eq!(partitioned_links(&active), []);
 
-    active.apply(&transition(TransitionKind::FlapDown, 1), None);
+    active.apply(&transition(TransitionKind::FlapDown, flapping_id), None);
     assert_eq!(active.process_state(leader), ProcessState::Crashed);
     assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
 
-    active.apply(&transition(TransitionKind::End, 0), None);
+    active.apply(&transition(TransitionKind::End, crash_id), None);
     assert_eq!(active.process_state(leader), ProcessState::Running);
     assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
 }
@@ -185,23 +190,24 @@ fn flapping_does_not_affect_overlapping_partition() {
         up_ms: 10,
     };
     let mut active = active(vec![flapping.into(), partition_n1_from_n2()]);
+    let [flapping_id, partition_id] = [0, 1];
 
-    active.flap(0, true);
+    active.flap(flapping_id, LINKS_DOWN);
     assert_eq!(
         partitioned_links(&active),
         [],
         "flapping an inactive fault has no effect"
     );
 
-    active.start(0, None);
-    active.start(1, None);
+    active.start(flapping_id, None);
+    active.start(partition_id, None);
     assert_eq!(partitioned_links(&active), both_directions(&[(1, 2), (1, 3)]));
 
-    active.flap(0, false);
+    active.flap(flapping_id, LINKS_UP);
     assert_eq!(partitioned_links(&active), both_directions(&[(1, 2)]));
 
-    active.flap(0, true);
-    active.end(1);
+    active.flap(flapping_id, LINKS_DOWN);
+    active.end(partition_id);
     assert_eq!(partitioned_links(&active), both_directions(&[(1, 2), (1, 3)]));
 }
 
@@ -269,20 +275,24 @@ proptest! {
         kinds in prop::collection::vec(any_kind(), 1..8),
         steps in prop::collection::vec((any::<prop::sample::Index>(), 0u8..4), 0..40),
     ) {
+        // Any other step starts its fault.
+        const END: u8 = 0;
+        const FLAP_UP: u8 = 1;
+
         let fresh = active(kinds);
         let mut incremental = fresh.clone();
         let mut started = BTreeMap::new();
 
         for (index, step) in &steps {
             let fault = index.index(fresh.effects.len()) as u32;
-            match step {
+            match *step {
                 // Starts are about as common as ends, so that active sets of every size occur.
-                0 => {
+                END => {
                     incremental.end(fault);
                     started.remove(&fault);
                 }
-                1 if started.contains_key(&fault) => {
-                    incremental.flap(fault, false);
+                FLAP_UP if started.contains_key(&fault) => {
+                    incremental.flap(fault, LINKS_UP);
                     started.insert(fault, Activity::Dormant);
                 }
                 _ => {

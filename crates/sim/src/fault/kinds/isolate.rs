@@ -95,17 +95,22 @@ mod tests {
 
     #[test]
     fn clients_stay_connected_by_default() {
-        let isolate = |from_clients| Isolate {
-            target: target("@leader"),
-            from_clients,
-        };
-        assert_eq!(
-            partitioned_links(&started(isolate(false), Some(5))),
-            both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5)])
-        );
+        // East has nodes 1 to 3 and client host 6. West has nodes 4 and 5 and client host 7.
+        let leader = Some(5);
 
-        let all = both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5), (5, 6), (5, 7)]);
-        assert_eq!(partitioned_links(&started(isolate(true), Some(5))), all);
+        let from_nodes = Isolate {
+            target: target("@leader"),
+            from_clients: false,
+        };
+        let node_links = both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5)]);
+        assert_eq!(partitioned_links(&started(from_nodes, leader)), node_links);
+
+        let from_all = Isolate {
+            target: target("@leader"),
+            from_clients: true,
+        };
+        let all_links = both_directions(&[(1, 5), (2, 5), (3, 5), (4, 5), (5, 6), (5, 7)]);
+        assert_eq!(partitioned_links(&started(from_all, leader)), all_links);
 
         let isolate_west = Isolate {
             target: target("west"),

@@ -143,6 +143,7 @@ impl FaultDefinition for Messages {
         };
 
         Messages {
+            // An empty list matches everything.
             from: Vec::new(),
             to: Vec::new(),
             kinds,
@@ -188,6 +189,8 @@ mod tests {
             duplicate_ppm: 1_000_000,
             jitter_ms: 2,
         };
+
+        // The fault affects votes from n1 to any host. Listing the kind twice must not apply it twice.
         let kinds = vec![MessageKind::Vote, MessageKind::Vote];
         let kind = Messages {
             from: targets(&["n1"]),
@@ -197,11 +200,14 @@ mod tests {
         };
         let faults = vec![Fault::new(0, None, kind)];
         let mut active = ActiveFaults::new(&two_sites(), &FaultSchedule { faults }, baseline, 1000).unwrap();
-        let chaos_at = |active: &ActiveFaults, from, to, kind| active.message_chaos(HostId(from), HostId(to), kind);
+        let fault_id = 0;
+        let n1 = HostId(1);
+        let other = HostId(7);
 
-        assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), baseline);
+        assert_eq!(active.message_chaos(n1, other, MessageKind::Vote), baseline);
 
-        active.start(0, None);
+        // Probabilities combine as independent events, so 10% and 50% give 55%. Of two delays, the longer applies.
+        active.start(fault_id, None);
         let both = MessageChaos {
             loss_ppm: 550_000,
             reorder_ppm: 1,
@@ -209,12 +215,12 @@ mod tests {
             duplicate_ppm: 1_000_000,
             jitter_ms: 2,
         };
-        assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), both);
-        assert_eq!(chaos_at(&active, 1, 7, MessageKind::VoteReply), baseline);
-        assert_eq!(chaos_at(&active, 7, 1, MessageKind::Vote), baseline);
+        assert_eq!(active.message_chaos(n1, other, MessageKind::Vote), both);
+        assert_eq!(active.message_chaos(n1, other, MessageKind::VoteReply), baseline);
+        assert_eq!(active.message_chaos(other, n1, MessageKind::Vote), baseline);
 
-        active.end(0);
-        assert_eq!(chaos_at(&active, 1, 7, MessageKind::Vote), baseline);
+        active.end(fault_id);
+        assert_eq!(active.message_chaos(n1, other, MessageKind::Vote), baseline);
     }
 
     #[test]

@@ -113,13 +113,14 @@ impl FaultDefinition for PowerLoss {
         };
 
         // Torn writes do the most damage right after a seek. Seeks are rare, so three in four power losses with torn
-        // writes wait for one. The choice is derived from `n`, because sampling another value would change the rest of
-        // the schedule.
-        if let Some(n) = at_operation
+        // writes wait for one. Sampling another value would change the rest of the schedule, so `at_operation` is
+        // reused as a random number: its remainder makes this choice, and its quotient selects the operation after the
+        // seek.
+        if let Some(random) = at_operation
             && loss.torn
-            && n % 4 != 0
+            && random % 4 != 0
         {
-            loss.at_operation = Some(1 + (n / 4) % OPERATIONS_AFTER_SEEK);
+            loss.at_operation = Some(1 + (random / 4) % OPERATIONS_AFTER_SEEK);
             loss.from_seek = true;
         }
 
@@ -147,34 +148,42 @@ mod tests {
     }
 
     #[test]
-    fn power_is_lost_immediately_or_at_given_operation() {
-        let off = started(power_loss(true, None), None);
-        assert_eq!(off.process_state(HostId(2)), ProcessState::PoweredOff);
+    fn power_is_lost_immediately_by_default() {
+        let node = HostId(2);
+        let torn = true;
+        let off = started(power_loss(torn, None), None);
+
+        assert_eq!(off.process_state(node), ProcessState::PoweredOff);
         assert_eq!(
-            off.disk_state(HostId(2)),
+            off.disk_state(node),
             DiskState {
-                torn: true,
+                torn,
                 ..DiskState::default()
             }
         );
+    }
 
-        let mut deferred = started(power_loss(false, Some(3)), None);
-        assert_eq!(deferred.process_state(HostId(2)), ProcessState::Running);
-        assert_eq!(
-            deferred.disk_state(HostId(2)),
-            DiskState {
-                power_loss_at: Some(PowerLossPoint {
-                    fault_id: 0,
-                    nth: 3,
-                    from_seek: false
-                }),
-                ..DiskState::default()
-            }
-        );
+    #[test]
+    fn power_loss_waits_for_given_operation() {
+        let node = HostId(2);
+        let torn = false;
+        let point = PowerLossPoint {
+            fault_id: 0,
+            nth: 3,
+            from_seek: false,
+        };
+        let waiting_disk = DiskState {
+            power_loss_at: Some(point),
+            ..DiskState::default()
+        };
 
-        deferred.apply_deferred_power_loss(0);
-        assert_eq!(deferred.process_state(HostId(2)), ProcessState::PoweredOff);
-        assert_eq!(deferred.disk_state(HostId(2)), DiskState::default());
+        let mut deferred = started(power_loss(torn, Some(point.nth)), None);
+        assert_eq!(deferred.process_state(node), ProcessState::Running);
+        assert_eq!(deferred.disk_state(node), waiting_disk);
+
+        deferred.apply_deferred_power_loss(point.fault_id);
+        assert_eq!(deferred.process_state(node), ProcessState::PoweredOff);
+        assert_eq!(deferred.disk_state(node), DiskState::default());
     }
 
     #[test]

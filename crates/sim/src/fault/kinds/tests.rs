@@ -293,24 +293,28 @@ fn every_kind_follows_its_nemesis_policy() {
             "{kind}"
         );
 
-        // Patterns may inject a fault into a single node, although no majority then remains.
+        // A kind is impossible with fewer nodes than its minimum. The exception is a cluster of one node, into which
+        // patterns may inject any fault that needs no links.
         let too_few = site("a", descriptor.min_nodes as u16 - 1);
-        let is_local = too_few.nodes == 1 && !descriptor.family.affects_links();
+        let is_exception = too_few.nodes == 1 && !descriptor.family.affects_links();
         let is_possible = Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(kind);
-        assert_eq!(is_possible, is_local, "{kind}");
+        assert_eq!(is_possible, is_exception, "{kind}");
     }
 }
 
 /// After a node is removed, the fault is still valid and no longer targets that node.
 #[test]
 fn every_kind_can_be_restricted_to_fewer_hosts() {
+    // Each function maps a target to its new name, or to `None` if it is removed. `smaller` is `two_sites` without n5.
     let smaller = Topology::from_sites([site("east", 3), site("west", 1)]);
     let without_n5 = |target: &Target| smaller.parse_target(target).is_ok().then(|| target.clone());
+    let keep_all = |target: &Target| Some(target.clone());
+    let rename_all = |target: &Target| Some(Target(format!("{}-new", target.0)));
 
     for descriptor in FaultKind::DESCRIPTORS {
         let mut survivors = 0;
         for kind in examples(descriptor, &two_sites()) {
-            let with_all_hosts = kind.restrict_to(&RemainingHosts(&|target| Some(target.clone())));
+            let with_all_hosts = kind.restrict_to(&RemainingHosts(&keep_all));
             assert_eq!(with_all_hosts.as_ref(), Some(&kind));
 
             if let Some(restricted) = kind.restrict_to(&RemainingHosts(&without_n5)) {
@@ -330,9 +334,7 @@ fn every_kind_can_be_restricted_to_fewer_hosts() {
                 assert_eq!(without_hosts, None, "{kind}");
             }
 
-            let renamed = kind
-                .restrict_to(&RemainingHosts(&|target| Some(Target(format!("{}-new", target.0)))))
-                .unwrap();
+            let renamed = kind.restrict_to(&RemainingHosts(&rename_all)).unwrap();
             let expected: BTreeSet<String> = target_names(&kind).iter().map(|name| format!("{name}-new")).collect();
             assert_eq!(target_names(&renamed), expected);
             assert_eq!(renamed.name(), descriptor.name);
@@ -362,26 +364,34 @@ fn simplified_partition_affects_same_links() {
 
 #[test]
 fn declared_family_and_impact_match_effect() {
+    let nodes: Vec<HostId> = two_sites().node_ids().collect();
+    let role_holder = Some(1);
+
     for descriptor in FaultKind::DESCRIPTORS {
         for kind in examples(descriptor, &two_sites()) {
-            let active = started(kind.clone(), Some(1));
+            let active = started(kind.clone(), role_holder);
 
-            let is_stopped = (1..=5).any(|host| active.process_state(HostId(host)) != ProcessState::Running);
-            let waits = (1..=5).any(|host| active.disk_state(HostId(host)).power_loss_at.is_some());
-            assert_eq!(is_stopped || waits, descriptor.impact == NodeImpact::Stopped, "{kind}");
-
+            let is_stopped = nodes
+                .iter()
+                .any(|&node| active.process_state(node) != ProcessState::Running);
+            let will_lose_power = nodes
+                .iter()
+                .any(|&node| active.disk_state(node).power_loss_at.is_some());
             assert_eq!(
-                !partitioned_links(&active).is_empty(),
-                descriptor.family == FaultFamily::Partition,
+                is_stopped || will_lose_power,
+                descriptor.impact == NodeImpact::Stopped,
                 "{kind}"
             );
 
-            let affects_disk = (1..=5).any(|host| active.disk_state(HostId(host)) != Default::default());
+            let partitions_links = !partitioned_links(&active).is_empty();
+            assert_eq!(partitions_links, descriptor.family == FaultFamily::Partition, "{kind}");
+
+            let affects_disk = nodes.iter().any(|&node| active.disk_state(node) != Default::default());
             if affects_disk {
                 assert_eq!(descriptor.family, FaultFamily::Disk, "{kind}");
             }
 
-            let affects_clock = (1..=5).any(|host| active.clock_state(HostId(host)) != Default::default());
+            let affects_clock = nodes.iter().any(|&node| active.clock_state(node) != Default::default());
             assert_eq!(affects_clock, descriptor.family == FaultFamily::Clock, "{kind}");
         }
     }

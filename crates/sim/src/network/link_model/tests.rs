@@ -6,6 +6,12 @@ const LATENCY: Duration = Duration::from_millis(10);
 const START: TrueTime = TrueTime::ZERO;
 const NANOSECOND: Duration = Duration::from_nanos(1);
 const CONNECTION: ConnectionId = ConnectionId(1);
+const OTHER_CONNECTION: ConnectionId = ConnectionId(2);
+const FRAME: DeliveryPolicy = DeliveryPolicy::Frame(CONNECTION);
+const OTHER_FRAME: DeliveryPolicy = DeliveryPolicy::Frame(OTHER_CONNECTION);
+const EXTERNAL_FRAME: DeliveryPolicy = DeliveryPolicy::External(CONNECTION);
+const NO_JITTER: Duration = Duration::ZERO;
+const JITTER: Duration = Duration::from_millis(3);
 const POLICIES: [DeliveryPolicy; 4] = [
     DeliveryPolicy::Frame(CONNECTION),
     DeliveryPolicy::Segment(CONNECTION),
@@ -67,6 +73,11 @@ fn link() -> DirectedLink<u32> {
     link
 }
 
+/// Sends a message without message faults or jitter.
+fn send(link: &mut DirectedLink<u32>, now: TrueTime, message: u32, policy: DeliveryPolicy) -> Vec<LinkEffect<u32>> {
+    link.send(now, message, policy, &NONE, NO_JITTER)
+}
+
 fn describe_effects(at_ms: u64, effects: Vec<LinkEffect<u32>>) -> Vec<String> {
     let describe = |effect| match effect {
         LinkEffect::Lost(_, reason) => format!("{reason:?} {at_ms}").to_lowercase(),
@@ -79,6 +90,11 @@ fn describe_effects(at_ms: u64, effects: Vec<LinkEffect<u32>>) -> Vec<String> {
 
 /// Runs each step at its time in milliseconds, and describes what happens to the messages.
 fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
+    const MESSAGE: u32 = 0;
+    let expected_end = match policy {
+        DeliveryPolicy::AwaitedDatagram => LinkEnd::Sender,
+        _ => LinkEnd::Receiver,
+    };
     let mut link = link();
     let mut log = Vec::new();
 
@@ -86,8 +102,8 @@ fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
         let now = TrueTime::from_millis(at_ms);
         for (_, step) in steps.iter().filter(|(step_ms, _)| *step_ms == at_ms) {
             let effects = match step {
-                Send(decision) => link.send(now, 0, policy, decision, Duration::ZERO),
-                SendJittered => link.send(now, 0, policy, &NONE, Duration::from_millis(3)),
+                Send(decision) => link.send(now, MESSAGE, policy, decision, NO_JITTER),
+                SendJittered => link.send(now, MESSAGE, policy, &NONE, JITTER),
                 SetState(state) => link.set_state(now, *state),
                 SenderCrashes => link.on_sender_crash(),
                 ReceiverCrashes => link.on_receiver_crash(),
@@ -98,11 +114,7 @@ fn run(policy: DeliveryPolicy, steps: &[(u64, Step)]) -> String {
 
         for end in [LinkEnd::Receiver, LinkEnd::Sender] {
             while link.take_arrived(now, end).is_some() {
-                assert_eq!(
-                    end == LinkEnd::Sender,
-                    policy == DeliveryPolicy::AwaitedDatagram,
-                    "the message arrived at the wrong end"
-                );
+                assert!(end == expected_end, "the message arrived at the wrong end");
                 log.push(format!("arrives {at_ms}"));
             }
         }
@@ -256,165 +268,151 @@ fn sender_crash_drops_only_awaited_datagrams_in_flight() {
 
 #[test]
 fn frame_lost_to_partition_breaks_connection_but_idle_one_survives() {
-    let partition = [(10, SetState(PARTITIONED)), (20, SetState(OPEN)), (30, Send(NONE))];
-    assert_eq!(run(DeliveryPolicy::Frame(CONNECTION), &partition), "arrives 40");
+    let idle = [(10, SetState(PARTITIONED)), (20, SetState(OPEN)), (30, Send(NONE))];
+    assert_eq!(run(FRAME, &idle), "arrives 40");
 
-    let lost = [(15, Send(NONE)), partition[0], partition[1], partition[2]];
-    assert_eq!(
-        run(DeliveryPolicy::Frame(CONNECTION), &lost),
-        "partition 15, connection 30"
-    );
-    assert_eq!(run(DeliveryPolicy::Datagram, &lost), "partition 15, arrives 40");
+    let busy = [
+        (10, SetState(PARTITIONED)),
+        (15, Send(NONE)),
+        (20, SetState(OPEN)),
+        (30, Send(NONE)),
+    ];
+    assert_eq!(run(FRAME, &busy), "partition 15, connection 30");
+    assert_eq!(run(DeliveryPolicy::Datagram, &busy), "partition 15, arrives 40");
+}
 
-    // Random loss drops single frames without breaking the connection.
-    assert_eq!(
-        run(DeliveryPolicy::Frame(CONNECTION), &[(0, Send(LOST)), (1, Send(NONE))]),
-        "loss 0, arrives 11"
-    );
+#[test]
+fn random_loss_does_not_break_connection() {
+    assert_eq!(run(FRAME, &[(0, Send(LOST)), (1, Send(NONE))]), "loss 0, arrives 11");
+}
 
-    // Another connection on the same link is not affected.
+#[test]
+fn lost_frame_does_not_break_another_connection() {
+    let [lost, delivered] = [1, 2];
     let mut link = link();
-    link.open(START, ConnectionId(2));
-    assert!(link.set_state(START, PARTITIONED).is_empty());
-    assert_eq!(
-        link.send(START, 1, DeliveryPolicy::Frame(CONNECTION), &NONE, Duration::ZERO),
-        [LinkEffect::Lost(1, DropReason::Partition)]
-    );
+    link.open(START, OTHER_CONNECTION);
 
-    assert!(link.set_state(TrueTime::from_nanos(1), OPEN).is_empty());
-    assert!(
-        link.send(
-            TrueTime::from_nanos(1),
-            2,
-            DeliveryPolicy::Frame(ConnectionId(2)),
-            &NONE,
-            Duration::ZERO
-        )
-        .is_empty()
-    );
-    assert_eq!(
-        link.next_arrival(LinkEnd::Receiver),
-        Some(TrueTime::from_nanos(1) + LATENCY)
-    );
+    assert!(link.set_state(START, PARTITIONED).is_empty());
+    let effects = send(&mut link, START, lost, FRAME);
+    assert_eq!(effects, [LinkEffect::Lost(lost, DropReason::Partition)]);
+
+    let repaired_at = START + NANOSECOND;
+    assert!(link.set_state(repaired_at, OPEN).is_empty());
+    assert!(send(&mut link, repaired_at, delivered, OTHER_FRAME).is_empty());
+    assert_eq!(link.next_arrival(LinkEnd::Receiver), Some(repaired_at + LATENCY));
 }
 
 #[test]
 fn frames_wait_for_connection_and_are_lost_without_one() {
-    let mut link: DirectedLink<u32> = DirectedLink::new(LATENCY);
-    let frame = DeliveryPolicy::Frame(CONNECTION);
-    assert_eq!(
-        link.send(START, 1, frame, &NONE, Duration::ZERO),
-        [LinkEffect::Lost(1, DropReason::Connection)],
-        "there is no connection"
-    );
+    let [unconnected, randomly_lost, waiting] = [1, 2, 3];
+    let mut link = DirectedLink::new(LATENCY);
+    let effects = send(&mut link, START, unconnected, FRAME);
+    assert_eq!(effects, [LinkEffect::Lost(unconnected, DropReason::Connection)]);
 
+    // Random loss does not wait for the connection.
     link.start_opening(CONNECTION);
-    assert_eq!(
-        link.send(START, 2, frame, &LOST, Duration::ZERO),
-        [LinkEffect::Lost(2, DropReason::Loss)],
-        "random loss applies immediately"
-    );
+    let effects = link.send(START, randomly_lost, FRAME, &LOST, NO_JITTER);
+    assert_eq!(effects, [LinkEffect::Lost(randomly_lost, DropReason::Loss)]);
 
-    assert!(link.send(START, 3, frame, &NONE, Duration::ZERO).is_empty());
-    assert!(link.open(TrueTime::from_millis(50), CONNECTION).is_empty());
-    assert_eq!(
-        link.next_arrival(LinkEnd::Receiver),
-        Some(TrueTime::from_millis(50) + LATENCY)
-    );
+    let opened_at = TrueTime::from_millis(50);
+    assert!(send(&mut link, START, waiting, FRAME).is_empty());
+    assert!(link.open(opened_at, CONNECTION).is_empty());
+    assert_eq!(link.next_arrival(LinkEnd::Receiver), Some(opened_at + LATENCY));
+}
 
-    link.start_opening(ConnectionId(2));
-    assert!(
-        link.send(START, 4, DeliveryPolicy::Frame(ConnectionId(2)), &NONE, Duration::ZERO)
-            .is_empty()
-    );
-    assert_eq!(
-        link.send(START, 5, DeliveryPolicy::Frame(ConnectionId(2)), &LATE, Duration::ZERO),
-        [LinkEffect::Delayed(5, Duration::from_millis(30))]
-    );
-    let both = [
-        LinkEffect::Lost(4, DropReason::Connection),
-        LinkEffect::Lost(5, DropReason::Connection),
-    ];
-    assert_eq!(
-        link.abandon(ConnectionId(2)),
-        both,
-        "a refused connection loses its queued frames"
-    );
-
-    link.start_opening(ConnectionId(3));
-    assert!(
-        link.send(START, 6, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, Duration::ZERO)
-            .is_empty()
-    );
-    assert_eq!(link.on_sender_crash(), [LinkEffect::Lost(6, DropReason::Crash)]);
-    assert_eq!(
-        link.send(START, 7, DeliveryPolicy::Frame(ConnectionId(3)), &NONE, Duration::ZERO),
-        [LinkEffect::Lost(7, DropReason::Connection)]
-    );
+/// Returns a link on which `OTHER_CONNECTION` is opening while a frame of `CONNECTION` is in flight.
+fn link_with_opening_connection() -> DirectedLink<u32> {
+    let in_flight = 3;
+    let mut link = link();
+    assert!(send(&mut link, START, in_flight, FRAME).is_empty());
+    link.start_opening(OTHER_CONNECTION);
+    link
 }
 
 #[test]
-fn frames_sent_before_close_arrive_unless_receiver_closed() {
-    let frame = DeliveryPolicy::Frame(CONNECTION);
-    let mut closed = link();
-    closed.set_state(START, HELD);
+fn refused_connection_loses_its_queued_frames() {
+    let [queued, delayed] = [4, 5];
+    let mut link = link_with_opening_connection();
+    assert!(send(&mut link, START, queued, OTHER_FRAME).is_empty());
+    let effects = link.send(START, delayed, OTHER_FRAME, &LATE, NO_JITTER);
+    assert_eq!(effects, [LinkEffect::Delayed(delayed, LATE.delay)]);
+
+    let lost = |frame| LinkEffect::Lost(frame, DropReason::Connection);
+    assert_eq!(link.abandon(OTHER_CONNECTION), [lost(queued), lost(delayed)]);
+}
+
+#[test]
+fn sender_crash_ends_opening_connection() {
+    let [before_crash, after_crash] = [6, 7];
+    let mut link = link_with_opening_connection();
+    assert!(send(&mut link, START, before_crash, OTHER_FRAME).is_empty());
+
     assert_eq!(
-        closed.send(START, 1, frame, &NONE, Duration::ZERO),
-        [LinkEffect::Held(1)]
+        link.on_sender_crash(),
+        [LinkEffect::Lost(before_crash, DropReason::Crash)]
     );
 
-    closed.close(CONNECTION);
-    assert_eq!(
-        closed.send(TrueTime::from_nanos(1), 2, frame, &NONE, Duration::ZERO),
-        [LinkEffect::Lost(2, DropReason::Connection)]
-    );
+    let effects = send(&mut link, START, after_crash, OTHER_FRAME);
+    assert_eq!(effects, [LinkEffect::Lost(after_crash, DropReason::Connection)]);
+}
 
-    assert!(closed.set_state(TrueTime::from_nanos(2), OPEN).is_empty());
-    assert_eq!(
-        closed.take_arrived(TrueTime::from_nanos(2) + LATENCY, LinkEnd::Receiver),
-        Some(1)
-    );
+#[test]
+fn frames_sent_before_close_arrive() {
+    let [before_close, after_close] = [1, 2];
+    let mut link = link();
+    link.set_state(START, HELD);
+    let effects = send(&mut link, START, before_close, FRAME);
+    assert_eq!(effects, [LinkEffect::Held(before_close)]);
 
-    let mut abandoned = link();
-    assert!(abandoned.send(START, 1, frame, &NONE, Duration::ZERO).is_empty());
-    assert_eq!(
-        abandoned.abandon(CONNECTION),
-        [LinkEffect::Lost(1, DropReason::Connection)]
-    );
-    assert_eq!(
-        abandoned.send(TrueTime::from_nanos(1), 2, frame, &NONE, Duration::ZERO),
-        [LinkEffect::Lost(2, DropReason::Connection)]
-    );
+    link.close(CONNECTION);
+    let effects = send(&mut link, START + NANOSECOND, after_close, FRAME);
+    assert_eq!(effects, [LinkEffect::Lost(after_close, DropReason::Connection)]);
+
+    let released_at = TrueTime::from_nanos(2);
+    assert!(link.set_state(released_at, OPEN).is_empty());
+    let arrived = link.take_arrived(released_at + LATENCY, LinkEnd::Receiver);
+    assert_eq!(arrived, Some(before_close));
+}
+
+#[test]
+fn frames_are_lost_once_receiver_has_closed() {
+    let [before_close, after_close] = [1, 2];
+    let mut link = link();
+    assert!(send(&mut link, START, before_close, FRAME).is_empty());
+
+    let effects = link.abandon(CONNECTION);
+    assert_eq!(effects, [LinkEffect::Lost(before_close, DropReason::Connection)]);
+
+    let effects = send(&mut link, START + NANOSECOND, after_close, FRAME);
+    assert_eq!(effects, [LinkEffect::Lost(after_close, DropReason::Connection)]);
 }
 
 #[test]
 fn stream_resumes_at_next_retransmission_of_oldest_segment() {
+    let ms = TrueTime::from_millis;
+    let [oldest, newer, unrelated] = [1, 2, 3];
     let mut link = link();
     link.set_state(START, PARTITIONED);
-    for (number, stream) in [(1, 1), (2, 1), (3, 2)] {
-        let at = TrueTime::from_millis(u64::from(number) * 50);
-        assert_eq!(
-            link.send(
-                at,
-                number,
-                DeliveryPolicy::Segment(ConnectionId(stream)),
-                &NONE,
-                Duration::ZERO
-            ),
-            [LinkEffect::Held(number)]
-        );
+    for (sent_at, segment, stream) in [
+        (ms(50), oldest, CONNECTION),
+        (ms(100), newer, CONNECTION),
+        (ms(150), unrelated, OTHER_CONNECTION),
+    ] {
+        let effects = send(&mut link, sent_at, segment, DeliveryPolicy::Segment(stream));
+        assert_eq!(effects, [LinkEffect::Held(segment)]);
     }
 
-    assert!(link.set_state(TrueTime::from_millis(240), OPEN).is_empty());
-    assert!(link.depart(TrueTime::from_millis(1000)).is_empty());
+    assert!(link.set_state(ms(240), OPEN).is_empty());
+    assert!(link.depart(ms(1000)).is_empty());
 
     let mut arrivals = Vec::new();
     while let Some(at) = link.next_arrival(LinkEnd::Receiver) {
-        arrivals.push((at.as_millis(), link.take_arrived(at, LinkEnd::Receiver).unwrap()));
+        let segment = link.take_arrived(at, LinkEnd::Receiver).unwrap();
+        arrivals.push((at, segment));
     }
 
-    // The oldest segment of the first stream was sent at 50 ms, and the oldest of the second stream at 150 ms.
-    assert_eq!(arrivals, [(260, 1), (260, 2), (360, 3)]);
+    // A stream retransmits 200 ms after it sent its oldest segment, and the link takes 10 ms.
+    assert_eq!(arrivals, [(ms(260), oldest), (ms(260), newer), (ms(360), unrelated)]);
 }
 
 #[test]
@@ -436,90 +434,54 @@ fn undeliverable_messages_are_reported_as_lost() {
 
 #[test]
 fn external_frame_in_partition_is_dropped_only_by_external_network() {
+    let [delivered, dropped, after_loss] = [1, 2, 3];
     let mut link = link();
     assert!(link.set_state(START, PARTITIONED).is_empty());
-    for frame in [1, 2] {
-        assert!(
-            link.send(
-                START,
-                frame,
-                DeliveryPolicy::External(CONNECTION),
-                &NONE,
-                Duration::ZERO
-            )
-            .is_empty()
-        );
-    }
+    assert!(send(&mut link, START, delivered, EXTERNAL_FRAME).is_empty());
+    assert!(send(&mut link, START, dropped, EXTERNAL_FRAME).is_empty());
 
-    let (first_number, first_frame) = link.hand_off(START, START).unwrap();
+    // Despite the partition, the link hands both frames to the external network.
+    let (first_handoff, first_frame) = link.hand_off(START, START).unwrap();
     let (_, second_frame) = link.hand_off(START, START).unwrap();
-    assert_eq!(first_frame, 1);
-    assert_eq!(second_frame, 2);
+    assert_eq!(first_frame, delivered);
+    assert_eq!(second_frame, dropped);
     assert_eq!(link.next_arrival(LinkEnd::Receiver), None);
 
-    // The external network delivers the first frame despite the partition. The receiver gets the payload that the
-    // network delivered.
-    link.record_external_delivery(first_number, |frame| *frame = 7);
-    assert_eq!(link.take_arrived(START + LATENCY - NANOSECOND, LinkEnd::Receiver), None);
-    assert_eq!(link.take_arrived(START + LATENCY, LinkEnd::Receiver), Some(7));
+    // That network delivers the first frame, and the receiver gets the payload as it was delivered.
+    let altered_payload = 7;
+    let due = START + LATENCY;
+    link.record_external_delivery(first_handoff, |frame| *frame = altered_payload);
+    assert_eq!(link.take_arrived(due - NANOSECOND, LinkEnd::Receiver), None);
+    assert_eq!(link.take_arrived(due, LinkEnd::Receiver), Some(altered_payload));
 
-    assert!(
-        link.expire(START + LATENCY).is_empty(),
-        "the second frame may still arrive"
-    );
+    // It never delivers the second frame, which counts as lost once it is overdue.
+    let overdue = due + NANOSECOND;
+    assert!(link.expire(due).is_empty());
+    assert!(link.set_state(overdue, OPEN).is_empty());
+    assert_eq!(link.expire(overdue), [LinkEffect::Lost(dropped, DropReason::Partition)]);
 
-    assert!(link.set_state(START + LATENCY + NANOSECOND, OPEN).is_empty());
-    assert_eq!(
-        link.expire(START + LATENCY + NANOSECOND),
-        [LinkEffect::Lost(2, DropReason::Partition)]
-    );
-
-    let after = link.send(
-        TrueTime::from_millis(20),
-        3,
-        DeliveryPolicy::External(CONNECTION),
-        &NONE,
-        Duration::ZERO,
-    );
-    assert_eq!(
-        after,
-        [LinkEffect::Lost(3, DropReason::Connection)],
-        "the loss should break the connection"
-    );
+    // The loss has broken the connection.
+    let effects = send(&mut link, TrueTime::from_millis(20), after_loss, EXTERNAL_FRAME);
+    assert_eq!(effects, [LinkEffect::Lost(after_loss, DropReason::Connection)]);
 }
 
 #[test]
 fn external_frame_waits_for_extra_delay_and_never_reaches_restarted_process() {
+    let [first, second] = [1, 2];
     let mut link = link();
     link.set_state(START, SLOW);
-    link.send(
-        START,
-        1,
-        DeliveryPolicy::External(CONNECTION),
-        &NONE,
-        Duration::from_millis(3),
-    );
-    link.send(
-        TrueTime::from_millis(1),
-        2,
-        DeliveryPolicy::External(CONNECTION),
-        &NONE,
-        Duration::from_millis(3),
-    );
+    link.send(START, first, EXTERNAL_FRAME, &NONE, JITTER);
+    link.send(TrueTime::from_millis(1), second, EXTERNAL_FRAME, &NONE, JITTER);
 
-    assert_eq!(link.hand_off(START, TrueTime::from_millis(10) - NANOSECOND), None);
-    let (number, _) = link
-        .hand_off(TrueTime::from_millis(10), TrueTime::from_millis(10))
-        .unwrap();
+    let first_leaves_at = START + SLOW.extra + JITTER;
+    assert_eq!(link.hand_off(START, first_leaves_at - NANOSECOND), None);
+    let (first_handoff, _) = link.hand_off(first_leaves_at, first_leaves_at).unwrap();
 
-    assert_eq!(
-        link.on_sender_crash(),
-        [LinkEffect::Lost(2, DropReason::Crash)],
-        "the first frame is already in flight and survives"
-    );
-    assert_eq!(link.on_receiver_crash(), [LinkEffect::Lost(1, DropReason::Crash)]);
+    // The first frame is now in flight, and the second is still at the sender.
+    assert_eq!(link.on_sender_crash(), [LinkEffect::Lost(second, DropReason::Crash)]);
+    assert_eq!(link.on_receiver_crash(), [LinkEffect::Lost(first, DropReason::Crash)]);
 
-    link.record_external_delivery(number, |_| {
+    link.record_external_delivery(first_handoff, |_| {
         panic!("a frame addressed to the crashed process must not be delivered")
     });
     assert_eq!(link.next_arrival(LinkEnd::Receiver), None);

@@ -24,21 +24,24 @@ impl Steps<'_, '_> {
         let name = self.choose_command()?;
 
         // An undisturbed run shows how long the command takes. A later run is disturbed at a random point of that time.
-        let mut duration: Option<Duration> = None;
+        let mut measured_duration: Option<Duration> = None;
         for _ in 0..MAX_ATTEMPTS {
             let start = context.now.get();
             let command = self.start_command(&name).await?;
-            let limit = match duration {
+            let limit = match measured_duration {
                 Some(duration) => self.sampler.duration_in([0, duration.whole_millis()]),
                 None => context.schedule.max_wait(),
             };
 
-            let succeeded = self.wait_for_command_result(command.node, limit).await;
-            match succeeded {
-                Some(true) => duration = Some(context.now.get() - start),
-                Some(false) => {}
-                None if duration.is_some() => return self.disturb(command).await,
-                None => return None,
+            let Some(succeeded) = self.wait_for_command_result(command.node, limit).await else {
+                // The command is still running: at the chosen point, or after the longest wait.
+                return match measured_duration {
+                    Some(_) => self.disturb(command).await,
+                    None => None,
+                };
+            };
+            if succeeded {
+                measured_duration = Some(context.now.get() - start);
             }
         }
 
@@ -77,7 +80,7 @@ impl Steps<'_, '_> {
             .choose(&[command.node, command.node, command.peer, any_node]);
         let sampled_kind = self.any_kind()?;
 
-        // A crash also ends the command, if that runs on the same node.
+        // Half of the faults become crashes, if allowed. A crash also ends the command, if that runs on the same node.
         let keeps_kind = schedule.excluded_kinds.contains(&FaultKindId::Crash) || self.sampler.one_in(2);
         let kind = if keeps_kind { sampled_kind } else { FaultKindId::Crash };
         let _fault = self.start(kind, node);
@@ -123,8 +126,8 @@ impl Steps<'_, '_> {
         };
 
         let is_start = |event: &Event| event.kind == EventKind::CommandStart;
-        let node = context.wait_for_match(context.schedule.failover(), is_start).await?;
-        Some(RunningCommand { node, peer })
+        let started_on = context.wait_for_match(context.schedule.failover(), is_start).await?;
+        Some(RunningCommand { node: started_on, peer })
     }
 
     /// Waits for at most `limit` until a command ends on `node`, and returns whether it has succeeded.

@@ -13,6 +13,8 @@ use std::time::Duration;
 const BACKLOG_REQUESTS: usize = 110;
 /// The number of requests that followers store without the leader learning of it.
 const UNACKNOWLEDGED_REQUESTS: usize = 12;
+/// The candidate in the vote of a node that has entered a term without voting.
+const NO_CANDIDATE: HostId = HostId::WORLD;
 
 impl<'a> Steps<'a, '_> {
     /// Exposes a second vote in one term, and a candidate that does not follow the winner. Needs five nodes.
@@ -22,6 +24,15 @@ impl<'a> Steps<'a, '_> {
             holds.push(self.hold(follower));
         }
 
+        self.wait_for_two_candidates().await?;
+
+        drop(holds);
+        self.context.wait_for_election(|_| true).await?;
+        Some(())
+    }
+
+    /// Waits until two different nodes have become candidates.
+    async fn wait_for_two_candidates(&self) -> Option<()> {
         let mut first = None;
         let is_rival = |event: &Event| {
             // Unlike a vote for itself, the role also shows a candidate in a pre-vote.
@@ -36,11 +47,7 @@ impl<'a> Steps<'a, '_> {
         };
         self.context
             .wait_for_event(self.context.election_wait() / 2, is_rival)
-            .await?;
-
-        drop(holds);
-        self.context.wait_for_election(|_| true).await?;
-        Some(())
+            .await
     }
 
     /// Exposes a candidate that counts votes from an earlier term.
@@ -83,6 +90,7 @@ impl<'a> Steps<'a, '_> {
             .wait_for_vote(candidate, MAX_ROUND_TRIPS, |node| node != candidate)
             .await?;
 
+        // With only this voter, the candidate has a majority only if it counts the duplicate.
         let _partition = self.isolate_except(candidate, voter);
         self.context.sleep(2 * MAX_ROUND_TRIPS).await;
         Some(())
@@ -92,29 +100,30 @@ impl<'a> Steps<'a, '_> {
     pub(super) async fn stale_vote_request(&mut self) -> Option<()> {
         // The pause keeps the voter's term and log behind during two elections.
         let voter = self.any_follower();
-        let pause = self.pause(voter);
-        let hold = self.hold(voter);
+        let voter_pause = self.pause(voter);
+        let voter_hold = self.hold(voter);
 
-        let isolation = self.isolate(self.leader);
-        let first = self.context.wait_for_new_leader(self.leader).await?;
+        // First election: the winner's vote request to the voter is held.
+        let old_leader_isolation = self.isolate(self.leader);
+        let first_winner = self.context.wait_for_new_leader(self.leader).await?;
 
-        // The first winner's request to the voter stays held while the other nodes elect a second winner.
-        let held_request = self.hold_between(first, voter);
-        let _deposed = self.isolate_except(first, voter);
-        let voter_isolation = self.isolate_except(voter, first);
-        // Faults end before others start at the same instant, which would release the request.
-        self.context.sleep(Duration::from_millis(1)).await;
-        drop(hold);
-        drop(isolation);
-        self.context.wait_for_new_leader(first).await?;
+        // Second election: that request stays held, and neither the first winner nor the voter takes part.
+        let held_request = self.hold_between(first_winner, voter);
+        let _first_winner_isolation = self.isolate_except(first_winner, voter);
+        let voter_isolation = self.isolate_except(voter, first_winner);
+        self.let_new_faults_start().await;
+        drop(voter_hold);
+        drop(old_leader_isolation);
+        self.context.wait_for_new_leader(first_winner).await?;
 
-        drop(pause);
-        drop(voter_isolation);
         // The voter learns of the second term without voting in it.
-        self.wait_for_vote(HostId::WORLD, self.context.election_wait(), |node| node == voter)
+        drop(voter_pause);
+        drop(voter_isolation);
+        self.wait_for_vote(NO_CANDIDATE, self.context.election_wait(), |node| node == voter)
             .await?;
 
-        let _voter_isolation = self.isolate_except(voter, first);
+        // Only now does it receive the request from the first election.
+        let _voter_isolation = self.isolate_except(voter, first_winner);
         drop(held_request);
         self.context.sleep(MAX_ROUND_TRIPS).await;
         Some(())
@@ -151,7 +160,7 @@ impl<'a> Steps<'a, '_> {
         let old = self.leader;
         let (new, faults) = self.depose_with_long_log().await?;
         let _partition = self.partition(old, new);
-        self.context.sleep(Duration::from_millis(1)).await;
+        self.let_new_faults_start().await;
 
         // The old leader's entries reach a follower, from which it learns of the new term and then asks for a vote.
         drop(faults);
@@ -163,13 +172,13 @@ impl<'a> Steps<'a, '_> {
     /// Exposes a vote for a longer log with an older last term, even if voters ignore requests while they have a leader.
     pub(super) async fn long_log_candidate(&mut self) -> Option<()> {
         let old = self.leader;
-        let (new, faults) = self.depose_with_long_log().await?;
+        let (new, old_leader_faults) = self.depose_with_long_log().await?;
         let voter = self.other_than([old, new]);
 
+        // The new leader is cut off. The old one returns with its longer log, and learns of the new term.
         let _isolation = self.isolate(new);
-        self.context.sleep(Duration::from_millis(1)).await;
-        drop(faults);
-        // The old leader learns of the new term.
+        self.let_new_faults_start().await;
+        drop(old_leader_faults);
         self.context.sleep(MAX_ROUND_TRIPS).await;
 
         // A voter that has just campaigned in vain has no leader, and is unlikely to be the next to time out.
@@ -180,6 +189,7 @@ impl<'a> Steps<'a, '_> {
             .wait_for_match(self.context.election_wait(), is_campaign)
             .await?;
 
+        // The old leader can now ask for that voter's vote.
         drop(partition);
         self.context.wait_for_new_leader(new).await?;
         Some(())
@@ -251,6 +261,12 @@ impl<'a> Steps<'a, '_> {
         let _loss = self.power_off(old, None);
         self.sleep(RESTART_MS).await;
         Some(())
+    }
+
+    /// Waits until the faults that were just injected are active. Within an instant, faults end before others start, so
+    /// replacing a fault without this wait would release the messages that it holds.
+    async fn let_new_faults_start(&self) {
+        self.context.sleep(Duration::from_millis(1)).await;
     }
 
     /// Lets the leader collect entries that it cannot commit, and waits until a successor has committed an entry. Returns

@@ -29,6 +29,7 @@ impl<'a> Steps<'a, '_> {
         let deadline = context.now.get() + MAX_FAILOVERS * context.schedule.failover();
         // The active faults, oldest first. Removing one from the list ends it.
         let mut lasting = Vec::new();
+        // The node that reacted to the previous step, or else that step's target.
         let mut involved = self.leader;
 
         for _ in 0..self.sampler.uniform_in(STEPS) {
@@ -37,6 +38,7 @@ impl<'a> Steps<'a, '_> {
             let node = self.sampler.choose(&[self.leader, involved, any_node]);
             let kind = self.any_kind()?;
 
+            // Draw one of four actions: end the oldest fault, replace all faults, run a brief one, or add a lasting one.
             match self.sampler.uniform_between(1, 6) {
                 1 if !lasting.is_empty() => drop(lasting.remove(0)),
                 // The leader fails just as another node returns.
@@ -92,14 +94,15 @@ impl<'a> Steps<'a, '_> {
         Some(self.sampler.choose(&kinds))
     }
 
-    /// Starts a fault of `kind` that involves `node`.
-    pub(super) fn start(&mut self, kind: FaultKindId, node: HostId) -> FaultGuard<'a> {
-        let mut kind = FaultKind::sample(kind, self.sampler).with_target(&self.target(node));
+    /// Starts a random fault of the kind `kind_id` that involves `node`.
+    pub(super) fn start(&mut self, kind_id: FaultKindId, node: HostId) -> FaultGuard<'a> {
+        let mut kind = FaultKind::sample(kind_id, self.sampler).with_target(&self.target(node));
         let own = vec![self.target(node)];
         let others = self.any_hosts_except(node);
         let max_delay_ms = (MAX_WAIT_FAILOVERS * self.context.schedule.failover()).whole_millis();
         let operation = self.sampler.log_uniform_in([1, MAX_DISK_OPERATION]);
 
+        // Put a network fault between `node` and the others, and replace the sampled delays and disk operations.
         match &mut kind {
             FaultKind::Partition(partition) => partition.groups = vec![own, others],
             FaultKind::OneWay(one_way) => {
@@ -155,6 +158,7 @@ impl<'a> Steps<'a, '_> {
         let limit = MAX_WAIT_FAILOVERS * context.schedule.failover();
         let triggers = context.seen_triggers();
 
+        // Of ten waits, four are for a write, one for a request to `node`, three for a trigger, and the rest for a time.
         match self.sampler.uniform_between(1, 10) {
             1..=4 => context.wait_for_write_ack_within(limit, None).await,
             5 => {

@@ -207,9 +207,11 @@ impl AdapterClient {
     ) -> Option<StoreResponse> {
         let value = || required_field(process, completion, "value").ok();
         let outcome = match (self.config.model, invocation.op) {
+            // For a queue, a write is an enqueue, and anything else is a dequeue.
             (DataModel::Queue, op) if op.written_value().is_some() => Response::Done,
             (DataModel::Queue, _) | (_, Op::Get { .. }) => Response::Value(value()?),
             (_, Op::Put { .. } | Op::Delete { .. }) => Response::Done,
+            // The adapter returns the value that the compare-and-set found.
             (_, Op::Cas { expected, .. }) => match value()? {
                 found if found == expected => Response::Swapped,
                 found => Response::Mismatch { found },

@@ -2,6 +2,8 @@
 
 use super::parse_history;
 
+const ACCEPTED: &str = "";
+
 /// Asserts that `text` is rejected for `reason`, or accepted if `reason` is empty.
 fn assert_parsed(text: &str, reason: &str) {
     match parse_history(text.as_bytes(), None) {
@@ -85,19 +87,24 @@ fn acknowledged_json_line_must_not_report_a_failure() {
 
 #[test]
 fn porcupine_output_must_be_understood() {
+    const GET: u8 = 0;
+    const PUT: u8 = 1;
+    const CAS: u8 = 2;
+    const DELETE: u8 = 3;
+
     for (op, output, reason) in [
-        (1, r#"{"err":"OK"}"#, ""),
-        (1, r#"{"err":"ErrMaybe","unknown":true}"#, ""),
-        (1, r#"{"err":"ErrVersion"}"#, "`err`"),
-        (1, r#"{"ok":false}"#, "`ok` is false"),
-        (1, r#"{"code":14}"#, "`code` in `Output`"),
-        (1, "false", "must be an object"),
-        (0, r#"{"value":null,"err":"ErrNoKey"}"#, ""),
-        (0, r#"{"value":null,"ok":false}"#, "`ok` is false"),
-        (2, r#"{"ok":false}"#, ""),
-        (2, r#"{"ok":"true"}"#, "must be true or false"),
-        (3, r#"{"ok":false,"found":false}"#, ""),
-        (3, r#"{"ok":false}"#, "`ok` is false"),
+        (PUT, r#"{"err":"OK"}"#, ACCEPTED),
+        (PUT, r#"{"err":"ErrMaybe","unknown":true}"#, ACCEPTED),
+        (PUT, r#"{"err":"ErrVersion"}"#, "`err`"),
+        (PUT, r#"{"ok":false}"#, "`ok` is false"),
+        (PUT, r#"{"code":14}"#, "`code` in `Output`"),
+        (PUT, "false", "must be an object"),
+        (GET, r#"{"value":null,"err":"ErrNoKey"}"#, ACCEPTED),
+        (GET, r#"{"value":null,"ok":false}"#, "`ok` is false"),
+        (CAS, r#"{"ok":false}"#, ACCEPTED),
+        (CAS, r#"{"ok":"true"}"#, "must be true or false"),
+        (DELETE, r#"{"ok":false,"found":false}"#, ACCEPTED),
+        (DELETE, r#"{"ok":false}"#, "`ok` is false"),
     ] {
         let input = format!(r#"{{"op":{op},"key":"k","value":"a","expected":null}}"#);
         assert_parsed(

@@ -1,6 +1,6 @@
 //! Tests of the text that surrounds events in `jepsen.log` and `history.txt`.
 
-use super::{assert_rejected, detect_format, parse_history, parse_register_history, verdict};
+use super::{Line, assert_rejected, detect_format, parse_history, parse_register_history, verdict};
 use crate::history::formats::HistoryFormat;
 
 const WRITE: &str = "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n";
@@ -47,12 +47,18 @@ fn messages_of_other_loggers_are_skipped() {
             "Process 3 crashed\nTimeout: 3 read fail\n\tat jepsen.util$timeout.invoke(util.clj:1)",
         ),
     ] {
+        // Whether the message precedes or follows a write, a later read is still checked against that write.
         assert_read_is_checked(&(entry(logger, message) + &logged(WRITE)), logged);
+
+        // After an event, this message would start a second test, which is an error.
         if !message.starts_with("Running test") {
             assert_read_is_checked(&(logged(WRITE) + &entry(logger, message)), logged);
         }
     }
+}
 
+#[test]
+fn event_may_come_from_jepsen_print_or_follow_a_bracketed_number() {
     assert_read_is_checked(&entry("jepsen.print", "0\t:invoke\t:write\t1"), logged);
     assert_read_is_checked(&entry("jepsen.util", "[ 1350 ] 0\t:invoke\t:write\t1"), logged);
 }
@@ -75,19 +81,19 @@ fn errors_may_span_several_lines() {
 #[test]
 fn error_text_does_not_hide_events() {
     let error = "0\t:invoke\t:write\t1\n0\t:info\t:write\t1\t:timeout\n";
-    assert_rejected(&format!("{error}1\t:okay\t:read\t7\n"), 3, "expected :invoke");
+    assert_rejected(&format!("{error}1\t:okay\t:read\t7\n"), Line(3), "expected :invoke");
     assert_rejected(
         &format!("{error}{{:process 1, :type :ok, :f :read, :value 7}}\n"),
-        3,
+        Line(3),
         "expected an event",
     );
-    assert_rejected(&format!("{error}{}hello\n", read(1)), 5, "expected an event");
+    assert_rejected(&format!("{error}{}hello\n", read(1)), Line(5), "expected an event");
 }
 
 #[test]
 fn log_of_two_tests_is_rejected() {
     let test = entry("jepsen.core", "Running test:") + &logged(WRITE);
-    assert_rejected(&test.repeat(2), 4, "a second test");
+    assert_rejected(&test.repeat(2), Line(4), "a second test");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests of the input variants seen in practice, and of histories that must not be mistaken for register histories.
 
 use super::{
-    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, RegisterCall, assert_rejected, detect_format,
+    ColumnarHistory, CompletionType, HistoryFormat, InternedValue, Line, RegisterCall, assert_rejected, detect_format,
     parse_history, parse_register_history, verdict,
 };
 use super::{parse, raw, register, write_jepsen, write_json, write_porcupine};
@@ -25,6 +25,7 @@ fn lines(prefix: &str, separator: &str) -> String {
 /// The checker detects a read of a value that was never written, in every format that Jepsen and Maelstrom print.
 #[test]
 fn logs_are_parsed_with_any_line_prefix() {
+    // `lines(prefix, separator)` formats a write of 1 and a read that returns 7.
     let formats = [
         lines("INFO  jepsen.util - ", "\t"),
         lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t"),
@@ -73,7 +74,7 @@ fn nemesis_events_are_parsed_from_logs() {
 #[test]
 fn possibly_truncated_result_is_rejected() {
     let log = lines("", "\t");
-    assert_rejected(log.trim_end(), 4, "may be truncated");
+    assert_rejected(log.trim_end(), Line(4), "may be truncated");
 
     for complete in ["nil", "[7]", "\"7\"", "7\tnil"] {
         let log = log.replace("read\t7", &format!("read\t{complete}"));
@@ -92,16 +93,20 @@ fn malformed_event_in_a_log_is_rejected() {
     let log = valid_log();
     assert_rejected(
         &format!("{log}INFO jepsen.util 1\t:begin\t:read\tnil\n"),
-        5,
+        Line(5),
         "expected :invoke",
     );
     assert_rejected(
         &format!("{log}INFO jepsen.util 1\t:invoke\t:read\t[\n"),
-        5,
+        Line(5),
         "never closed",
     );
-    assert_rejected(&format!("{log}INFO jepsen.util 1\t:invoke\n"), 5, "operation's name");
-    assert_rejected(&format!("{log}1 invoke read nil\n"), 5, "expected :invoke");
+    assert_rejected(
+        &format!("{log}INFO jepsen.util 1\t:invoke\n"),
+        Line(5),
+        "operation's name",
+    );
+    assert_rejected(&format!("{log}1 invoke read nil\n"), Line(5), "expected :invoke");
 }
 
 /// A valid log is followed by a read of the unwritten value 7. Skipping that line would hide the violation.
@@ -158,40 +163,48 @@ fn possible_event_is_never_skipped() {
     ] {
         let text = format!("{log}{event}\n");
         let error = parse_history(text.as_bytes(), None).expect_err(&text);
-        assert!(error.line > 4, "{text}{error}");
+        assert!(
+            error.line > EVENTS.len(),
+            "the valid events were rejected: {text}{error}"
+        );
         assert!(error.reason.contains("a different format"), "{text}{error}");
     }
 }
 
 #[test]
 fn input_that_only_resembles_a_history_is_rejected() {
-    assert_rejected(&format!("{}hello\n", lines("", "\t")), 5, "expected an event");
+    // Four events of a `history.txt` are followed by other text.
+    assert_rejected(&format!("{}hello\n", lines("", "\t")), Line(5), "expected an event");
 
+    // Each event is wrapped in a JSON log record. The error suggests a command that extracts them.
     let logstash = |event: &str| format!("{{\"message\":\"{event}\",\"logger_name\":\"jepsen.util\"}}\n");
     assert_rejected(
         &EVENTS.map(|event| logstash(&event.replace(' ', "\\t"))).concat(),
-        1,
+        Line(1),
         "jq -r",
     );
 
+    // The first line makes the input EDN, but a log follows.
     let log = valid_log();
     assert_rejected(
         &format!("{{:process 1, :type :invoke, :f :read, :value 7}}\n{log}"),
-        2,
+        Line(2),
         "expected an event map",
     );
+
     assert_rejected(
         "[{\"type\":\"invoke\",\"f\":\"read\",\"process\":0},",
-        1,
+        Line(1),
         "never closed",
     );
-    assert_rejected("{\"traceEvents\": []}", 1, "neither events nor operations");
-    assert_rejected("[[{:type :invoke}]]", 1, "expected an event map");
+    assert_rejected("{\"traceEvents\": []}", Line(1), "neither events nor operations");
+    assert_rejected("[[{:type :invoke}]]", Line(1), "expected an event map");
 }
 
 /// Covers the other output of Jepsen, Maelstrom and their nodes, including results that quote events.
 #[test]
 fn non_event_log_lines_are_skipped() {
+    // The only events are a write of 1 and a read that returns 7.
     let log = lines("INFO [2024-01-05 10:11:12,345] jepsen worker 0 - jepsen.util ", "\t");
     let others = "Testing etcd
 INFO [2024-01-05 10:11:12,345] jepsen test runner - jepsen.core Running test:
@@ -233,38 +246,35 @@ Analysis invalid! (\u{ff89}\u{ca5}\u{76ca}\u{ca5}\u{ff09}\u{ff89} \u{253b}\u{250
 #[test]
 fn completion_without_value_is_rejected() {
     let event = |kind: &str, f: &str, rest: &str| format!("{{:process 1, :type :{kind}, :f :{f}{rest}}}\n");
-    let write = event("invoke", "write", ", :value 1") + &event("ok", "write", "");
+    let operation =
+        |f: &str, invoke_fields: &str, ok_fields: &str| event("invoke", f, invoke_fields) + &event("ok", f, ok_fields);
+    let no_value = "";
 
-    assert_rejected(
-        &(write.clone() + &event("invoke", "read", "") + &event("ok", "read", "")),
-        4,
-        "has no value",
-    );
-    assert_rejected(
-        &(event("invoke", "read", "") + &event("ok", "read", ", :val 7") + &write),
-        2,
-        "has no value",
-    );
-    assert_rejected(
-        &(event("invoke", "write", ", :val 1") + &event("ok", "write", ", :val 1")),
-        1,
-        "has no value in either",
-    );
-    assert_rejected(
-        &(event("invoke", "dequeue", "") + &event("ok", "dequeue", "")),
-        2,
-        "has no value",
-    );
+    // A write needs its value only once, and a pending read needs none.
+    let write = operation("write", ", :value 1", no_value);
+    let pending_read = event("invoke", "read", no_value);
+    assert_eq!(parse(&format!("{write}{pending_read}")).len(), 2);
 
-    assert_eq!(parse(&(write + &event("invoke", "read", ""))).len(), 2);
+    let read = operation("read", no_value, no_value);
+    assert_rejected(&format!("{write}{read}"), Line(4), "has no value");
+    assert_rejected(&operation("dequeue", no_value, no_value), Line(2), "has no value");
+
+    // A field with another name is not the value.
+    let misspelled_read = operation("read", no_value, ", :val 7");
+    let misspelled_write = operation("write", ", :val 1", ", :val 1");
+    assert_rejected(&format!("{misspelled_read}{write}"), Line(2), "has no value");
+    assert_rejected(&misspelled_write, Line(1), "has no value in either");
 
     let json = r#"{"process":0,"type":"invoke","f":"read"} {"process":0,"type":"ok","f":"read","output":7}"#;
-    assert_rejected(json, 1, "has no value");
+    assert_rejected(json, Line(1), "has no value");
+}
 
+#[test]
+fn log_that_ends_before_the_result_of_a_read_is_rejected() {
     for prefix in ["", "INFO jepsen.util ", "INFO jepsen.util - "] {
         let log = lines(prefix, "\t");
-        assert_rejected(log.trim_end().strip_suffix("\t7").unwrap(), 4, "has no value");
-        assert_rejected(log.trim_end().strip_suffix('7').unwrap(), 4, "has no value");
+        assert_rejected(log.trim_end().strip_suffix("\t7").unwrap(), Line(4), "has no value");
+        assert_rejected(log.trim_end().strip_suffix('7').unwrap(), Line(4), "has no value");
     }
 }
 
@@ -276,8 +286,8 @@ fn porcupine_output_without_result_is_rejected() {
     };
 
     for output in ["{\"Value\":\"7\"}", "null", "{}"] {
-        assert_rejected(&porcupine(0, output), 1, "`value` is missing");
-        assert_rejected(&porcupine(2, output), 1, "`ok` is missing");
+        assert_rejected(&porcupine(0, output), Line(1), "`value` is missing");
+        assert_rejected(&porcupine(2, output), Line(1), "`ok` is missing");
     }
 
     assert!(parse_register_history(porcupine(0, "{\"unknown\":true}").as_bytes(), None).is_ok());
@@ -327,11 +337,11 @@ fn json_events_are_parsed_as_json() {
         {"process":1,"type":"invoke","f":"read","value":null},
         {"process":1,"type":"ok","f":"read","value":"\u0031\ud83d\ude00"}"#;
 
-    for text in [
-        format!("[{events}]"),
-        format!("[\n  {events}\n]\n"),
-        events.replace("},", "}"),
-    ] {
+    let compact_array = format!("[{events}]");
+    let indented_array = format!("[\n  {events}\n]\n");
+    let one_per_line = events.replace("},", "}");
+
+    for text in [compact_array, indented_array, one_per_line] {
         assert_eq!(detect_format(text.as_bytes()), Some(HistoryFormat::Json));
         let columns = parse(&text);
         assert_eq!(columns.len(), 2);
@@ -362,9 +372,14 @@ fn any_process_other_than_nemesis_is_a_client() {
         .map(|client| columns.format_client(*client))
         .collect();
     assert_eq!(clients, ["client alice", "client :bob", "client -1"]);
+    // The second nemesis event only completes the first.
     assert_eq!(columns.nemesis_events.len(), 1);
     assert_eq!(columns.nemesis_events[0].name, "start :majority");
-    assert_eq!(verdict(&columns), Some(false));
+    assert_eq!(
+        verdict(&columns),
+        Some(false),
+        "bob read a value that was never written"
+    );
 
     // Client names and nemesis events survive a round trip.
     assert_eq!(parse(&write_json(&columns)).interned.clients, columns.interned.clients);
@@ -383,7 +398,8 @@ fn ambiguous_history_is_not_checked_as_a_register() {
     };
     let write = events(":write", "1", "1");
 
-    for (text, line, model) in [
+    // Each history could belong to another data type, so the error asks for `--model` and gives a hint.
+    for (text, line, hint) in [
         (events(":enqueue", "1", "1"), 1, "--model queue"),
         (
             write.clone() + &events(":add", "1", "1"),
@@ -398,18 +414,20 @@ fn ambiguous_history_is_not_checked_as_a_register() {
         (events(":put", "3", "3"), 1, "queue"),
         (events(":append", "3", "3"), 1, "a string"),
     ] {
-        assert_rejected(&text, line, "--model");
-        assert_rejected(&text, line, model);
+        assert_rejected(&text, Line(line), "--model");
+        assert_rejected(&text, Line(line), hint);
     }
 
     // An explicit choice of the register model is trusted.
     assert_eq!(verdict(&register(&events(":read", "nil", "5"))), Some(false));
 
     // For an unknown operation, the error suggests renaming it instead of choosing a model.
-    assert_rejected(&events(":push", "3", "3"), 1, "rename it");
+    assert_rejected(&events(":push", "3", "3"), Line(1), "rename it");
+
+    // For a cas with three arguments, it shows the expected form.
     assert_rejected(
         &events(":cas", "[\"k\" nil \"a\"]", "[\"k\" nil \"a\"]"),
-        1,
+        Line(1),
         "[key [old new]]",
     );
 }
@@ -426,12 +444,12 @@ fn operation_without_key_is_reported() {
 
     for (f, plain) in [("read", "nil"), ("write", "5")] {
         let text = keyed.clone() + &event("invoke", f, plain) + &event("fail", f, plain);
-        assert_rejected(&text, 5, "has no key, but the read at line 3 has one: [7 nil]");
+        assert_rejected(&text, Line(5), "has no key, but the read at line 3 has one: [7 nil]");
     }
 
     assert_rejected(
         &keyed.replace("[7 nil]", "nil"),
-        1,
+        Line(1),
         "if 7 is a key, every operation needs one",
     );
 }
@@ -447,7 +465,11 @@ fn write_value_may_come_from_the_completion() {
 
     // The completion that would report the value is missing.
     let lost = event(1, "invoke", "write", "nil") + &event(1, "info", "write", "nil");
-    assert_rejected(&(chosen + &lost + &read), 3, "this indeterminate write is unknown");
+    assert_rejected(
+        &(chosen + &lost + &read),
+        Line(3),
+        "this indeterminate write is unknown",
+    );
     assert_eq!(register(&lost).row(0).call, RegisterCall::Delete);
 }
 

@@ -1,6 +1,6 @@
 //! Tests of events that are listed out of order.
 
-use super::{assert_rejected, parse, verdict};
+use super::{Line, assert_rejected, parse, verdict};
 
 /// Writes of 1 and 2 with a read of 1 between them. Each event is given as its actual position and its JSON fields.
 const EVENTS: [(u32, &str); 6] = [
@@ -19,35 +19,47 @@ fn merged(position: impl Fn(u32) -> String) -> String {
         .concat()
 }
 
+fn indexed_events() -> String {
+    merged(|index| format!(r#","index":{index}"#))
+}
+
 #[test]
 fn index_determines_order() {
-    let indexed = merged(|at| format!(r#","index":{at}"#));
+    // Lines 1 to 4 are two writes, with the indices 0, 1, 4 and 5. Lines 5 and 6 are a read of the first value, with
+    // the indices 2 and 3.
+    let indexed = indexed_events();
     assert_eq!(verdict(&parse(&indexed)), Some(true));
 
     let backwards: String = indexed.lines().rev().map(|line| format!("{line}\n")).collect();
     assert_eq!(verdict(&parse(&backwards)), Some(true));
 
-    // The read is stale in index order but not in line order.
+    // The read is stale if its indices follow both writes, even though its lines are moved to the front.
     let stale = indexed
         .replace("\"index\":2", "\"index\":6")
         .replace("\"index\":3", "\"index\":7");
-    let stale: String = [4, 5, 0, 1, 2, 3]
-        .map(|at| stale.lines().nth(at).unwrap().to_owned() + "\n")
-        .concat();
-    assert_eq!(verdict(&parse(&stale)), Some(false));
+    let lines: Vec<&str> = stale.split_inclusive('\n').collect();
+    let (writes, read) = lines.split_at(4);
+    let read_first = read.concat() + &writes.concat();
+    assert_eq!(verdict(&parse(&read_first)), Some(false));
+}
 
-    // Jepsen's timestamps may decrease while the index increases.
+#[test]
+fn timestamps_may_decrease_while_the_index_increases() {
     let stepping = EVENTS[..4]
         .iter()
         .map(|(at, event)| format!("{{{event},\"index\":{at},\"time\":{}}}\n", 9 - at));
     assert_eq!(parse(&stepping.collect::<String>()).len(), 2);
+}
 
+#[test]
+fn shuffled_events_need_distinct_indices() {
+    let indexed = indexed_events();
     assert_rejected(
         &indexed.replace("\"index\":2", "\"index\":0"),
-        5,
+        Line(5),
         "the event on line 1 has the same `index`, 0",
     );
-    assert_rejected(&indexed.replace(",\"index\":1", ""), 2, "no `index`");
+    assert_rejected(&indexed.replace(",\"index\":1", ""), Line(2), "no `index`");
 }
 
 #[test]
@@ -64,24 +76,27 @@ fn nemesis_events_need_no_index() {
 /// The order is ambiguous, so neither source is trusted.
 #[test]
 fn timestamps_that_contradict_line_order_are_rejected() {
-    for position in [
-        |at| format!(r#","time":{}"#, 100 + 100 * at),
-        |at| format!(r#","time":1704449472.{at}"#),
-        |at| format!(r#","time":"2024-01-05T10:11:12.{at}Z""#),
-        |at| format!(r#","timestamp":{at}"#),
+    // Each function formats a timestamp that grows with an event's rank in time.
+    for time_field in [
+        |rank| format!(r#","time":{}"#, 100 + 100 * rank),
+        |rank| format!(r#","time":1704449472.{rank}"#),
+        |rank| format!(r#","time":"2024-01-05T10:11:12.{rank}Z""#),
+        |rank| format!(r#","timestamp":{rank}"#),
     ] {
-        assert_rejected(&merged(position), 5, "sort the events by time");
+        // The log of a second client starts on line 5, with an event that is older than the lines before it.
+        assert_rejected(&merged(time_field), Line(5), "sort the events by time");
 
-        let mut lines: Vec<(u32, String)> = EVENTS
-            .iter()
-            .map(|(at, event)| (*at, format!("{{{event}{}}}\n", position(*at))))
-            .collect();
-        lines.sort();
-        let sorted: String = lines.into_iter().map(|(_, line)| line).collect();
+        let mut events = EVENTS;
+        events.sort_by_key(|(rank, _)| *rank);
+        let sorted = events
+            .map(|(rank, event)| format!("{{{event}{}}}\n", time_field(rank)))
+            .concat();
         assert_eq!(verdict(&parse(&sorted)), Some(true), "{sorted}");
     }
+}
 
-    // The relative order of two invocations does not matter.
+#[test]
+fn relative_order_of_two_invocations_does_not_matter() {
     let both = r#"{"process":0,"type":"invoke","f":"write","value":1,"time":7}
         {"process":1,"type":"invoke","f":"write","value":2,"time":6}"#;
     assert_eq!(parse(both).len(), 2);

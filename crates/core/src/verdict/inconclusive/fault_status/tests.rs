@@ -196,6 +196,7 @@ fn weaker_rules_examine_only_support() {
 
 #[test]
 fn fault_on_a_role_needs_a_reported_or_inferred_leader() {
+    // By default, the run has an acknowledged write, and its only event starts the fault without resolving the role.
     let crash = || run(&[LEADER_CRASH]);
     let resolved_start = EventKind::FaultStart {
         fault: 0,
@@ -203,9 +204,12 @@ fn fault_on_a_role_needs_a_reported_or_inferred_leader() {
     };
 
     assert_rows(&[
+        // A leader is reported, but the fault has found none.
         (crash().with_role(Role::Leader), [untested(VacantRole)]),
+        // The system should report a leader, and without one among its roles, or any write, it is unknown.
         (crash().with_role(Role::Follower), [untested(UnreportedLeader)]),
         (crash().with_operations(&[]), [untested(UnreportedLeader)]),
+        // The system declares that it has no leader.
         (
             crash().with_operations(&[]).with(|run| run.capabilities.leader = false),
             [untested(Leaderless)],
@@ -221,8 +225,10 @@ fn fault_on_a_role_needs_a_reported_or_inferred_leader() {
 
 #[test]
 fn disk_fault_needs_a_disk_in_use() {
+    // Only a run of unmodified programs records the machine.
     let use_processes = |run: &mut HandwrittenRun| run.output.inputs.machine = [("cpu".into(), "any".into())].into();
     assert_rows(&[
+        // A sync, or a write that the power loss discards, shows that the disk is in use.
         (run(&[POWER_LOSS]).with_event(SYNC), [Exercised]),
         (
             run(&[POWER_LOSS]).with_event(EventKind::PowerOff { lost: 1 }),
@@ -236,7 +242,7 @@ fn disk_fault_needs_a_disk_in_use() {
             run(&[POWER_LOSS]).with(|run| run.capabilities.disks = false),
             [untested(Unsupported)],
         ),
-        // A process may lose the contents of a mapped file.
+        // A process may lose the contents of a mapped file, which the trace does not show. Disk errors would show.
         (run(&[POWER_LOSS]).with(use_processes), [Exercised]),
         (run(&[DISK_ERRORS]).with(use_processes), [untested(UnusedDisk)]),
     ]);
@@ -291,16 +297,20 @@ fn duplication_on_streams_throughout_a_run_counts_as_an_unsupported_fault() {
 
 #[test]
 fn report_applies_only_to_its_subject() {
+    // In each run, the simulation reports that `subject` could not act. The sync gives a wipe a disk to act on.
     let reported = |faults: &[&str], subject| run(faults).with_event(SYNC).with_report(subject);
     assert_rows(&[
+        // The subject is the fault at index 1.
         (
             reported(&[CRASH, OTHER_CRASH], FaultSubject::Scheduled(1)),
             [Exercised, untested(Unsupported)],
         ),
+        // A pattern is not a fault of the schedule.
         (
             reported(&[CRASH, OTHER_CRASH], FaultSubject::Pattern(FaultKindId::Crash)),
             [Exercised, Exercised],
         ),
+        // Reconfigurations are the membership faults or, only if there are none, the wipes.
         (
             reported(&[WIPE, MEMBERSHIP], FaultSubject::Reconfigurations),
             [Exercised, untested(Unsupported)],

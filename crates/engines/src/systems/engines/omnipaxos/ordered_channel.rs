@@ -228,11 +228,11 @@ mod tests {
     use omnipaxos::ballot_leader_election::Ballot;
     use omnipaxos::messages::sequence_paxos::{PaxosMessage, PaxosMsg, PrepareReq};
 
-    const ONE: HostId = HostId(1);
-    const TWO: HostId = HostId(2);
-    const NONE: [u32; 0] = [];
+    const RECEIVER: HostId = HostId(1);
+    const SENDER: HostId = HostId(2);
+    const NOTHING: [u32; 0] = [];
     /// The number that stands for [`ChannelEvent::Lost`].
-    const LOST: u32 = 0;
+    const LOSS_NOTICE: u32 = 0;
 
     fn message(n: u32) -> Message<Proposal> {
         let msg = PaxosMsg::PrepareReq(PrepareReq {
@@ -241,81 +241,90 @@ mod tests {
         Message::SequencePaxos(PaxosMessage { from: 2, to: 1, msg })
     }
 
-    fn numbers(events: Vec<ChannelEvent>) -> Vec<u32> {
+    fn delivered(events: Vec<ChannelEvent>) -> Vec<u32> {
         let number = |event| match event {
             ChannelEvent::Message(Message::SequencePaxos(PaxosMessage {
                 msg: PaxosMsg::PrepareReq(request),
                 ..
             })) => request.n.n,
             ChannelEvent::Message(_) => panic!("unexpected message"),
-            ChannelEvent::Lost(_) => LOST,
+            ChannelEvent::Lost(_) => LOSS_NOTICE,
         };
         events.into_iter().map(number).collect()
     }
 
     #[test]
     fn messages_are_delivered_once_and_in_order() {
-        let mut one = OrderedChannels::default();
-        let mut two = OrderedChannels::default();
+        let mut receiver = OrderedChannels::default();
+        let mut sender = OrderedChannels::default();
         let start = LocalTime::from_nanos(7);
-        let frames: Vec<Vec<u8>> = (1..=3).map(|n| two.encode_frame(ONE, message(n), start)).collect();
+        let [first, second, third] = [1, 2, 3].map(|n| sender.encode_frame(RECEIVER, message(n), start));
 
-        assert_eq!(numbers(one.receive_frame(TWO, &frames[0])), [1]);
+        assert_eq!(delivered(receiver.receive_frame(SENDER, &first)), [1]);
         assert_eq!(
-            numbers(one.receive_frame(TWO, &frames[2])),
-            NONE,
+            delivered(receiver.receive_frame(SENDER, &third)),
+            NOTHING,
             "the second message is missing"
         );
-        assert_eq!(numbers(one.receive_frame(TWO, &frames[1])), [2, 3]);
+        assert_eq!(delivered(receiver.receive_frame(SENDER, &second)), [2, 3]);
         assert_eq!(
-            numbers(one.receive_frame(TWO, &frames[1])),
-            NONE,
+            delivered(receiver.receive_frame(SENDER, &second)),
+            NOTHING,
             "duplicates should be dropped"
         );
 
         // Any frame in the opposite direction acknowledges all three.
-        let back = one.encode_frame(TWO, message(1), LocalTime::from_nanos(9));
-        two.receive_frame(ONE, &back);
-        assert!(two.poll_timeouts(start + 2 * RESEND_TIMEOUT).overdue_frames.is_empty());
+        let back = receiver.encode_frame(SENDER, message(1), LocalTime::from_nanos(9));
+        sender.receive_frame(RECEIVER, &back);
+        assert!(
+            sender
+                .poll_timeouts(start + 2 * RESEND_TIMEOUT)
+                .overdue_frames
+                .is_empty()
+        );
     }
 
     #[test]
     fn lost_message_is_resent_until_session_times_out() {
-        let mut one = OrderedChannels::default();
-        let mut two = OrderedChannels::default();
+        let mut receiver = OrderedChannels::default();
+        let mut sender = OrderedChannels::default();
         let start = LocalTime::ZERO;
-        let lost = two.encode_frame(ONE, message(1), start);
-        let held = two.encode_frame(ONE, message(2), start);
-        assert_eq!(numbers(one.receive_frame(TWO, &held)), NONE);
+
+        // Message 1 is lost, so the receiver holds back message 2.
+        let lost = sender.encode_frame(RECEIVER, message(1), start);
+        let held = sender.encode_frame(RECEIVER, message(2), start);
+        assert_eq!(delivered(receiver.receive_frame(SENDER, &held)), NOTHING);
 
         assert!(
-            two.poll_timeouts(start + RESEND_TIMEOUT).overdue_frames.is_empty(),
+            sender.poll_timeouts(start + RESEND_TIMEOUT).overdue_frames.is_empty(),
             "nothing should be resent before the timeout"
         );
 
-        let timeouts = two.poll_timeouts(start + RESEND_TIMEOUT + Duration::from_nanos(1));
+        // After the timeout, both are resent. The first one fills the gap.
+        let timeouts = sender.poll_timeouts(start + RESEND_TIMEOUT + Duration::from_nanos(1));
         assert!(timeouts.reset_peers.is_empty());
         assert_eq!(timeouts.overdue_frames.len(), 2);
         let (_, resent) = &timeouts.overdue_frames[0];
-        assert_eq!(numbers(one.receive_frame(TWO, resent)), [1, 2]);
+        assert_eq!(delivered(receiver.receive_frame(SENDER, resent)), [1, 2]);
 
-        let timeouts = two.poll_timeouts(start + SESSION_TIMEOUT + Duration::from_nanos(1));
+        // The receiver has sent no frame back, so both remain unacknowledged until the session times out.
+        let timeouts = sender.poll_timeouts(start + SESSION_TIMEOUT + Duration::from_nanos(1));
         assert!(timeouts.overdue_frames.is_empty());
         assert_eq!(
             timeouts.reset_peers,
-            [ONE],
+            [RECEIVER],
             "the sender should be notified of the loss and start a new session"
         );
 
-        let new = two.encode_frame(ONE, message(9), start + SESSION_TIMEOUT + Duration::from_nanos(2));
+        let new = sender.encode_frame(RECEIVER, message(9), start + SESSION_TIMEOUT + Duration::from_nanos(2));
         assert_eq!(
-            numbers(one.receive_frame(TWO, &new)),
-            [LOST, 9],
+            delivered(receiver.receive_frame(SENDER, &new)),
+            [LOSS_NOTICE, 9],
             "the receiver should be notified of the loss"
         );
         assert_eq!(
-            numbers(one.receive_frame(TWO, &lost)),
-            NONE,
+            delivered(receiver.receive_frame(SENDER, &lost)),
+            NOTHING,
             "frames of the old session should be dropped"
         );
     }

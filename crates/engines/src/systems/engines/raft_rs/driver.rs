@@ -74,6 +74,8 @@ impl RaftRsDriver {
         let queue = WriteQueue::new(host.clone(), database, disk_layout::write_changes)
             .with_failure_policy(config.hooks.flush_failure_policy)
             .with_probe(durability_probe(host));
+
+        // A node that has stored no membership yet starts with the initial one.
         if machine.membership.voters.is_empty() {
             machine.membership = config.initial_members.clone();
             queue.push(Change::Apply(Effects {

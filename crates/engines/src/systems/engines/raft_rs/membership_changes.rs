@@ -34,24 +34,26 @@ impl MembershipChanges {
         }
 
         let voters = members.voters;
-        let mut current: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
-        current.sort_unstable();
+        let mut current_voters: Vec<u64> = replica.raw.raft.prs().conf().voters().ids().iter().collect();
+        current_voters.sort_unstable();
 
         // raft-rs does not handle the removal of the leader (see `Replica::apply_membership_change`). Like TiKV, refuse
         // the change and transfer leadership instead.
         if !voters.contains(replica.host_id()) {
-            let successor = current.into_iter().find(|node| voters.contains(host_id(*node)));
+            let successor = current_voters.into_iter().find(|node| voters.contains(host_id(*node)));
             if let Some(successor) = successor {
                 replica.raw.transfer_leader(successor);
             }
             return refuse(reply_to, successor.map(host_id));
         }
 
+        let mut current_members = current_voters;
+        current_members.extend(replica.raw.raft.prs().conf().learners());
+
         self.last_id += 1;
-        current.extend(replica.raw.raft.prs().conf().learners());
         let change = ConfChangeV2 {
             transition: ConfChangeTransition::Auto,
-            changes: changes_between(&current, members).into(),
+            changes: changes_between(&current_members, members).into(),
             context: encode(&self.last_id).into(),
             ..ConfChangeV2::default()
         };

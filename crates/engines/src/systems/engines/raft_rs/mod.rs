@@ -94,6 +94,7 @@ impl RaftRsNodeConfig {
             return paper;
         }
 
+        // With `check_quorum`, a follower refuses votes for `election_tick` after hearing from its leader: the lease.
         raft::Config {
             election_tick: self.lease_ticks,
             max_size_per_msg: 1 << 20,

@@ -131,7 +131,8 @@ impl Replica {
             retained_entries: node_config.retained_entries,
             completed: Vec::new(),
         };
-        if vote.term == 0 {
+        let is_before_first_election = vote.term == 0;
+        if is_before_first_election {
             replica.prepare_first_election(&node_config.initial_members)?;
         }
         replica.after_step();
@@ -147,12 +148,15 @@ impl Replica {
             // In the paper, only a timeout starts an election, so the first node gets the shortest one. The others get
             // one from the upper half of the range.
             let half = self.election_ticks.len().div_ceil(2);
-            let late_ticks = self.election_ticks.end - 1 - self.host.random_below(half as u64) as usize;
+            let longest_ticks = self.election_ticks.end - 1;
+            let late_ticks = longest_ticks - self.host.random_below(half as u64) as usize;
             self.timeout_ticks = if is_first {
                 self.election_ticks.start
             } else {
                 late_ticks
             };
+
+            // Mark the timeout as sampled for the initial state, so that `override_election_timeout` keeps it.
             self.timeout_state = Some(ElectionState {
                 term: 0,
                 role: StateRole::Follower,
@@ -217,6 +221,7 @@ impl Replica {
         };
         if self.is_joining() {
             match message.msg_type {
+                // A joining node takes no part in elections.
                 MessageType::MsgRequestVote | MessageType::MsgRequestPreVote | MessageType::MsgTimeoutNow => return,
                 _ => self.join_if_caught_up(&message),
             }
@@ -306,10 +311,13 @@ impl Replica {
     ) -> io::Result<Vec<Completion>> {
         while self.raw.has_ready() {
             let mut ready = self.raw.ready();
-            let mut messages = ready.take_messages();
+            let leader_messages = ready.take_messages();
+            let mut after_persist = Vec::new();
             // A leader may send entries while it writes them (Raft dissertation, section 10.2.1). The paper's does not.
-            if !self.hooks.follows_paper {
-                self.send_messages(std::mem::take(&mut messages), mailbox, batch);
+            if self.hooks.follows_paper {
+                after_persist = leader_messages;
+            } else {
+                self.send_messages(leader_messages, mailbox, batch);
             }
             for read in ready.take_read_states() {
                 self.completed.push(Completion::Read(read));
@@ -317,9 +325,10 @@ impl Replica {
 
             self.persist(&mut ready).await?;
             self.apply(ready.take_committed_entries());
-            messages.extend(ready.take_persisted_messages());
-            self.send_messages(messages, mailbox, batch);
+            after_persist.extend(ready.take_persisted_messages());
+            self.send_messages(after_persist, mailbox, batch);
 
+            // Once raft-rs knows that the entries are stored, it may commit and send more.
             let mut light = self.raw.advance_append(ready);
             if let Some(index) = light.commit_index() {
                 self.commit(index);
@@ -386,6 +395,7 @@ impl Replica {
         self.queue.push(change);
     }
 
+    /// Sends the messages as datagrams if the node has a link for them, and otherwise through `batch`.
     fn send_messages(&mut self, mut messages: Vec<Message>, mailbox: &Rc<Mailbox>, batch: &mut ResponseBatch) {
         if self.hooks.follows_paper {
             // raft-rs broadcasts in the order of a hash map, which differs on 32-bit platforms such as WebAssembly.
@@ -559,6 +569,7 @@ impl Replica {
         };
         let machine = stored.decode_state().map_err(io::Error::other)?;
 
+        // Replace the state in memory. The whole log is dropped, including any entries after the snapshot.
         let has_later_entries = {
             let mut disk = lock(&self.state.disk);
             let has_later_entries = disk.log.keys().next_back().is_some_and(|last| *last > upto.index);
@@ -570,6 +581,7 @@ impl Replica {
         };
         *lock(&self.state.machine) = machine.clone();
 
+        // Make the same changes on the disk.
         self.enqueue(Change::Truncate(upto.index + 1));
         self.enqueue(Change::Purge(upto));
         self.enqueue(Change::Committed(Some(upto)));

@@ -277,14 +277,16 @@ impl BuggyService {
             return self.inner.confirm_leadership().await;
         }
 
-        // Bug: at the start of its term, a leader may not know its predecessor's commit index.
+        // Bug: the read index is discarded, and the local commit index is used instead. At the start of its term, a
+        // leader may not know its predecessor's commit index.
         let committed = lock(&self.disk).committed;
         self.raft
             .get_read_log_id(ReadPolicy::ReadIndex)
             .await
             .map_err(|_| None)?;
 
-        if self.bug != Bug::ReadNotAwaited {
+        // Bug: `ReadNotAwaited` does not even wait for that index.
+        if self.bug == Bug::ReadBeforeNoop {
             self.raft
                 .wait(None)
                 .applied_index_at_least(committed.map(|committed| committed.index), "read")

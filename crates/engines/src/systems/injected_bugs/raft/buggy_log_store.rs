@@ -149,6 +149,7 @@ impl RaftLogReader<TypeConfig> for BuggyLogStore {
                 // Bug: the entry is hidden from openraft. In Raft, a membership entry takes effect as soon as it is
                 // appended, even if it is not known to be committed.
                 Bug::AppendedMembersForgotten if is_membership => entry.payload = EntryPayload::Blank,
+                // Bug: an uncommitted joint configuration loses its old members.
                 Bug::OldMembersDropped if Some(entry.log_id) > committed => leave_joint(entry),
                 _ => {}
             }

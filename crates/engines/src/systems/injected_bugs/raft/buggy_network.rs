@@ -41,11 +41,13 @@ pub(crate) const REWRITING_BUGS: [Bug; 4] = [
 /// cannot be decoded.
 pub(crate) fn rewrite_rpc(incoming: RpcRequest, disk: &Mutex<RaftPersistentState>, bug: Bug) -> Option<RpcRequest> {
     let payload = match (bug, incoming.kind) {
+        // Bug: the entries beyond the first read are dropped, but the request is still accepted.
         (Bug::TruncatedFrameAccepted, MessageKind::AppendEntries) => {
             edit_request(&incoming, |append: &mut AppendEntriesRequest<TypeConfig>| {
                 append.entries.truncate(ENTRIES_PER_READ);
             })?
         }
+        // Bug: a heartbeat's previous entry is replaced with one that the follower merely assumes to match.
         (Bug::CommitPastMatch, MessageKind::AppendEntries) => {
             edit_request(&incoming, |append: &mut AppendEntriesRequest<TypeConfig>| {
                 if append.entries.is_empty() {
@@ -195,12 +197,14 @@ impl BuggyClient {
         self.host.spawn(async move {
             // The call outlasts the caller's timeout, so that its response can arrive late.
             let result = inner.append(request, heartbeat * 20).await;
-            let unsent = sender.send(result).err();
-            if let Some(Ok(unread)) = unsent {
+
+            // If the caller has stopped waiting, keep the response for the next request.
+            if let Err(Ok(unread)) = sender.send(result) {
                 *lock(&late) = Some(unread);
             }
         });
 
+        // Bug: the late response to an earlier request is returned for this one.
         if let Some(unread) = lock(&self.late).take() {
             return Ok(unread);
         }

@@ -182,6 +182,7 @@ impl BuggyStateMachine {
         };
         self.value_cache.update(&effects.values);
 
+        // Bug: the session with the lowest ID is evicted, although its client may still retry.
         let sessions = machine.store.sessions();
         if self.bug == Bug::SessionsCapped
             && sessions.len() > MAX_SESSIONS
@@ -244,7 +245,8 @@ impl BuggyStateMachine {
         ];
         self.inner.persist_with_snapshot(changes).await?;
 
-        // Queue the vote and log again for the next commit.
+        // Despite its name, `self.disk` is the copy in memory, which is intact. Queue its vote and log for the next
+        // commit.
         let disk = lock(&self.disk);
         if let Some(vote) = disk.vote {
             self.queue.push(RaftStateChange::Vote(vote));

@@ -68,10 +68,12 @@ pub(crate) async fn check_commits_kept(incoming: &RpcRequest, raft: &Raft<impl S
 
     let is_from_current_leader = vote >= own_vote;
     if is_from_current_leader && let Some(committed) = committed {
-        // Within one log, log IDs increase with the index.
-        let is_consistent = leader_log_ids
-            .iter()
-            .all(|id| id.index.cmp(&committed.index) == id.cmp(&committed));
+        // Log IDs are ordered by leader first. Within one log, that order agrees with the order of the indices.
+        let is_consistent = leader_log_ids.iter().all(|id| {
+            let order_by_index = id.index.cmp(&committed.index);
+            let order_by_log_id = id.cmp(&committed);
+            order_by_index == order_by_log_id
+        });
         assert!(
             is_consistent,
             "the leader's log conflicts with an entry that this node has committed"

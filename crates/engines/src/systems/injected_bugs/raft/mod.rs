@@ -139,7 +139,7 @@ async fn start(
     bug: Bug,
 ) -> Result<Rc<BuggyNode>, Box<dyn Error>> {
     let database = open::<TypeConfig>(host, config.journal, bug)?;
-    let (mut disk, machine): (RaftPersistentState, _) = disk_layout::load_node_state(&database)?;
+    let (mut disk, stored_state): (RaftPersistentState, _) = disk_layout::load_node_state(&database)?;
     let incarnation = match bug {
         // Bug: the node keeps its ID although its data is missing.
         Bug::BlankStart => Incarnation::Founder,
@@ -148,8 +148,9 @@ async fn start(
             .load_or_create_incarnation(host, &database, &mut disk)?,
     };
     inject_recovery_bug(&mut disk, bug);
-    let recovered = buggy_state_machine::recover(machine, &disk, config, bug);
+    let recovered = buggy_state_machine::recover(stored_state, &disk, config, bug);
 
+    // Each buggy component wraps the correct one.
     let disk = Arc::new(Mutex::new(disk));
     let queue = write_queue(host, database, bug);
     let correct_log = LogStore::new(disk.clone(), Some(queue.clone()));
@@ -157,22 +158,30 @@ async fn start(
 
     let correct_machine = KvStateMachine::new(host.clone(), recovered, disk.clone(), Some(queue.clone()))
         .with_options(config.state_machine);
-    let store = correct_machine.shared_state();
-    *lock(&shared.applied_state) = Some(store.clone());
-    let machine = BuggyStateMachine::new(correct_machine, host.clone(), disk.clone(), queue, config, bug);
-    let state = LocalState {
+    let applied_state = correct_machine.shared_state();
+    *lock(&shared.applied_state) = Some(applied_state.clone());
+    let buggy_machine = BuggyStateMachine::new(correct_machine, host.clone(), disk.clone(), queue, config, bug);
+    let local_state = LocalState {
         disk: disk.clone(),
-        machine: store.clone(),
-        values: machine.value_cache(),
+        machine: applied_state.clone(),
+        values: buggy_machine.value_cache(),
     };
 
     let network = BuggyNetwork::new(host.clone(), bug);
-    let raft = start_raft(config, host, incarnation, network, log.clone(), machine).await?;
+    let raft = start_raft(config, host, incarnation, network, log.clone(), buggy_machine).await?;
     log.finish_recovery();
 
-    let service = || RaftClientService::new(host.clone(), raft.clone(), store.clone(), config.read_mode);
-    let buggy_service = BuggyService::new(service(), host.clone(), raft.clone(), state, config, bug);
-    let node = Rc::new(RaftNode::new(host.clone(), raft.clone(), service()));
+    let new_correct_service =
+        || RaftClientService::new(host.clone(), raft.clone(), applied_state.clone(), config.read_mode);
+    let buggy_service = BuggyService::new(
+        new_correct_service(),
+        host.clone(),
+        raft.clone(),
+        local_state,
+        config,
+        bug,
+    );
+    let node = Rc::new(RaftNode::new(host.clone(), raft.clone(), new_correct_service()));
     Ok(Rc::new(BuggyNode {
         node,
         disk,
