@@ -77,7 +77,7 @@ impl BreakpointArgs {
 
         // Without a report, the run ended before the breakpoint.
         let Some(text) = report.take() else {
-            let end = format_time(ScenarioTime::from_nanos((run?.outcome.simulated_s * 1e9) as u64));
+            let end = format_time(run?.outcome.end());
             return Err(CliError::Usage(format!(
                 "the run ends at {end}; give --at an earlier time"
             )));

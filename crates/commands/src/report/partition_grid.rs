@@ -4,7 +4,6 @@ use super::report_trait::{Report, TextBuilder};
 use schism_core::check::CheckName;
 use schism_core::fault::schedule::{FaultKind, Target};
 use schism_core::run::{CompletedRun, Verdict};
-use schism_core::trace::time::ScenarioTime;
 use schism_viewer::html_page::{escape_html, render_partitions};
 use schism_viewer::terminal_style::Highlight;
 use schism_viewer::text_table::{Column, TextCell, format_rows};
@@ -73,7 +72,7 @@ impl PartitionCell {
     /// Returns, for each site in each group of the partition, whether a write of its client was served in that phase.
     fn served_sites_by_group(run: &CompletedRun) -> Vec<Vec<bool>> {
         let patterns = &run.plan.spec.patterns;
-        let phase = ScenarioTime::from_millis(patterns.start_ms)..ScenarioTime::from_millis(patterns.until_ms);
+        let phase = patterns.start()..patterns.until();
         let served_clients: Vec<usize> = run
             .history
             .operations

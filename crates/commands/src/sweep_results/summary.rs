@@ -203,7 +203,7 @@ impl SweepSummary {
         self.lost_acked_writes += outcome.lost_acked_writes;
         self.conflicting_acks += outcome.conflicting_acks;
         self.leader_changes += outcome.leader_changes;
-        self.simulated += Duration::try_from_secs_f64(outcome.simulated_s).unwrap_or_default();
+        self.simulated += outcome.end().since_start();
         self.counters += outcome.counters;
 
         self.tick_ms = outcome.tick_ms;

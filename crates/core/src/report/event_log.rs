@@ -10,7 +10,6 @@ use crate::trace::{Event, EventKind, HostId};
 use schism_viewer::event_format::describe_event;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 /// The kind of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -107,7 +106,7 @@ fn add_output(run: &CompletedRun, log: &mut Vec<LogEntry>) {
 }
 
 fn add_violations(run: &CompletedRun, log: &mut Vec<LogEntry>) {
-    let end = ScenarioTime::ZERO + Duration::from_secs_f64(run.outcome.simulated_s);
+    let end = run.outcome.end();
     for violation in &run.outcome.violations {
         log.push(LogEntry {
             time: violation.certificate.at.unwrap_or(end),

@@ -20,6 +20,7 @@ use crate::trace::time::ScenarioTime;
 use crate::trace::{HostId, Trace};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// A completed run, with its trace, history and outcome.
 #[derive(Debug, Clone)]
@@ -393,6 +394,11 @@ impl RunOutcome {
     /// Returns the most specific check that failed, which is the one that reports explain and that shrinking preserves.
     pub fn most_specific_failure(&self) -> Option<CheckName> {
         self.violations.first().map(|violation| violation.check)
+    }
+
+    /// Returns the time at which the run ended.
+    pub fn end(&self) -> ScenarioTime {
+        ScenarioTime::ZERO + Duration::try_from_secs_f64(self.simulated_s).unwrap_or_default()
     }
 
     /// Returns the time at which the run ended, if it ended early.
