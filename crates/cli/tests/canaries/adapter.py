@@ -34,6 +34,8 @@ def respond(request, node):
 if __name__ == "__main__":
     session_nodes = {}
     for request in map(json.loads, sys.stdin):
+        if request["f"] in ("get", "put"):
+            assert {"client", "node", "timeout_ms", "key"} <= request.keys(), request
         if request["f"] == "open":
             session_nodes[request["session"]] = request["node"]
         _thread.start_new_thread(respond, (request, request.get("node") or session_nodes.get(request.get("session"))))

@@ -137,6 +137,7 @@ enum CellError {
 fn sample_of_defects_is_detected() {
     assert_cells([
         Cell::new(Kind::SystemFile("http"), Model::KeyValue, Defect::DeadNode),
+        Cell::new(Kind::SystemFile("kv"), Model::KeyValue, Defect::None),
         Cell::new(Kind::NodeProgram("g-set"), Model::Set, Defect::DroppedItem),
         Cell::new(Kind::InProcess, Model::Lock, Defect::None),
         Cell::new(Kind::InProcess, Model::Lock, Defect::DoubleGrant),

@@ -7,6 +7,7 @@ use schism::run::Verdict;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 /// A per-key counter on n1 that does not deduplicate requests.
 #[derive(Default)]

@@ -151,6 +151,7 @@ impl AdapterClient {
         }
 
         let mut request = build_request(self.config.model, invocation.op);
+        request["client"] = invocation.client_index.into();
         request["node"] = json!(host_address(invocation.node));
         request["timeout_ms"] = json!(invocation.timeout.whole_millis());
         let sent = request.to_string();
