@@ -214,7 +214,7 @@ impl CheckArgs {
                     return Ok((self.complete_report(report, file, read_s), None));
                 }
 
-                // The only name that is not in `MODELS` is `register`.
+                // The only supported name that is not in `MODELS` is `register`.
                 let assume_register = model_name.is_some();
                 history.into_register(assume_register)
             }

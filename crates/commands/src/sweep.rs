@@ -412,7 +412,7 @@ impl SweepState<'_> {
         let system = self.results.summary.system.clone();
         let scenario = self.results.summary.scenario.clone();
 
-        // `results.add` calls this at most once. It returns the command that replays the file, if one was written.
+        // `results.add` calls `save_recording` at most once, which returns a replay command if it wrote a file.
         let mut write_error = None;
         let save_recording = || {
             if self.has_recording_failed {

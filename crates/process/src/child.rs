@@ -135,7 +135,8 @@ impl Child {
             std::future::pending::<()>().await;
         }
 
-        // The program has exited by itself. `end_process` decides whether that fails the run, and does not return.
+        // The program has exited by itself. Unless that is expected or a fault explains it, the checks fail the run.
+        // `end_process` does not return.
         let is_expected = has_exit_code(status, expected_exits);
         if is_orderly_exit(status) || is_expected {
             self.host.end_process(reason, is_expected)

@@ -158,7 +158,7 @@ impl TcpOrUdp {
     }
 
     /// Returns how many more frames are late after two nearby losses than after two isolated ones, each of which makes
-    /// `single_loss` frames late. The result is the sum over all distances, in packets, between the two losses.
+    /// `single_loss` frames late. The result is summed over each distance, in packets, at which two losses interact.
     fn extra_late_frames_for_double_losses(&self, due_ms: f64, single_loss: f64) -> f64 {
         // If a second packet is lost before the first is retransmitted, the two retransmissions happen one after the
         // other.

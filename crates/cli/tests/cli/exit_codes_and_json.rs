@@ -55,7 +55,7 @@ fn missing_field_is_detected() {
 #[test]
 fn exit_code_reflects_result() {
     let dir = TestDir::new();
-    // The commands in the transcript use these invalid files.
+    // The commands in the transcript use the invalid files `broken.toml` and `future.toml`.
     dir.write("broken.toml", "version = 1\nname = 5\n");
     dir.write("future.toml", &BRIEF.replace("version = 1", "version = 99"));
     let unexpected = BRIEF.replace("safety = \"split_brain\"", "safety = \"holds\"");

@@ -224,7 +224,7 @@ fn start_long_sweep(dir: &TestDir, arguments: &str) -> Child {
 #[test]
 fn killed_sweep_leaves_usable_log() {
     let dir = TestDir::new();
-    // This sweep has a million seeds, of which at least three are in `log.jsonl` by now.
+    // This returns once at least three of the sweep's million seeds are in `log.jsonl`.
     let mut sweep = start_long_sweep(&dir, "");
     let second = dir.run_expecting(exit::USAGE, "sweep small.toml --seeds 1 --out log.jsonl");
     assert_mentions(&second.err, "log.jsonl: another sweep is writing");
@@ -301,7 +301,7 @@ fn repeatedly_killed_and_resumed_sweep_matches_uninterrupted_one() {
 
     let arguments = "sweep small.toml --system dual-primary --seeds 40 --out log.jsonl --resume --format json";
     for attempt in 0_usize..10 {
-        // Each attempt gets three seeds further, and is cut at a different place in its last line.
+        // Each attempt waits for a longer log, which is then cut at a different place in its last line.
         let lines_before_kill = 3 * attempt + 2;
         let lost_bytes = 7 * attempt;
 

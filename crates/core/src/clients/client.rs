@@ -327,7 +327,8 @@ impl Client {
             ClientReply::Ok { .. } | ClientReply::Failed => false,
         };
 
-        // During the faults, a write that a node holds for long and then refuses is not retried.
+        // During the faults, a write that a node holds for long and then refuses is retried only if it may already
+        // have taken effect.
         let elapsed = self.host.scenario_time() - sent_at;
         let is_refused_write = command.op.is_write() && matches!(reply, ClientReply::Refused { .. });
         let is_late_refusal = is_refused_write && !is_after_faults && elapsed > self.shared.late_refusal;

@@ -192,7 +192,8 @@ impl NodeRecovery {
     /// Explains why `node` has not resumed its role yet. Returns `None` if it has, or if the nodes had no roles.
     ///
     /// The role of a node that acknowledged reads before the faults is to read, and that of any other node is to write.
-    /// One operation since the start of the final reads is enough evidence.
+    /// One operation since the start of the final reads is enough evidence. A node that had only one role may have
+    /// exchanged it for the other.
     pub(super) fn describe_lost_role(&self, node: HostId, history: &History, attempts: &AttemptLog) -> Option<String> {
         let baseline = self.baseline.get()?;
         let Roles { readers, writers } = baseline.roles?;

@@ -104,7 +104,7 @@ fn simulate_and_check(
     // The checks need the schedule as it was executed.
     plan.spec.schedule = std::mem::take(&mut output.schedule);
 
-    // A violation is not blamed on the system if a system call that the simulator refused may have caused it.
+    // The system is not blamed if system calls that the simulator refused may have caused all its violations.
     let refused_calls = process_failures::suspect_calls(&output, &history);
     let run = checks::check_run(spec, target, plan, output, history, report, options)?;
 

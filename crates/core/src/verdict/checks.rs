@@ -249,6 +249,7 @@ impl CheckInput<'_> {
 
     /// Adds the failures of processes and assertions, so that likely causes come first: the cluster's assertion, the
     /// test's assertions, an invalid response, the existing `violations`, and then the nodes' panics and exits.
+    /// If a node has panicked by the time of the cluster's assertion, that assertion comes last instead.
     fn check_processes_and_assertions(&self, violations: &mut Vec<Violation>) {
         let all_nodes = self.plan.spec.topology.all_nodes();
         let (node_panics, test_panics): (Vec<NodePanic>, Vec<NodePanic>) = self

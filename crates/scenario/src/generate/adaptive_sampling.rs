@@ -378,7 +378,7 @@ impl AdaptiveSampler<'_> {
 
     /// Takes the scenario's nemesis, fits it to the system and the run, and samples a variant of it.
     fn sample_kinds_and_intensities(&mut self) -> Nemesis {
-        // The faults start after the run's long outage, if it has one, and end shortly before the run.
+        // The faults start after the run's long outage, if it has one, and end shortly before the run does.
         let remaining_ms = self.scenario.settings.timing.duration_ms - self.outage_end_ms;
         let base = self.scenario.nemesis.take().unwrap_or_default();
         let all_kinds = Nemesis {
@@ -674,7 +674,7 @@ impl AdaptiveSampler<'_> {
     }
 
     /// Samples the patterns of a run. Depending on the configuration, they are a subset of the scenario's `own`
-    /// patterns and the general ones, random sequences, or both.
+    /// patterns and the general ones, random sequences, or both. A system with fast elections may just keep `own`.
     fn sample_patterns(&mut self, own: Vec<FaultPattern>) -> Vec<FaultPattern> {
         let nodes = self.node_count();
 

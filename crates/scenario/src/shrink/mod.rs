@@ -282,7 +282,7 @@ fn remove_unnecessary_faults(search: &mut ShrinkSearch<'_>) {
 /// Applies all reductions repeatedly until nothing changes or the budget runs out. Coarse reductions come first,
 /// because fine ones are too expensive while runs are long.
 fn reduce_to_fixed_point(search: &mut ShrinkSearch<'_>) {
-    // The granularity is the largest number of chunks into which a list is split.
+    // The granularity is roughly the largest number of chunks into which a list is split.
     const COARSEST: usize = 8;
     const GROWTH: usize = 8;
     const FINEST: usize = usize::MAX;

@@ -128,7 +128,7 @@ impl<M: WorkloadModel> ConvergenceChecker<M> {
                 continue;
             }
 
-            // `explain_read` requires the read to reflect exactly those updates that are passed with a response.
+            // `explain_read` requires the updates that are passed with a response. The others are optional.
             let is_required = required == RequiredUpdates::Acknowledged && update.end < read.start;
             // A retried update may have been applied by several nodes.
             let only_node = match update.acknowledger() {

@@ -318,7 +318,7 @@ impl<M: Clone> DirectedLink<M> {
     /// Lets one copy depart at time `at`. Depending on its connection and the state of the link, it waits, is dropped,
     /// or starts to travel. These are steps 3 to 6 in the module's documentation.
     fn depart_copy(&mut self, at: TrueTime, copy: MessageCopy<M>, effects: &mut Vec<LinkEffect<M>>) {
-        // Only frames have a connection.
+        // Only frames depend on the state of their connection.
         let connection_id = copy.policy.frame_connection();
         let connection = connection_id.and_then(|id| self.connections.get(&id).copied());
         if connection.is_some_and(|connection| connection.stage == ConnectionStage::Opening) {

@@ -145,7 +145,7 @@ mod tests {
         let rows: &[Row<'_>] = &[
             (&[], &[]),
             (&[(Listed, TESTED)], &[]),
-            // No other fault can stand in for a listed one.
+            // No other fault can stand in for a listed one, unless its role was vacant.
             (&[(Listed, TESTED), (Listed, Some(NeverStarted))], &[FaultExercised]),
             (&[(Listed, TESTED), (Listed, Some(NoEffect))], &[FaultExercised]),
             (&[(Generated, TESTED), (Listed, Some(TooShort))], &[FaultExercised]),

@@ -294,7 +294,7 @@ fn every_kind_follows_its_nemesis_policy() {
         );
 
         // A kind is impossible with fewer nodes than its minimum. The exception is a cluster of one node, into which
-        // patterns may inject any fault that needs no links.
+        // patterns may inject any fault that affects neither links nor members.
         let too_few = site("a", descriptor.min_nodes as u16 - 1);
         let is_exception = too_few.nodes == 1 && !descriptor.family.affects_links();
         let is_possible = Nemesis::possible_kinds(&Topology::from_sites([too_few])).contains(kind);
